@@ -41,15 +41,15 @@ fn measure(dir: &Path, callers: u64, lasts: Duration, in_memory: bool) {
         journal,
         checkpoints: None,
         clock: Arc::new(SystemClock::new()),
-        errands: Arc::new(Threads),
+        spawner: Arc::new(Threads),
         member: MemberId(1),
-        replicas: None,
+        cluster: None,
         observer: Arc::new(()),
         options: Options { quota: None, ..Options::default() },
     };
     let (engine, tasks) = current_thread().block_on(Engine::open(parts)).expect("opens");
     let writer = std::thread::Builder::new().name("writer".to_owned());
-    let writer = writer.spawn(|| current_thread().block_on(tasks.writer)).expect("a thread");
+    let writer = writer.spawn(|| current_thread().block_on(tasks.commit_loop)).expect("a thread");
     let (cpu, started, puts) = (cpu_seconds(), Instant::now(), load(&engine, callers, lasts));
     let (took, cpu) = (started.elapsed().as_secs_f64(), cpu_seconds() - cpu);
     let status = engine.status();

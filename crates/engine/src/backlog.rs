@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use state::{Command, Origin};
 
-use crate::fault::Fault;
+use crate::error::EngineError;
 use crate::inbox::{Handed, Inbox, Load, Pending, Question, Waiter};
 
 /// Commands that go into one entry.
@@ -189,13 +189,13 @@ impl Backlog {
                 };
                 self.bytes -= pending.size;
                 self.settled.add(Load::one(pending.size));
-                waiter.answer(Err(Fault::Timeout));
+                waiter.answer(Err(EngineError::Timeout));
             }
         }
     }
 
     /// Answers everybody.
-    pub(crate) fn fail(&mut self, fault: &Fault) {
+    pub(crate) fn fail(&mut self, fault: &EngineError) {
         self.bytes = 0;
         for pending in self.again.drain(..).chain(self.fresh.drain(..)) {
             let Some(waiter) = pending.waiter else { continue };

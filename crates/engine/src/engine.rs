@@ -13,18 +13,19 @@ use state::{
 };
 use tokio::sync::{oneshot, watch};
 
-use crate::archive::Archivist;
+use crate::checkpoint::Checkpointer;
 use crate::clock::Clock;
-use crate::course::{Course, Followed};
-use crate::fault::{Fault, OpenError};
+use crate::error::{EngineError, OpenError};
 use crate::inbox::Inbox;
 use crate::lease::{LeaseClock, Renewal};
 use crate::options::Parts;
-use crate::replicas::{
-    Answer, Ask, Replica, Replicas, SharedReplicas, admit, has_another_writer, join,
+use crate::replication::{
+    ClusterOptions, LeaseRequest, LeaseResponse, Replica, SharedReplicas, admit,
+    has_another_writer, join,
 };
 use crate::shared::Shared;
-use crate::vitals::Status;
+use crate::status::Status;
+use crate::timing::{CommitTimes, Followed};
 use crate::watch::{Hub, Stream};
 use crate::writer::Writer;
 use crate::{compactor, recover};
@@ -40,7 +41,7 @@ pub struct Engine {
 /// thread of its own.
 pub struct Tasks {
     /// The one loop; ends when the engine was stopped and everything accepted is settled.
-    pub writer: futures::future::BoxFuture<'static, ()>,
+    pub commit_loop: futures::future::BoxFuture<'static, ()>,
     /// Fans events out to the watches.
     pub watches: futures::future::BoxFuture<'static, ()>,
     /// Compacts by itself, if asked to.
@@ -61,14 +62,14 @@ pub struct LeaseStatus {
 /// As in etcd, every lease has its full time again after a start.
 fn full_time(state: &State, now: Duration) -> LeaseClock {
     let leases = LeaseClock::default();
-    for (id, ttl) in state.leases() {
+    for (id, ttl) in state.leases().iter() {
         leases.start(id, ttl, now);
     }
     leases
 }
 
 fn one_of_many(
-    settings: Replicas,
+    settings: ClusterOptions,
     member: MemberId,
     journal: &Arc<dyn Journal>,
     state: &State,
@@ -85,8 +86,16 @@ impl Engine {
     /// # Errors
     /// When something is damaged, not ours, or does not belong together. Nothing was changed then.
     pub async fn open(parts: Parts) -> Result<(Self, Tasks), OpenError> {
-        let Parts { journal, checkpoints, clock, errands, member, replicas, observer, options } =
-            parts;
+        let Parts {
+            journal,
+            checkpoints,
+            clock,
+            spawner,
+            member,
+            cluster: replicas,
+            observer,
+            options,
+        } = parts;
         let began = clock.monotonic();
         let objects = replicas.as_ref().map(|replicas| Arc::clone(&replicas.objects));
         let own = options.level;
@@ -120,11 +129,11 @@ impl Engine {
             ..Status::default()
         };
         status.observe(&state, false);
-        let archivist = Archivist::new(
+        let checkpointer = Checkpointer::new(
             checkpoints,
             Arc::clone(&journal),
             objects,
-            Arc::clone(&errands),
+            Arc::clone(&spawner),
             options.checkpoint_after,
             checkpoint,
             found.tail_bytes,
@@ -142,15 +151,16 @@ impl Engine {
             alarm_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),
             clock,
-            errands,
+            spawner,
             observer,
             options,
         });
         let writer =
-            Writer::new(state, Arc::clone(&shared), journal, archivist, hub.clone(), replica);
+            Writer::new(state, Arc::clone(&shared), journal, checkpointer, hub.clone(), replica);
         let engine = Self { shared, hub };
         let compactor = Box::pin(compactor::run(engine.clone(), habit));
-        let tasks = Tasks { writer: Box::pin(writer.run()), watches: Box::pin(watches), compactor };
+        let tasks =
+            Tasks { commit_loop: Box::pin(writer.run()), watches: Box::pin(watches), compactor };
         Ok((engine, tasks))
     }
 
@@ -163,10 +173,10 @@ impl Engine {
     /// As [`view`](Self::view), for an answer to a client.
     ///
     /// # Errors
-    /// [`Fault::Unavailable`] once the journal's database was found to have lost entries that this state may show.
-    pub fn serializable_view(&self) -> Result<Arc<View>, Fault> {
+    /// [`EngineError::Unavailable`] once the journal's database was found to have lost entries that this state may show.
+    pub fn serializable_view(&self) -> Result<Arc<View>, EngineError> {
         self.diverged()
-            .map_or_else(|| Ok(self.view()), |why| Err(Fault::Unavailable(why.to_owned())))
+            .map_or_else(|| Ok(self.view()), |why| Err(EngineError::Unavailable(why.to_owned())))
     }
 
     /// What the journal's database has lost of all that was applied here; nothing is answered from then on.
@@ -182,12 +192,12 @@ impl Engine {
     /// first.
     ///
     /// # Errors
-    /// [`Fault::Timeout`] when that cannot be learnt in time.
-    pub async fn linearizable_view(&self) -> Result<Arc<View>, Fault> {
+    /// [`EngineError::Timeout`] when that cannot be learnt in time.
+    pub async fn linearizable_view(&self) -> Result<Arc<View>, EngineError> {
         if let Some(replicas) = &self.shared.replicas {
             let patience = self.shared.options.request_timeout;
             let caught_up = tokio::time::timeout(patience, replicas.catch_up()).await;
-            caught_up.map_err(|_| Fault::Timeout)??;
+            caught_up.map_err(|_| EngineError::Timeout)??;
         }
         self.serializable_view()
     }
@@ -208,9 +218,9 @@ impl Engine {
     /// Orders a command, makes it durable, applies it, and returns what it came to.
     ///
     /// # Errors
-    /// See [`Fault`]. When the future is dropped, a command that is not yet on its way to the journal is
+    /// See [`EngineError`]. When the future is dropped, a command that is not yet on its way to the journal is
     /// forgotten; one that is takes effect.
-    pub async fn commit(&self, command: Command) -> Result<Outcome, Fault> {
+    pub async fn commit(&self, command: Command) -> Result<Outcome, EngineError> {
         let outcome = self.push(command, None)?;
         outcome.await.unwrap_or_else(|_| Err(gone()))
     }
@@ -220,7 +230,7 @@ impl Engine {
         &self,
         command: Command,
         followed: Option<Arc<Followed>>,
-    ) -> Result<oneshot::Receiver<Result<Outcome, Fault>>, Fault> {
+    ) -> Result<oneshot::Receiver<Result<Outcome, EngineError>>, EngineError> {
         if command.level() > Level::FIRST {
             admit(&command, &self.shared.status.lock().cluster, self.shared.options.level)?;
         }
@@ -231,15 +241,15 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::commit`].
-    pub async fn commit_own(&self, command: Command) -> Result<Outcome, Fault> {
+    pub async fn commit_internal(&self, command: Command) -> Result<Outcome, EngineError> {
         self.commit(self.shared.own(command)).await
     }
 
     /// As [`commit`](Self::commit), and tells when the command passed each of its stages, if it did.
-    pub async fn commit_followed(
+    pub async fn commit_timed(
         &self,
         command: Command,
-    ) -> (Result<Outcome, Fault>, Option<Course>) {
+    ) -> (Result<Outcome, EngineError>, Option<CommitTimes>) {
         let followed = Arc::new(Followed::new());
         let outcome = match self.push(command, Some(Arc::clone(&followed))) {
             Ok(outcome) => outcome.await.unwrap_or_else(|_| Err(gone())),
@@ -252,7 +262,7 @@ impl Engine {
     ///
     /// # Errors
     /// When the alarm cannot be made durable.
-    pub async fn admit(&self, bytes: u64) -> Result<bool, Fault> {
+    pub async fn check_quota(&self, bytes: u64) -> Result<bool, EngineError> {
         let Some(fits) = self.fits(bytes) else {
             let _gate = self.shared.alarm_gate.lock().await;
             // Whoever held the gate before us may have raised it.
@@ -277,12 +287,12 @@ impl Engine {
         if status.quota.is_some_and(|quota| would >= quota) { None } else { Some(true) }
     }
 
-    async fn raise_alarm(&self, bytes: u64) -> Result<(), Fault> {
+    async fn raise_alarm(&self, bytes: u64) -> Result<(), EngineError> {
         tracing::warn!(bytes, "quota exceeded, raising NOSPACE");
         let member = self.shared.status.lock().member;
         let (action, alarm) = (AlarmAction::Activate, AlarmType::NoSpace);
         self.shared.raising_alarm.store(true, Ordering::Release);
-        let raised = self.commit_own(Command::Alarm { action, member, alarm }).await;
+        let raised = self.commit_internal(Command::Alarm { action, member, alarm }).await;
         if !matches!(&raised, Ok(Outcome { result: Ok(_), .. })) {
             self.shared.raising_alarm.store(false, Ordering::Release);
         }
@@ -294,10 +304,10 @@ impl Engine {
     ///
     /// # Errors
     /// When the engine is stopping.
-    pub async fn ask<T: Send + 'static>(
+    pub async fn inspect<T: Send + 'static>(
         &self,
         question: impl FnOnce(&State) -> T + Send + 'static,
-    ) -> Result<T, Fault> {
+    ) -> Result<T, EngineError> {
         let (reply, answer) = oneshot::channel();
         self.shared.inbox.ask(Box::new(move |state| drop(reply.send(question(state)))))?;
         answer.await.map_err(|_| gone())
@@ -307,6 +317,18 @@ impl Engine {
     #[must_use]
     pub fn level(&self) -> Level {
         self.shared.options.level
+    }
+
+    /// The operations on leases.
+    #[must_use]
+    pub fn leases(&self) -> &Self {
+        self
+    }
+
+    /// This member's part in the cluster.
+    #[must_use]
+    pub fn cluster(&self) -> &Self {
+        self
     }
 
     /// How the engine stands.
@@ -343,9 +365,9 @@ impl Engine {
     ///
     /// # Errors
     /// When the engine stops, or the end of a due lease cannot be made durable in time.
-    pub async fn keep_alive(&self, id: LeaseId) -> Result<i64, Fault> {
+    pub async fn keep_alive(&self, id: LeaseId) -> Result<i64, EngineError> {
         if self.stopping() {
-            return Err(Fault::Stopped);
+            return Err(EngineError::Stopped);
         }
         if self.shared.replicas.is_some() {
             return self.renew_at_writer(id).await;
@@ -356,7 +378,7 @@ impl Engine {
         let patience = self.shared.options.request_timeout;
         tokio::time::timeout(patience, self.renew_when_settled(id))
             .await
-            .map_err(|_| Fault::Timeout)
+            .map_err(|_| EngineError::Timeout)
     }
 
     async fn renew_when_settled(&self, id: LeaseId) -> i64 {
@@ -386,15 +408,15 @@ impl Engine {
         &self,
         id: LeaseId,
         with_keys: bool,
-    ) -> Result<Option<LeaseStatus>, Fault> {
+    ) -> Result<Option<LeaseStatus>, EngineError> {
         // Whoever was granted it elsewhere may ask here.
         self.linearizable_view().await?;
         let found = self
-            .ask(move |state| {
+            .inspect(move |state| {
                 if with_keys {
-                    return state.lease(id).map(|lease| (lease.ttl, lease.keys));
+                    return state.leases().get(id).map(|lease| (lease.ttl, lease.keys));
                 }
-                state.lease_ttl(id).map(|ttl| (ttl, Vec::new()))
+                state.leases().ttl(id).map(|ttl| (ttl, Vec::new()))
             })
             .await?;
         let remaining = self.remaining(id).await?;
@@ -406,21 +428,21 @@ impl Engine {
 
     /// All leases, the next to end first by our own clock.
     #[must_use]
-    pub fn leases(&self) -> Vec<LeaseId> {
+    pub fn by_expiry(&self) -> Vec<LeaseId> {
         self.shared.leases.by_expiry()
     }
 
     /// All leases, the next to end first by the writer's clock, if it can be asked.
-    pub async fn list_leases(&self) -> Vec<LeaseId> {
-        match self.ask_writer(Ask::Leases).await {
-            Ok(Some(Answer::Leases(leases))) => leases,
+    pub async fn list(&self) -> Vec<LeaseId> {
+        match self.ask_writer(LeaseRequest::Leases).await {
+            Ok(Some(LeaseResponse::Leases(leases))) => leases,
             _ => self.shared.leases.by_expiry(),
         }
     }
 
     /// A lease id that nobody has chosen: positive and random.
     #[must_use]
-    pub fn draw_lease_id(&self) -> LeaseId {
+    pub fn random_id(&self) -> LeaseId {
         LeaseId(rand::random_range(1..i64::MAX))
     }
 
@@ -428,8 +450,8 @@ impl Engine {
     ///
     /// # Errors
     /// When the engine is stopping.
-    pub async fn quiesce_compaction(&self) -> Result<(), Fault> {
-        while self.ask(|state| state.needs_maintenance()).await? {
+    pub async fn wait_for_compaction(&self) -> Result<(), EngineError> {
+        while self.inspect(|state| state.needs_maintenance()).await? {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
         Ok(())
@@ -448,15 +470,15 @@ impl Engine {
 }
 
 /// The writer's task has ended, and did not say what became of the request.
-fn gone() -> Fault {
-    Fault::Unavailable("the writer ended before the outcome was known".to_owned())
+fn gone() -> EngineError {
+    EngineError::Unavailable("the writer ended before the outcome was known".to_owned())
 }
 
 /// Runs an engine's tasks to their end on the current runtime. For tests and small programs.
 pub async fn run(tasks: Tasks) {
     let aside = futures::future::join(tasks.watches, tasks.compactor);
     tokio::select! {
-        () = tasks.writer => {}
+        () = tasks.commit_loop => {}
         ((), ()) = aside => {}
     }
 }

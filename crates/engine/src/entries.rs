@@ -6,8 +6,8 @@ use bytes::Bytes;
 use journal::{Journal, JournalError, Nonce, Record, Slot};
 use state::{DecodeError, Entry, Level};
 
-use crate::fault::OpenError;
-use crate::replicas::{NEWER, check};
+use crate::error::{NEWER, OpenError};
+use crate::replication::check;
 
 /// How often a journal that does not answer is asked, and the pause in between, doubled each time up to
 /// the longest: about six seconds.

@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use state::{Command, MemberId, Outcome, State};
 use tokio::sync::{Notify, oneshot};
 
-use crate::course::Followed;
-use crate::fault::Fault;
+use crate::error::EngineError;
+use crate::timing::Followed;
 
 /// How the sender of a command learns what it came to.
-pub(crate) type ReplyTo = oneshot::Sender<Result<Outcome, Fault>>;
+pub(crate) type ReplyTo = oneshot::Sender<Result<Outcome, EngineError>>;
 
 /// A question about the machine that only its owner can answer.
 pub(crate) type Question = Box<dyn FnOnce(&State) + Send>;
@@ -116,20 +116,20 @@ impl Inbox {
         command: Command,
         now: Duration,
         followed: Option<Arc<Followed>>,
-    ) -> Result<oneshot::Receiver<Result<Outcome, Fault>>, Fault> {
+    ) -> Result<oneshot::Receiver<Result<Outcome, EngineError>>, EngineError> {
         let size = command.size();
         let (reply, outcome) = oneshot::channel();
         let waiter = Some(Waiter { reply, since: now, followed });
         {
             let mut waiting = self.waiting.lock();
             if self.is_closed() {
-                return Err(Fault::Stopped);
+                return Err(EngineError::Stopped);
             }
             // One command may be larger than the limit, if it is alone.
             let taken = waiting.accepted;
             let large = taken.commands > 0 && taken.bytes.saturating_add(size) > self.limit.bytes;
             if taken.commands >= self.limit.commands || large {
-                return Err(Fault::TooManyRequests);
+                return Err(EngineError::TooManyRequests);
             }
             waiting.accepted.add(Load::one(size));
             assert!(waiting.accepted.commands <= self.limit.commands, "the inbox is bounded");
@@ -141,14 +141,14 @@ impl Inbox {
     }
 
     /// Adds a question, answered between two batches.
-    pub(crate) fn ask(&self, question: Question) -> Result<(), Fault> {
+    pub(crate) fn ask(&self, question: Question) -> Result<(), EngineError> {
         {
             let mut waiting = self.waiting.lock();
             if self.is_closed() {
-                return Err(Fault::Stopped);
+                return Err(EngineError::Stopped);
             }
             if waiting.questions.len() >= self.limit.commands {
-                return Err(Fault::TooManyRequests);
+                return Err(EngineError::TooManyRequests);
             }
             waiting.questions.push_back(question);
         }

@@ -2,38 +2,38 @@
 //!
 //! Knows no network: gRPC is an adapter of this crate's [`Engine`].
 
-mod archive;
+mod append;
 mod backlog;
 pub mod check;
+mod checkpoint;
 mod clock;
 mod compactor;
-mod course;
 mod engine;
 mod entries;
-mod errands;
+mod error;
 pub mod etcd;
-mod fault;
 mod inbox;
 mod lease;
 mod observer;
-mod offer;
 mod options;
 mod quota;
 mod recover;
 pub mod repair;
-pub mod replicas;
+pub mod replication;
 pub mod restore;
 mod setback;
 mod shared;
-mod vitals;
+mod spawner;
+mod status;
+mod timing;
 pub mod watch;
 mod writer;
 
 pub use clock::{Clock, SystemClock};
-pub use course::Course;
 pub use engine::{Engine, LeaseStatus, Tasks, run};
-pub use errands::{Errands, Threads};
-pub use fault::{Fault, OpenError};
+pub use error::{EngineError, OpenError};
 pub use observer::{Applied, Checkpointed, Observer};
 pub use options::{AutoCompaction, Options, Parts};
-pub use vitals::{Ending, Status};
+pub use spawner::{Spawner, Threads};
+pub use status::{Status, StopReason};
+pub use timing::CommitTimes;

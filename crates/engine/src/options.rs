@@ -8,9 +8,9 @@ use journal::Journal;
 use state::{Level, MemberId};
 
 use crate::clock::Clock;
-use crate::errands::Errands;
 use crate::observer::Observer;
-use crate::replicas::Replicas;
+use crate::replication::ClusterOptions;
+use crate::spawner::Spawner;
 
 /// What an engine is made of: everything that touches the world is handed in.
 pub struct Parts {
@@ -21,11 +21,11 @@ pub struct Parts {
     /// What time it is.
     pub clock: Arc<dyn Clock>,
     /// Who does what takes its time.
-    pub errands: Arc<dyn Errands>,
+    pub spawner: Arc<dyn Spawner>,
     /// Who we are, if nobody shares the journal; the journal knows better if somebody does.
     pub member: MemberId,
     /// What makes us one of many; `None` if the journal is ours alone.
-    pub replicas: Option<Replicas>,
+    pub cluster: Option<ClusterOptions>,
     /// Who measures; `()` is nobody.
     pub observer: Arc<dyn Observer>,
     /// Limits and habits.

@@ -8,12 +8,12 @@ use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, Position, Reply, State};
 
-use crate::archive::{self, Written};
+use crate::append::{AppendOutcome, append_until_known, random_nonce};
+use crate::checkpoint::{self, Written};
 use crate::clock::{Clock, timestamp};
 use crate::entries::{decode, read, tail};
-use crate::fault::OpenError;
-use crate::offer::{Settled, draw_nonce, settle};
-use crate::replicas::check;
+use crate::error::OpenError;
+use crate::replication::check;
 
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 8 << 20;
@@ -48,9 +48,9 @@ pub(crate) async fn recover(
             Err(OpenError::Journal(JournalError::Trimmed { .. })) if overtaken(folder, begun) => {}
             Err(OpenError::Journal(JournalError::Trimmed { .. }))
                 if let (Some(objects), Some(folder)) = (objects, folder)
-                    && archive::fetch(objects, folder, begun).await? => {}
+                    && checkpoint::fetch(objects, folder, begun).await? => {}
             Err(OpenError::Journal(JournalError::Trimmed { first })) if objects.is_some() => {
-                return Err(archive::unreachable(first, begun));
+                return Err(checkpoint::unreachable(first, begun));
             }
             done => return done,
         }
@@ -63,7 +63,7 @@ async fn compare(
     folder: Option<&Path>,
     checkpoint: Position,
 ) -> Result<(), OpenError> {
-    let applied = folder.and_then(archive::read_applied);
+    let applied = folder.and_then(checkpoint::read_applied);
     let checkpoint = Mark { slot: Slot(checkpoint.0), nonce: None };
     let mut marks: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
     marks.sort_by_key(|mark| mark.slot);
@@ -75,8 +75,8 @@ async fn compare(
 }
 
 fn overtaken(folder: Option<&Path>, begun: Position) -> bool {
-    let newest = folder.and_then(|folder| archive::newest(folder).ok().flatten());
-    newest.and_then(|path| archive::position_of(&path)).is_some_and(|newest| newest > begun)
+    let newest = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten());
+    newest.and_then(|path| checkpoint::position_of(&path)).is_some_and(|newest| newest > begun)
 }
 
 /// Hears each entry that was applied, and what became of the state.
@@ -131,12 +131,12 @@ pub(crate) async fn replay(
 fn from_checkpoint(folder: Option<&Path>) -> Result<(State, Written), OpenError> {
     let Some(folder) = folder else { return Ok((State::new(), Written::default())) };
     let failed = |error| OpenError::Io(format!("cannot list {}: {error}", folder.display()));
-    let Some(path) = archive::newest(folder).map_err(failed)? else {
+    let Some(path) = checkpoint::newest(folder).map_err(failed)? else {
         return Ok((State::new(), Written::default()));
     };
     let file = path.metadata().map_err(failed)?;
     let at = file.modified().ok().map(timestamp);
-    let state = archive::read(&path)?;
+    let state = checkpoint::read(&path)?;
     let written =
         Written { position: state.position(), bytes: file.len(), at, ..Written::default() };
     Ok((state, written))
@@ -155,20 +155,24 @@ pub(crate) async fn claim(
         let commands = vec![Command::Claim { epoch, member }];
         let entry =
             Entry { epoch: state.epoch(), clock: clock.wall(), commands, origins: Vec::new() };
-        match settle(Arc::clone(journal), (slot, draw_nonce()), entry.encode(), own).await {
-            Settled::Won => {
+        match append_until_known(Arc::clone(journal), (slot, random_nonce()), entry.encode(), own)
+            .await
+        {
+            AppendOutcome::Committed => {
                 let outcomes = state.apply(Position(slot.0), &entry);
                 let granted = outcomes.first().map(|outcome| &outcome.result);
                 if matches!(granted, Some(Ok(Reply::Claim { granted: true }))) {
                     return Ok(epoch);
                 }
             }
-            Settled::Lost(theirs, _) => {
+            AppendOutcome::Lost(theirs, _) => {
                 state.apply(Position(slot.0), &theirs);
             }
-            Settled::Refused(why) => return Err(OpenError::Journal(why)),
-            Settled::Diverged(why) => return Err(JournalError::Diverged(why).into()),
-            Settled::Overtaken(why) | Settled::Failed(why) => return Err(OpenError::Entry(why)),
+            AppendOutcome::Refused(why) => return Err(OpenError::Journal(why)),
+            AppendOutcome::Diverged(why) => return Err(JournalError::Diverged(why).into()),
+            AppendOutcome::Overtaken(why) | AppendOutcome::Failed(why) => {
+                return Err(OpenError::Entry(why));
+            }
         }
     }
 }

@@ -13,9 +13,9 @@ use futures::future::join_all;
 use journal::{Journal, Objects, Slot};
 use state::{Entry, Level, Position, Revision, State, Timestamp, View};
 
-use crate::archive::{self, PRESERVED};
+use crate::append::{AppendOutcome, append_until_known, random_nonce};
+use crate::checkpoint::{self, PRESERVED};
 use crate::entries::tail;
-use crate::offer::{Settled, draw_nonce, settle};
 use crate::recover;
 use crate::restore::Unusable;
 
@@ -134,7 +134,7 @@ impl Repair {
     /// # Errors
     /// [`Unusable`] if a member is at work, or the database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, Unusable> {
-        let known = archive::read_applied(&self.folder).map_or(0, |mark| mark.slot.0);
+        let known = checkpoint::read_applied(&self.folder).map_or(0, |mark| mark.slot.0);
         let newest = self.member.revision().max(self.database.revision());
         let last = self.member.position().0.max(known) + MARGIN;
         let free = tail(&*self.journal).await?;
@@ -153,10 +153,10 @@ impl Repair {
             let slots = (from..=last).take(AT_ONCE).map(Slot);
             let fill = |slot| {
                 let (journal, body) = (Arc::clone(&self.journal), nothing.encode());
-                settle(journal, (slot, draw_nonce()), body, self.own)
+                append_until_known(journal, (slot, random_nonce()), body, self.own)
             };
             for settled in join_all(slots.map(fill)).await {
-                if !matches!(settled, Settled::Won) {
+                if !matches!(settled, AppendOutcome::Committed) {
                     return Err(Unusable(
                         "the journal takes no entries, or a member is at work: stop all members"
                             .to_owned(),
@@ -168,9 +168,11 @@ impl Repair {
             state.apply(Position(position), &nothing);
         }
         let by = newest.0.saturating_sub(state.revision().0).unsigned_abs() + JUMP;
-        state.bump(by).map_err(|error| Unusable(error.to_string()))?;
+        state.bump_revision(by).map_err(|error| Unusable(error.to_string()))?;
         let scratch = self.folder.join(SCRATCH);
-        let done = archive::replace(&scratch, &state.image(), &*self.journal, &*self.objects).await;
+        let done =
+            checkpoint::replace(&scratch, &state.checkpoint(), &*self.journal, &*self.objects)
+                .await;
         clear(&scratch)?;
         done.map_err(Unusable)?;
         Ok(Repaired { position: state.position(), revision: state.revision() })
@@ -182,16 +184,16 @@ fn newest_of(folder: &Path) -> Result<State, Unusable> {
     let folders = [folder.join(PRESERVED), folder.to_path_buf()];
     let mut found = Vec::new();
     for folder in folders {
-        found.extend(archive::newest(&folder).map_err(|error| Unusable::io(&folder, &error))?);
+        found.extend(checkpoint::newest(&folder).map_err(|error| Unusable::io(&folder, &error))?);
     }
-    let newest = found.into_iter().max_by_key(|path| archive::position_of(path));
+    let newest = found.into_iter().max_by_key(|path| checkpoint::position_of(path));
     let newest = newest.ok_or_else(|| {
         Unusable(format!(
             "{} holds no state of a member: name another --data-dir",
             folder.display()
         ))
     })?;
-    Ok(archive::read(&newest)?)
+    Ok(checkpoint::read(&newest)?)
 }
 
 fn clear(folder: &Path) -> Result<(), Unusable> {

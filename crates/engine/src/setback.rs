@@ -8,11 +8,11 @@ use futures::{FutureExt, StreamExt};
 use journal::{JournalError, Record, Slot};
 use state::{Command, Entry, Origin};
 
-use crate::fault::Fault;
+use crate::append::{AppendOutcome, Offer, append_until_known, random_nonce};
+use crate::error::EngineError;
 use crate::inbox::{Handed, Load};
-use crate::offer::{Offer, Settled, draw_nonce, settle};
-use crate::replicas::Role;
-use crate::vitals::Ending;
+use crate::replication::Role;
+use crate::status::StopReason;
 use crate::writer::Writer;
 
 /// How long to wait before a gap in a full journal is tried again.
@@ -51,7 +51,7 @@ impl Writer {
     /// ourselves may no longer be right and is judged anew.
     pub(crate) fn offer_again(&mut self, offer: Offer) {
         self.backlog.settle(offer.load);
-        let still_ours = self.role == Role::Writer && offer.entry.epoch == self.state.epoch();
+        let still_ours = self.role == Role::Leader && offer.entry.epoch == self.state.epoch();
         let mut origins = offer.entry.origins.into_iter().flat_map(handed).peekable();
         let mut own = Vec::new();
         let commands = offer.entry.commands.into_iter().zip(offer.waiters).enumerate();
@@ -78,12 +78,12 @@ impl Writer {
             tracing::error!(%slot, error = %why, "left-out" = left_out, "the journal refused a batch");
         }
         let Some(fault) = passing(why) else {
-            return self.give_up(offer, Ending::Failed, why.to_string());
+            return self.give_up(offer, StopReason::Failed, why.to_string());
         };
         let mut refused = vec![offer];
         // Those behind it may have been refused as well, and then there is no gap.
         while let Some(Some(next)) = self.in_flight.next().now_or_never() {
-            if !matches!(&next, Settled::Refused(why) if passing(why).is_some()) {
+            if !matches!(&next, AppendOutcome::Refused(why) if passing(why).is_some()) {
                 self.in_flight.push_front(futures::future::ready(next).boxed());
                 break;
             }
@@ -109,9 +109,10 @@ impl Writer {
         let clock = self.shared.clock.wall();
         let epoch = self.state.epoch();
         let entry = Entry { epoch, clock, commands: Vec::new(), origins: Vec::new() };
-        let (nonce, body) = (draw_nonce(), entry.encode());
+        let (nonce, body) = (random_nonce(), entry.encode());
         let own = self.shared.options.level;
-        let settle = settle(Arc::clone(&self.journal), (slot, nonce), body.clone(), own);
+        let settle =
+            append_until_known(Arc::clone(&self.journal), (slot, nonce), body.clone(), own);
         let later = async move {
             tokio::time::sleep(FULL_PAUSE).await;
             settle.await
@@ -122,19 +123,19 @@ impl Writer {
         self.offers.push_front(Offer { slot, nonce, entry, waiters, load, body, since });
     }
 
-    fn end(&mut self, ending: Ending) {
+    fn end(&mut self, ending: StopReason) {
         self.ended = true;
-        self.shared.status.lock().ending.get_or_insert(ending);
+        self.shared.status.lock().stop_reason.get_or_insert(ending);
         self.shared.inbox.close();
     }
 
     /// We cannot go on: answer everybody, and end.
-    pub(crate) fn stop_for(&mut self, ending: Ending, why: String) {
-        if ending != Ending::Removed {
+    pub(crate) fn stop_for(&mut self, ending: StopReason, why: String) {
+        if ending != StopReason::Removed {
             tracing::error!(error = %why, "this replica stops");
         }
         self.end(ending);
-        let fault = Fault::Unavailable(why);
+        let fault = EngineError::Unavailable(why);
         if let Some(replica) = &mut self.replica {
             for sent in std::mem::take(&mut replica.sent).into_values() {
                 if let Some(waiter) = sent.waiter {
@@ -158,20 +159,20 @@ impl Writer {
             "the journal's database has lost entries: {why}. This member has applied all up to slot {slot} \
              (revision {revision})"
         );
-        let fault = Fault::Unavailable(why.clone());
+        let fault = EngineError::Unavailable(why.clone());
         // Before anything else: readers do not wait for this loop.
         self.shared.diverged.get_or_init(|| why.clone());
         self.fail_all(&fault);
-        self.archivist.remember(self.last);
-        self.stop_for(Ending::Diverged, why);
+        self.checkpointer.remember(self.last);
+        self.stop_for(StopReason::Diverged, why);
     }
 
     /// The journal will take nothing more from us: answer everybody, and end.
-    pub(crate) fn give_up(&mut self, offer: Offer, ending: Ending, why: String) {
+    pub(crate) fn give_up(&mut self, offer: Offer, ending: StopReason, why: String) {
         tracing::error!(error = %why, "stopping, since the journal takes no more entries");
         self.end(ending);
         self.offers.push_front(offer);
-        self.fail_all(&Fault::Unavailable(why));
+        self.fail_all(&EngineError::Unavailable(why));
     }
 
     /// We are to stop, and the journal does not say what became of the last entries. They may still become
@@ -182,13 +183,13 @@ impl Writer {
         if let Some(replica) = &mut self.replica {
             replica.sent.clear();
         }
-        self.fail_all(&Fault::Unavailable(
+        self.fail_all(&EngineError::Unavailable(
             "the server stopped before the outcome was known".to_owned(),
         ));
     }
 
     /// Answers everybody who waits for the journal, and waits for it no more.
-    fn fail_all(&mut self, fault: &Fault) {
+    fn fail_all(&mut self, fault: &EngineError) {
         self.in_flight = FuturesOrdered::new();
         while let Some(mut offer) = self.offers.pop_front() {
             offer.fail(fault);
@@ -218,10 +219,10 @@ fn handed(origin: Origin) -> impl Iterator<Item = (usize, Handed)> {
 }
 
 /// What to tell clients when the journal may take the next batch all the same.
-fn passing(why: &JournalError) -> Option<Fault> {
+fn passing(why: &JournalError) -> Option<EngineError> {
     match why {
-        JournalError::Full(_) => Some(Fault::NoSpace),
-        JournalError::Unavailable(why) => Some(Fault::Unavailable(why.clone())),
+        JournalError::Full(_) => Some(EngineError::NoSpace),
+        JournalError::Unavailable(why) => Some(EngineError::Unavailable(why.clone())),
         _ => None,
     }
 }

@@ -8,13 +8,13 @@ use state::{Auth, Command, Identity, View};
 use tokio::sync::watch;
 
 use crate::clock::Clock;
-use crate::errands::Errands;
 use crate::inbox::Inbox;
 use crate::lease::LeaseClock;
 use crate::observer::Observer;
 use crate::options::Options;
-use crate::replicas::SharedReplicas;
-use crate::vitals::Status;
+use crate::replication::SharedReplicas;
+use crate::spawner::Spawner;
+use crate::status::Status;
 
 /// See the module.
 pub(crate) struct Shared {
@@ -34,7 +34,7 @@ pub(crate) struct Shared {
     /// If others share the journal.
     pub(crate) replicas: Option<Arc<SharedReplicas>>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) errands: Arc<dyn Errands>,
+    pub(crate) spawner: Arc<dyn Spawner>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) options: Options,
 }

@@ -17,17 +17,17 @@ use state::{Command, Entry, Epoch, Outcome, Position, Reply, State};
 use tokio::sync::broadcast;
 use tokio::time::MissedTickBehavior;
 
-use crate::archive::{Archivist, Written};
+use crate::append::{AppendOutcome, Offer, append_until_known, random_nonce};
 use crate::backlog::{Backlog, Batch, is_compaction};
+use crate::checkpoint::{Checkpointer, Written};
 use crate::entries::Stored;
 use crate::inbox::Question;
 use crate::observer::{Applied, Checkpointed};
-use crate::offer::{Offer, Settled, draw_nonce, settle};
 use crate::quota::Quota;
-use crate::replicas::{KEPT, PULSE, Replica, Role, has_another_writer};
+use crate::replication::{KEPT, PULSE, Replica, Role, has_another_writer};
 use crate::setback::Refusals;
 use crate::shared::Shared;
-use crate::vitals::Ending;
+use crate::status::StopReason;
 use crate::watch::Hub;
 
 /// How often leases, time-outs and quota are looked at (etcd: 500 ms).
@@ -44,7 +44,7 @@ pub(crate) struct Writer {
     pub(crate) state: State,
     pub(crate) shared: Arc<Shared>,
     pub(crate) journal: Arc<dyn Journal>,
-    pub(crate) archivist: Archivist,
+    pub(crate) checkpointer: Checkpointer,
     hub: Hub,
     pub(crate) quota: Quota,
     /// What we are to those we share the journal with; alone we are its writer until somebody takes it.
@@ -54,7 +54,7 @@ pub(crate) struct Writer {
     questions: VecDeque<Question>,
     /// One for each future of `in_flight`, by slot.
     pub(crate) offers: VecDeque<Offer>,
-    pub(crate) in_flight: FuturesOrdered<BoxFuture<'static, Settled>>,
+    pub(crate) in_flight: FuturesOrdered<BoxFuture<'static, AppendOutcome>>,
     pub(crate) next_slot: Slot,
     pub(crate) refusals: Refusals,
     /// Leases are due: their end goes before all else.
@@ -76,7 +76,7 @@ impl Writer {
         state: State,
         shared: Arc<Shared>,
         journal: Arc<dyn Journal>,
-        archivist: Archivist,
+        checkpointer: Checkpointer,
         hub: Hub,
         replica: Option<Replica>,
     ) -> Self {
@@ -84,13 +84,13 @@ impl Writer {
         let quota = Quota::new(shared.options.quota);
         let role = match &replica {
             Some(replica) if has_another_writer(&state, replica.me) => Role::Follower,
-            _ => Role::Writer,
+            _ => Role::Leader,
         };
         Self {
             state,
             shared,
             journal,
-            archivist,
+            checkpointer,
             hub,
             quota,
             role,
@@ -131,7 +131,7 @@ impl Writer {
                 biased;
                 _ = tick.tick() => self.tick(),
                 _ = pulse.tick(), if self.replica.is_some() => self.pulse(),
-                done = self.archivist.finished() => self.archived(done),
+                done = self.checkpointer.finished() => self.archived(done),
                 Some(settled) = self.in_flight.next() => self.settled(settled).await,
                 mail = Replica::next(&mut self.replica) => self.receive(mail),
                 () = shared.inbox.filled() => {}
@@ -139,16 +139,16 @@ impl Writer {
             }
         }
         self.say_goodbye();
-        self.archivist.remember(self.last);
-        self.archivist.abandon().await;
+        self.checkpointer.remember(self.last);
+        self.checkpointer.abandon().await;
         if self.shared.diverged.get().is_some() {
-            self.archivist.preserve(&self.state);
+            self.checkpointer.preserve(&self.state);
         }
     }
 
     /// What is due before anything else: a replica that is the writer from the start says so.
     fn begin(&mut self) {
-        if let (Some(replica), Role::Writer) = (&self.replica, self.role) {
+        if let (Some(replica), Role::Leader) = (&self.replica, self.role) {
             *replica.shared.told.lock() = Some(broadcast::channel(KEPT).0);
         }
         self.observe();
@@ -189,7 +189,7 @@ impl Writer {
         }
         let idle = self.offers.is_empty();
         if self.is_holding_back() {
-            if self.role != Role::Writer {
+            if self.role != Role::Leader {
                 self.fetch();
             }
             return;
@@ -197,19 +197,19 @@ impl Writer {
         match self.role {
             Role::Follower => self.hand_over_backlog(),
             // Alone, we take the journal back when there is something to write.
-            Role::Claiming if idle && (self.replica.is_some() || !self.backlog.is_empty()) => {
+            Role::Candidate if idle && (self.replica.is_some() || !self.backlog.is_empty()) => {
                 let member = self.shared.status.lock().member;
                 let epoch = Epoch(self.state.epoch().0 + 1);
                 self.offer_alone(Command::Claim { epoch, member });
             }
-            Role::Claiming => {}
-            Role::Writer => match self.handing_claim().or_else(|| self.level_raise()) {
+            Role::Candidate => {}
+            Role::Leader => match self.handing_claim().or_else(|| self.level_raise()) {
                 Some(command) if self.is_at_the_tail() => self.offer_alone(command),
                 Some(_) => {}
                 None if self.offer_ends() => {}
                 None => self.fill_pipeline(self.shared.options.max_in_flight),
             },
-            Role::Guest => {
+            Role::Detached => {
                 self.fill_pipeline(1);
                 if self.offers.is_empty() && self.owes_a_sign(self.shared.clock.monotonic()) {
                     self.offer_nothing();
@@ -243,7 +243,7 @@ impl Writer {
     fn put_back(&mut self, entry: Entry, batch: Batch) {
         let (slot, since) = (self.next_slot, self.shared.clock.monotonic());
         let Batch { waiters, load, .. } = batch;
-        let (nonce, body) = (draw_nonce(), Bytes::new());
+        let (nonce, body) = (random_nonce(), Bytes::new());
         self.offer_again(Offer { slot, nonce, entry, waiters, load, body, since });
     }
 
@@ -280,8 +280,9 @@ impl Writer {
         self.publish_next_offer();
         let body = entry.encode();
         let since = self.shared.clock.monotonic();
-        let (own, nonce) = (self.shared.options.level, draw_nonce());
-        let mut settle = settle(Arc::clone(&self.journal), (slot, nonce), body.clone(), own);
+        let (own, nonce) = (self.shared.options.level, random_nonce());
+        let mut settle =
+            append_until_known(Arc::clone(&self.journal), (slot, nonce), body.clone(), own);
         // Polled at once, and not only when we come round: until then nothing has been asked of the journal.
         let settle = match (&mut settle).now_or_never() {
             Some(settled) => futures::future::ready(settled).boxed(),
@@ -292,13 +293,13 @@ impl Writer {
         self.offers.push_back(Offer { slot, nonce, entry, waiters, load, body, since });
     }
 
-    async fn settled(&mut self, settled: Settled) {
+    async fn settled(&mut self, settled: AppendOutcome) {
         let Some(offer) = self.offers.pop_front() else { return };
         self.learnt = self.shared.clock.monotonic();
         match settled {
-            Settled::Won => {
+            AppendOutcome::Committed => {
                 // The next batch goes out before this one is applied: the journal never waits for us.
-                if self.role == Role::Writer {
+                if self.role == Role::Leader {
                     self.take_requests();
                     self.offer_batches();
                 }
@@ -308,11 +309,11 @@ impl Writer {
                 }
                 self.won(offer);
             }
-            Settled::Lost(entry, record) => self.lost(offer, &entry, &record),
-            Settled::Refused(why) => self.refused(offer, &why),
-            Settled::Overtaken(why) => self.give_up(offer, Ending::Overtaken, why),
-            Settled::Failed(why) => self.give_up(offer, Ending::Failed, why),
-            Settled::Diverged(why) => {
+            AppendOutcome::Lost(entry, record) => self.lost(offer, &entry, &record),
+            AppendOutcome::Refused(why) => self.refused(offer, &why),
+            AppendOutcome::Overtaken(why) => self.give_up(offer, StopReason::Overtaken, why),
+            AppendOutcome::Failed(why) => self.give_up(offer, StopReason::Failed, why),
+            AppendOutcome::Diverged(why) => {
                 self.offers.push_front(offer);
                 self.diverged(&why);
             }
@@ -350,8 +351,8 @@ impl Writer {
             teller.tell();
         }
         self.maintain();
-        let is_writer = self.role == Role::Writer;
-        self.archivist.consider(&self.state, self.shared.clock.monotonic(), is_writer);
+        let is_writer = self.role == Role::Leader;
+        self.checkpointer.consider(&self.state, self.shared.clock.monotonic(), is_writer);
     }
 
     /// Takes an entry that is durable, ours or another's, and shows what came of it.
@@ -364,7 +365,7 @@ impl Writer {
         let position = Position(stored.slot.0);
         let (bytes, ours) = (stored.body.len() as u64, append.is_some());
         let epoch = self.state.epoch();
-        self.archivist.appended(bytes);
+        self.checkpointer.appended(bytes);
         if !ours {
             self.teller(stored).tell();
         }
@@ -385,7 +386,7 @@ impl Writer {
             status.committed += outcomes.len() as u64;
             status.appended_bytes += bytes;
             status.observe(&self.state, lost);
-            status.leases = self.state.lease_count();
+            status.leases = self.state.leases().count();
             status.pending = self.pending();
             assert!(status.applied <= status.durable, "applied never runs ahead of durable");
         }
@@ -409,7 +410,7 @@ impl Writer {
             self.epoch_changed(ours);
         } else if !ours {
             self.met_another();
-        } else if self.role == Role::Claiming && self.replica.is_some() {
+        } else if self.role == Role::Candidate && self.replica.is_some() {
             // The claim did not count: we may not be the writer.
             self.role = Role::Follower;
         }
@@ -482,13 +483,13 @@ impl Writer {
     fn tick(&mut self) {
         let now = self.shared.clock.monotonic();
         // Only the writer proposes the end of a lease.
-        self.ends_due = self.role == Role::Writer && self.shared.leases.is_due(now);
+        self.ends_due = self.role == Role::Leader && self.shared.leases.is_due(now);
         let patience = self.shared.options.request_timeout;
         self.offers.iter_mut().for_each(|offer| offer.expire(now, patience));
         self.backlog.expire(now, patience);
         self.relieve();
-        self.archivist.consider(&self.state, now, self.role == Role::Writer);
-        self.archivist.follow(self.last, now);
+        self.checkpointer.consider(&self.state, now, self.role == Role::Leader);
+        self.checkpointer.follow(self.last, now);
         self.observe();
         if self.shared.inbox.is_closed() && !self.ended {
             let closed = *self.closed.get_or_insert(now);
@@ -500,7 +501,7 @@ impl Writer {
 
     /// Ends the NOSPACE alarm once there is room again.
     fn relieve(&mut self) {
-        if self.state.needs_maintenance() || self.role != Role::Writer {
+        if self.state.needs_maintenance() || self.role != Role::Leader {
             return;
         }
         if let Some(command) = self.quota.relief(&self.state) {

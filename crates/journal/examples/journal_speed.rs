@@ -51,7 +51,7 @@ fn run(dir: &Path, in_flight: u64) {
     block_on(async {
         let mut offers: FuturesUnordered<_> = (0..in_flight).map(|_| offer(&mut next)).collect();
         while let Some((outcome, since)) = offers.next().await {
-            assert!(matches!(outcome, Append::Won), "{outcome:?}");
+            assert!(matches!(outcome, Append::Committed), "{outcome:?}");
             times.push(since.elapsed());
             if start.elapsed() < FOR {
                 offers.push(offer(&mut next));

@@ -46,7 +46,7 @@ pub struct Record {
 #[derive(Debug)]
 pub enum Append {
     /// Our body is in the slot, durable, for ever.
-    Won,
+    Committed,
     /// Somebody else's body is in the slot. Read it, apply it, try the next slot.
     Lost,
     /// It may be there, may land later, or never. Offer the *same* body under the *same* nonce to
@@ -108,7 +108,7 @@ impl std::error::Error for JournalError {}
 pub trait Journal: Send + Sync + 'static {
     /// Creates `slot` with `body` if it is absent.
     ///
-    /// [`Append::Won`] is said only when the body, and every slot before it, is durable. An offer
+    /// [`Append::Committed`] is said only when the body, and every slot before it, is durable. An offer
     /// of the same nonce to a slot that holds it already is Won, not Lost. An offer beyond the
     /// first free slot waits for its predecessor, as long as that takes; when that one is Refused,
     /// those that wait behind it may be as well, or go on waiting. To a slot that was trimmed, an

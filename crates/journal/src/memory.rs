@@ -85,13 +85,13 @@ impl Log {
             Append::Unknown(JournalError::Trimmed { first: self.first() })
         } else if let Some(held) = self.at(slot) {
             known.note(slot, Some(held.nonce));
-            if held.nonce == nonce { Append::Won } else { Append::Lost }
+            if held.nonce == nonce { Append::Committed } else { Append::Lost }
         } else if let Some(successor) = &self.sealed {
             Append::Refused(JournalError::Sealed(successor.clone()))
         } else if slot == self.tail() {
             self.records.push_back(record);
             known.note(slot, Some(nonce));
-            Append::Won
+            Append::Committed
         } else if self.waiters < MAX_WAITING {
             self.waiters += 1;
             self.waiting.entry(slot).or_default().push(Offer { record, known, reply });

@@ -24,21 +24,21 @@ fn holds(journal: &Faulty<MemoryJournal>) -> bool {
 #[test]
 fn written_and_told() {
     let journal = faulty(Happens::Written, Reported::Truth);
-    assert!(matches!(offer(&journal), Append::Won) && holds(&journal));
+    assert!(matches!(offer(&journal), Append::Committed) && holds(&journal));
 }
 
 #[test]
 fn written_and_unknown() {
     let journal = faulty(Happens::Written, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)) && holds(&journal));
-    assert!(matches!(offer(&journal), Append::Won), "the same nonce settles it");
+    assert!(matches!(offer(&journal), Append::Committed), "the same nonce settles it");
 }
 
 #[test]
 fn not_written_and_unknown() {
     let journal = faulty(Happens::NotWritten, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)) && !holds(&journal));
-    assert!(matches!(offer(&journal), Append::Won) && holds(&journal));
+    assert!(matches!(offer(&journal), Append::Committed) && holds(&journal));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn an_offer_held_up_loses_to_a_rival() {
     let journal = faulty(Happens::WrittenLater { after: 2 }, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)));
     let rival = block_on(journal.append(ONE, Nonce(2), Bytes::new()));
-    assert!(matches!(rival, Append::Won));
+    assert!(matches!(rival, Append::Committed));
     journal.heal();
     assert!(matches!(offer(&journal), Append::Lost));
 }

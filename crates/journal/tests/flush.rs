@@ -19,7 +19,7 @@ fn every_flush_is_told_before_the_answer() {
     for slot in 1..=3 {
         let body = Bytes::from(vec![b'x'; slot as usize]);
         let append = block_on(journal.append(Slot(slot), Nonce(slot.into()), body.clone()));
-        assert!(matches!(append, Append::Won), "slot {slot}: {append:?}");
+        assert!(matches!(append, Append::Committed), "slot {slot}: {append:?}");
         let told = told.lock().expect("no poison");
         let records: usize = told.iter().map(|flush| flush.records).sum();
         let last = told.last().expect("a flush");

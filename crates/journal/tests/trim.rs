@@ -75,7 +75,7 @@ fn a_file_that_could_not_be_removed_goes_before_those_behind_it() {
         for slot in 1..=30 {
             let body = Bytes::from(vec![7; 6 << 10]);
             let done = block_on(journal.append(Slot(slot), Nonce(slot.into()), body));
-            assert!(matches!(done, Append::Won), "{slot}: {done:?}");
+            assert!(matches!(done, Append::Committed), "{slot}: {done:?}");
         }
         let once = if at_sync { &disk.sync } else { &disk.removal };
         once.store(true, Ordering::Relaxed);

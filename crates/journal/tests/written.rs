@@ -30,7 +30,7 @@ fn a_small_append_writes_few_blocks() {
         let before = written();
         for slot in next..next + RECORDS {
             let append = block_on(journal.append(Slot(slot), Nonce(slot.into()), body(slot)));
-            assert!(matches!(append, Append::Won), "slot {slot}: {append:?}");
+            assert!(matches!(append, Append::Committed), "slot {slot}: {append:?}");
             let from = slot.saturating_sub(20).max(1);
             let found = block_on(journal.read(Slot(from), 1 << 20)).expect("read");
             assert_eq!(found.len() as u64, slot + 1 - from);

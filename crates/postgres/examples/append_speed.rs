@@ -94,7 +94,7 @@ async fn appends(url: &str, period: Duration, bytes: usize, depth: usize) -> Res
             next += 1;
         }
         match flying.next().await {
-            Some((Append::Won, elapsed)) => took.push(elapsed),
+            Some((Append::Committed, elapsed)) => took.push(elapsed),
             outcome => return Err(format!("{outcome:?}").into()),
         }
     }
@@ -149,7 +149,7 @@ async fn flat(url: &str, entries: u64) -> Result<(), Failed> {
                 continue;
             }
             match flying.next().await {
-                Some((Append::Won, elapsed)) => took.push(elapsed),
+                Some((Append::Committed, elapsed)) => took.push(elapsed),
                 outcome => return Err(format!("{outcome:?}").into()),
             }
         }

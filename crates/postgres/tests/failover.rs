@@ -51,12 +51,12 @@ async fn a_standby_that_lacks_entries_is_noticed_by_all_who_know_them() {
     let Some(pair) = Pair::start() else { return };
     let [writer, reader, behind] = [open(&pair).await, open(&pair).await, open(&pair).await];
     for slot in 1..=6 {
-        assert!(matches!(append(&writer, slot, slot.into()).await, Append::Won));
+        assert!(matches!(append(&writer, slot, slot.into()).await, Append::Committed));
     }
     assert_eq!(behind.read(Slot(1), 1 << 20).await.expect("read").len(), 6);
     pair.detach_standby();
     for slot in 7..=10 {
-        assert!(matches!(append(&writer, slot, slot.into()).await, Append::Won));
+        assert!(matches!(append(&writer, slot, slot.into()).await, Append::Committed));
     }
     assert_eq!(reader.read(Slot(1), 1 << 20).await.expect("read").len(), 10);
     pair.fail_over();
@@ -72,7 +72,7 @@ async fn a_standby_that_lacks_entries_is_noticed_by_all_who_know_them() {
     // A client that knows no lost entry goes on, and its history is not the one of a member that restarts.
     assert_eq!(tail(&behind).await, Ok(Slot(7)));
     for slot in 7..=12 {
-        assert!(matches!(append(&behind, slot, u128::from(slot) + 100).await, Append::Won));
+        assert!(matches!(append(&behind, slot, u128::from(slot) + 100).await, Append::Committed));
     }
     for (slot, nonce, same) in [(10, 10, false), (6, 6, true), (10, 110, true)] {
         let restarted = open(&pair).await;

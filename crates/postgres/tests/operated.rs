@@ -43,7 +43,7 @@ fn append(journal: &PostgresJournal, slot: u64, body: &[u8]) -> Append {
 
 /// Appends until the outcome is known.
 fn settle(journal: &PostgresJournal, slot: u64) {
-    until("the slot is ours", || matches!(append(journal, slot, b"body"), Append::Won));
+    until("the slot is ours", || matches!(append(journal, slot, b"body"), Append::Committed));
 }
 
 fn refusal(url: &str) -> Failure {
@@ -56,7 +56,7 @@ fn without_its_unique_index_a_table_is_not_written_to() {
     run("DROP SCHEMA IF EXISTS restored CASCADE; CREATE SCHEMA restored");
     let url = with("options=-c%20search_path%3Drestored");
     let journal = open_at(&url, options()).expect("open");
-    assert!(matches!(append(&journal, 1, b"body"), Append::Won));
+    assert!(matches!(append(&journal, 1, b"body"), Append::Committed));
     let table = "ALTER TABLE restored.meridian_journal";
     run(&format!("{table} DROP CONSTRAINT meridian_journal_pkey"));
     let outcome = append(&journal, 2, b"body");
@@ -121,7 +121,7 @@ fn a_server_whose_transaction_ids_run_out_warns_and_is_used() {
     let journal = open_at(&url, options()).expect("open");
     for slot in 1..=3 {
         let outcome = append(&journal, slot, b"body");
-        assert!(matches!(outcome, Append::Won), "{outcome:?}");
+        assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     }
     assert_eq!(block_on(journal.tail()), Ok(Slot(4)));
     assert_eq!(journal.stats().doubts(), 0);
@@ -300,7 +300,7 @@ fn an_idle_member_notices_lost_entries_with_its_next_read() {
             for slot in 4..=5 {
                 let body = Bytes::from_static(b"another history");
                 let outcome = block_on(other.append(Slot(slot), Nonce(100), body));
-                assert!(matches!(outcome, Append::Won), "{outcome:?}");
+                assert!(matches!(outcome, Append::Committed), "{outcome:?}");
             }
         }
         let seen = block_on(member.read(Slot(6), 100));
@@ -419,7 +419,7 @@ fn values_do_not_appear_in_the_log_of_the_server() {
     let _reset = Reset("log_min_duration_statement");
     let journal = open(options()).expect("open");
     let secret = name();
-    assert!(matches!(append(&journal, 1, secret.as_bytes()), Append::Won));
+    assert!(matches!(append(&journal, 1, secret.as_bytes()), Append::Committed));
     let logged = |text: &str| {
         let hex: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
         // The question is logged too, so it has them in two pieces.
@@ -455,7 +455,7 @@ fn values_do_not_appear_in_the_log_of_the_server() {
             run(advice);
         }
         let (journal, value) = (open_at(&plain, options()).expect("open"), name());
-        assert!(matches!(append(&journal, 1, value.as_bytes()), Append::Won));
+        assert!(matches!(append(&journal, 1, value.as_bytes()), Append::Committed));
         assert_eq!(logged(&value), !hidden);
     }
 }

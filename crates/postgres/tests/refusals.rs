@@ -96,7 +96,7 @@ fn a_role_without_rights_is_told_which_and_one_with_the_least_is_served() {
     let journal = open(&least, options()).expect("the least rights are enough");
     for slot in 1..=20 {
         let won = block_on(journal.append(Slot(slot), Nonce(slot.into()), vec![7; 9].into()));
-        assert!(matches!(won, Append::Won), "{won:?}");
+        assert!(matches!(won, Append::Committed), "{won:?}");
     }
     block_on(journal.trim(Slot(10))).expect("trim");
     assert_eq!(block_on(journal.tail()), Ok(Slot(21)));
@@ -286,5 +286,5 @@ fn a_client_certificate_opens_the_door() {
     );
     let journal = open(&ours, options()).expect("our certificate");
     let won = block_on(journal.append(Slot(1), Nonce(1), vec![1; 100_000].into()));
-    assert!(matches!(won, Append::Won), "{won:?}");
+    assert!(matches!(won, Append::Committed), "{won:?}");
 }

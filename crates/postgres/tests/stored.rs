@@ -30,7 +30,7 @@ fn a_log_of_version_1_opens_whole() {
     let read: Vec<_> = read.iter().map(|one| (one.slot.0, one.nonce, &*one.body)).collect();
     assert_eq!(read, [(2, Nonce(12), &b"second"[..]), (3, Nonce(13), b"a long body in parts")]);
     let append = |slot, nonce| block_on(journal.append(Slot(slot), Nonce(nonce), vec![1].into()));
-    assert!(matches!(append(3, 13), Append::Won));
+    assert!(matches!(append(3, 13), Append::Committed));
     assert!(matches!(append(4, 15), Append::Refused(JournalError::Sealed(_))));
 
     let object = objects::bytes(&journal, "checkpoint 1").expect("there");

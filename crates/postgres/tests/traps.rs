@@ -44,7 +44,7 @@ fn settle(journal: &PostgresJournal, slot: u64, nonce: u128) -> bool {
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(20) {
         match append(journal, slot, nonce) {
-            Append::Won => return true,
+            Append::Committed => return true,
             Append::Lost => return false,
             Append::Unknown(_) => std::thread::sleep(Duration::from_millis(20)),
             refused @ Append::Refused(_) => panic!("slot {slot}: {refused:?}"),
@@ -59,7 +59,7 @@ fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
     let options = options();
     let (journal, reader) = (open(options.clone()).expect("open"), open(options.clone()));
     let reader = reader.expect("open");
-    assert!(matches!(append(&journal, 1, 1), Append::Won));
+    assert!(matches!(append(&journal, 1, 1), Append::Committed));
     set("SET synchronous_standby_names = 'nobody'");
     let reset = Reset("synchronous_standby_names");
 
@@ -102,7 +102,7 @@ fn a_server_that_hangs_is_given_up_soon_and_the_append_settled() {
     // As it is for people: nothing but the log's name is said.
     let options = Options { log: name(), ..Options::default() };
     let journal = open_at(&through, options.clone()).expect("open");
-    assert!(matches!(append(&journal, 1, 1), Append::Won));
+    assert!(matches!(append(&journal, 1, 1), Append::Committed));
     proxy.set(Wire::QuestionsHeld);
     let began = Instant::now();
     assert!(settle(&journal, 2, 2), "it is ours, whichever of the two that were sent landed");
@@ -115,7 +115,7 @@ fn a_server_that_hangs_is_given_up_soon_and_the_append_settled() {
     proxy.set(Wire::Open);
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(rows(&options.log), 2);
-    assert!(matches!(append(&journal, 3, 3), Append::Won));
+    assert!(matches!(append(&journal, 3, 3), Append::Committed));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_server_that_takes_no_writes_any_more_decides_nothing() {
     let Some(_alone) = alone() else { return };
     let options = Options { deadline: Duration::from_secs(1), ..options() };
     let journal = open(options.clone()).expect("open");
-    assert!(matches!(append(&journal, 1, 1), Append::Won));
+    assert!(matches!(append(&journal, 1, 1), Append::Committed));
     set("SET default_transaction_read_only = on");
     let reset = Reset("default_transaction_read_only");
     for _ in 0..3 {
@@ -140,7 +140,7 @@ fn settings_that_change_are_seen_without_a_new_connection() {
     let Some(_alone) = alone() else { return };
     let options = Options { look_every: Duration::from_millis(200), ..options() };
     let journal = open(options).expect("open");
-    assert!(matches!(append(&journal, 1, 1), Append::Won));
+    assert!(matches!(append(&journal, 1, 1), Append::Committed));
     assert_eq!(journal.guarantee().level, Level::OneMachine);
     let reconnects = journal.stats().reconnects();
     set("SET synchronous_standby_names = 'nobody'");
@@ -300,7 +300,7 @@ fn a_row_that_was_changed_or_taken_away_is_damage() {
     let options = options();
     let journal = open(options.clone()).expect("open");
     let long = Bytes::from(vec![9; 3 << 20]);
-    assert!(matches!(block_on(journal.append(Slot(1), Nonce(1), long)), Append::Won));
+    assert!(matches!(block_on(journal.append(Slot(1), Nonce(1), long)), Append::Committed));
     for slot in 2..=4 {
         assert!(settle(&journal, slot, slot.into()));
     }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use engine::{Ending, Engine};
+use engine::{Engine, StopReason};
 use meridian::config::{self, Config, Invocation, Notice};
 use meridian::ctl::{check, cosmos, repair, restore, status};
 use meridian::observe::supervisor::Supervisor;
@@ -180,7 +180,7 @@ async fn member(config: &Config, signals: &mut Signals) -> Result<End, Failed> {
     };
     let Member { engine, tasks, parts, listeners, exporter, lock } = started;
     let exporting = exporter.map(|exporter| tokio::spawn(exporter.run()));
-    let Writing { ended, thread } = thread.run(tasks.writer);
+    let Writing { ended, thread } = thread.run(tasks.commit_loop);
     let watches = tokio::spawn(tasks.watches);
     let compactor = tokio::spawn(tasks.compactor);
     for listen in &config.listen_client_urls {
@@ -195,7 +195,7 @@ async fn member(config: &Config, signals: &mut Signals) -> Result<End, Failed> {
             signal = signals.end() => asked = Some(signal),
             _ = ended => {}
         }
-        if engine.status().ending != Some(Ending::Overtaken) {
+        if engine.status().stop_reason != Some(StopReason::Overtaken) {
             supervisor.stopping();
         }
         if asked.is_some() {
@@ -205,15 +205,15 @@ async fn member(config: &Config, signals: &mut Signals) -> Result<End, Failed> {
     let served = serve::serve(parts, listeners, shutdown).await;
     engine.stop();
     let joined = tokio::task::spawn_blocking(move || thread.join());
-    let end = match (joined.await, asked, engine.status().ending) {
+    let end = match (joined.await, asked, engine.status().stop_reason) {
         (Ok(Err(_)) | Err(_), ..) => Err("the writer's thread died".to_owned().into()),
-        (_, _, Some(Ending::Diverged)) => {
+        (_, _, Some(StopReason::Diverged)) => {
             let error = diverged(engine.diverged().unwrap_or("the journal has lost entries"));
             Err(Failed { error, exit_code: DIVERGED.into() })
         }
         (_, Some(signal), _) => Ok(End::Stopped(signal)),
-        (_, _, Some(Ending::Removed)) => Ok(End::Stopped("removed from the cluster")),
-        (_, _, Some(Ending::Overtaken)) => Ok(End::Overtaken),
+        (_, _, Some(StopReason::Removed)) => Ok(End::Stopped("removed from the cluster")),
+        (_, _, Some(StopReason::Overtaken)) => Ok(End::Overtaken),
         _ => Err("the writer ended: the journal takes no more entries".to_owned().into()),
     };
     watches.abort();
@@ -236,7 +236,7 @@ async fn hand_over(engine: &Engine) {
     }
     let handed = tokio::time::timeout(HANDING_OVER, async {
         loop {
-            match engine.hand_over(None).await {
+            match engine.cluster().transfer_leadership(None).await {
                 Ok(to) => return to,
                 // The others may be calling at this moment.
                 Err(error) => tracing::debug!(%error, "cannot hand over yet"),

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::grpc;
 use crate::http::Access;
 use crate::observe::process;
-use crate::peers::Attendant;
+use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Credentials;
 use accept::{Acceptor, Shared};
@@ -36,7 +36,7 @@ pub struct Parts {
     /// The services of one member.
     pub services: Services,
     /// Answers other members, if there may be any.
-    pub peers: Option<Attendant>,
+    pub peers: Option<PeerService>,
     /// Limits of a connection.
     pub settings: grpc::Settings,
     /// Who may ask for pages.

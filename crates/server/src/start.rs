@@ -153,9 +153,9 @@ pub async fn start(config: &Config, writer: Handle) -> Result<Member, NotStarted
         journal: opened.journal,
         checkpoints: Some(config.data_dir.join("checkpoints")),
         clock: Arc::new(SystemClock::new()),
-        errands: Arc::new(Threads),
+        spawner: Arc::new(Threads),
         member: MemberId(ids.member_id),
-        replicas: replica.as_ref().zip(opened.objects).map(|(of, objects)| {
+        cluster: replica.as_ref().zip(opened.objects).map(|(of, objects)| {
             replicas::parts(config, of.member, objects, &metrics.peers, peer_credentials)
         }),
         observer: Arc::<StoreMetrics>::clone(&metrics.store),

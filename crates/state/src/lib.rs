@@ -20,7 +20,6 @@ mod codec;
 mod command;
 mod digest;
 mod entry;
-mod former_names;
 mod ids;
 mod import;
 mod keyspace;
@@ -46,7 +45,6 @@ pub use command::{
 };
 pub use digest::Digest;
 pub use entry::EntryWriter;
-pub use former_names::{Image, ImageError, ImageLoader};
 pub use ids::{AuthRevision, Epoch, LeaseId, MemberId, ModRevision, Position, Revision, Timestamp};
 pub use import::{Import, ImportError, ImportedAuth, ImportedUser};
 pub use lease::{Lease, Leases, MAX_LEASE_TTL};

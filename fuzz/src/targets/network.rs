@@ -50,9 +50,9 @@ impl Store {
             journal: Arc::new(MemoryJournal::default()),
             checkpoints: None,
             clock: Arc::new(SystemClock::new()),
-            errands: Arc::new(Threads),
+            spawner: Arc::new(Threads),
             member: MemberId(7),
-            replicas: None,
+            cluster: None,
             observer: Arc::new(()),
             options: Options::default(),
         };

@@ -160,7 +160,7 @@ impl World {
             let (Some(engine), Some(life)) = (member.engine(), &member.life) else { continue };
             let (found, site, office) = (Arc::clone(&found), member.site, self.office.clone());
             life.host.spawn(async move {
-                let asked = engine.ask(|state| (state.position(), state.digest())).await;
+                let asked = engine.inspect(|state| (state.position(), state.digest())).await;
                 let Ok((position, digest)) = asked else { return };
                 found.lock().insert(site.to_string(), (position.0, number(digest)));
                 office.history.lock().digests.push(DigestAt {

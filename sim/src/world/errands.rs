@@ -48,7 +48,7 @@ impl SimErrands {
     }
 }
 
-impl engine::Errands for SimErrands {
+impl engine::Spawner for SimErrands {
     fn run(&self, name: &'static str, work: Work) -> io::Result<()> {
         let mut net = self.net.0.lock();
         let at = net.now + net.dice.below(LONGEST);

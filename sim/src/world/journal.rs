@@ -262,14 +262,14 @@ impl Depot {
         let Record { slot, nonce, ref body } = record;
         let bytes = body.len();
         let how = match &outcome {
-            Append::Won => "won",
+            Append::Committed => "won",
             Append::Lost => "lost",
             Append::Unknown(_) => "unknown",
             Append::Refused(_) => "refused",
         };
         net.trace
             .say(from, format_args!("slot {slot} {how} by {:04x}, {bytes} bytes", nonce.0 as u16));
-        if matches!(outcome, Append::Won) {
+        if matches!(outcome, Append::Committed) {
             self.ever.push(record);
             self.ever.sort_by_key(|record| record.slot);
             self.ever.dedup_by_key(|record| record.slot);

@@ -50,7 +50,7 @@ impl Member {
             net: net.clone(),
             depot: Arc::clone(depot),
             member: None,
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             folder: folder.join(site.to_string()),
             habits: habits.clone(),
             skew: Arc::default(),

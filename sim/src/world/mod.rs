@@ -243,7 +243,7 @@ impl World {
         };
         let folder = folder.expect("a directory for the replicas");
         let replica_habits = replica::Habits {
-            patience: Duration::from_secs(1),
+            election_timeout: Duration::from_secs(1),
             digest_every: Duration::from_millis(dice.between(500, 10_000)),
             checkpoint_after: dice.between(2, 64) << 10,
             progress_every: Duration::from_millis(dice.between(500, 5_000)),
@@ -252,13 +252,13 @@ impl World {
         let kind = Kind::of(&plan);
         let count = *dice.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5]);
         let count = if kind.is_single() { 1 } else { count };
-        let founders: Vec<Site> = (1..=count).map(Site).collect();
-        let mut members: Vec<Member> = founders
+        let initial_members: Vec<Site> = (1..=count).map(Site).collect();
+        let mut members: Vec<Member> = initial_members
             .iter()
             .map(|site| Member::new(*site, &net, &depot, folder.path(), &replica_habits))
             .collect();
         for member in &mut members {
-            member.spec.founders.clone_from(&founders);
+            member.spec.initial_members.clone_from(&initial_members);
         }
         let mixed = kind == Kind::Mixed;
         let mut levels = Levels::new(Dice::new(plan.seed, 6), mixed && plan.faults);
@@ -271,7 +271,7 @@ impl World {
             let single = Single::new(spec.site, &net, &depot, &spec.folder, luck);
             spec.single = Some(single);
         }
-        let office = Office::new(&net, founders, climate.habits);
+        let office = Office::new(&net, initial_members, climate.habits);
         let clients = Host::new(0, &mut dice);
         let nemesis = Nemesis::new(Dice::new(plan.seed, 3), climate.troubles, plan.faults);
         let findings = Vec::new();

@@ -361,7 +361,7 @@ impl World {
         let net = self.net.clone();
         net.0.lock().trace.say(site, format_args!("is asked to hand over"));
         life.host.spawn(async move {
-            let handed = engine.hand_over(None).await;
+            let handed = engine.cluster().transfer_leadership(None).await;
             let to = handed.map(|to| to.0).map_err(|why| why.to_string());
             net.0.lock().trace.say(site, format_args!("handed over: {to:?}"));
         });

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replicas::{Myself, Replicas};
+use engine::replication::{ClusterOptions, LocalMember};
 use engine::{Clock, Engine, Options, Parts, Tasks};
 use meridian::grpc::Settings;
 use meridian::http::Access;
 use meridian::observe::metrics::Settings as Measured;
 use meridian::observe::store::StoreMetrics;
-use meridian::peers::{Attendant, Caller, Dialer};
+use meridian::peers::{Dialer, PeerClient, PeerService};
 use meridian::rpc::maintenance::VERSION;
 use meridian::rpc::{Authentication, Identity, Limits, Parts as ServiceParts, Services};
 use meridian::serve::{self, Encryption, Listener, Socket, Traffic};
@@ -46,7 +46,7 @@ pub(crate) struct Spec {
     /// The id of an earlier start.
     pub(crate) member: Option<u64>,
     /// Of the first start of all.
-    pub(crate) founders: Vec<Site>,
+    pub(crate) initial_members: Vec<Site>,
     pub(crate) folder: PathBuf,
     pub(crate) habits: Habits,
     /// What its wall clock is off by, in nanoseconds.
@@ -60,7 +60,7 @@ pub(crate) struct Spec {
 /// What is the same for all replicas of a world.
 #[derive(Clone, Debug)]
 pub(crate) struct Habits {
-    pub(crate) patience: Duration,
+    pub(crate) election_timeout: Duration,
     pub(crate) digest_every: Duration,
     pub(crate) checkpoint_after: u64,
     pub(crate) progress_every: Duration,
@@ -162,7 +162,10 @@ impl Spec {
         });
         let parts = serve::Parts {
             services,
-            peers: self.single.is_none().then(|| Attendant::new(CLUSTER, Arc::new(engine.clone()))),
+            peers: self
+                .single
+                .is_none()
+                .then(|| PeerService::new(CLUSTER, Arc::new(engine.clone()))),
             settings: Settings::default(),
             access: Access::default(),
             gateway: false,
@@ -175,15 +178,16 @@ impl Spec {
         let Self { site, net, depot, .. } = self;
         let outlet = Outlet { net: net.clone(), site: *site };
         let dialer = Dialer::on(Arc::new(outlet));
-        let myself = Myself {
+        let local = LocalMember {
             member: self.member.map(MemberId),
             name: site.to_string(),
             peer_urls: vec![peer_url(*site)],
             client_urls: vec![client_url(*site)],
             version: VERSION,
         };
-        let founders = self.founders.iter();
-        let founders = founders.map(|site| (MemberId(u64::from(site.0)), vec![peer_url(*site)]));
+        let initial_members = self.initial_members.iter();
+        let initial_members =
+            initial_members.map(|site| (MemberId(u64::from(site.0)), vec![peer_url(*site)]));
         let objects = SimObjects { site: *site, net: net.clone(), depot: Arc::clone(depot) };
         let limits = self.habits.limits;
         let watch = engine::watch::Options {
@@ -197,15 +201,15 @@ impl Spec {
             journal: Arc::new(SimJournal::new(*site, net, depot)),
             checkpoints: Some(self.folder.join("checkpoints")),
             clock: Arc::new(SimClock { net: net.clone(), skew: Arc::clone(&self.skew) }),
-            errands: Arc::new(errands),
+            spawner: Arc::new(errands),
             member: MemberId(0),
-            replicas: Some(Replicas {
-                peers: Arc::new(Caller::new(CLUSTER, dialer, Handle::current())),
+            cluster: Some(ClusterOptions {
+                peers: Arc::new(PeerClient::new(CLUSTER, dialer, Handle::current())),
                 objects: Arc::new(objects),
-                myself,
-                founders: founders.collect(),
+                local,
+                initial_members: initial_members.collect(),
                 digest_every: self.habits.digest_every,
-                patience: self.habits.patience,
+                election_timeout: self.habits.election_timeout,
             }),
             observer,
             options: Options {
@@ -249,7 +253,7 @@ async fn live(
 ) -> &'static str {
     let (writer_ended, mut writer) = oneshot::channel::<()>();
     let writing = tokio::spawn(async move {
-        tasks.writer.await;
+        tasks.commit_loop.await;
         drop(writer_ended);
     });
     let watches = tokio::spawn(tasks.watches);
@@ -279,7 +283,7 @@ async fn hand_over(engine: &Engine) {
         return;
     }
     let handed = tokio::time::timeout(HANDING_OVER, async {
-        while engine.hand_over(None).await.is_err() {
+        while engine.cluster().transfer_leadership(None).await.is_err() {
             tokio::time::sleep(HAND_OVER_AGAIN).await;
         }
     });

@@ -211,7 +211,7 @@ impl Single {
 
     /// Holds the state that was recovered against the journal, replayed.
     pub(crate) async fn check(self, engine: Engine) {
-        let asked = engine.ask(|state| (state.position(), state.digest())).await;
+        let asked = engine.inspect(|state| (state.position(), state.digest())).await;
         let Ok((position, digest)) = asked else { return };
         let bodies: Vec<_> = {
             let depot = self.depot.lock();
@@ -280,7 +280,7 @@ impl Journal for Recording {
         self.due.store(true, Ordering::Relaxed);
         async move {
             let outcome = append.await;
-            if matches!(outcome, Append::Won) {
+            if matches!(outcome, Append::Committed) {
                 self.won(Record { slot, nonce, body });
             }
             outcome

@@ -21,7 +21,7 @@ async fn too_much_asked_is_nobodys_error_and_keeps_the_order() {
     // Backwards, so that every one but the last waits for its predecessor.
     let offers = (1..=10).rev().map(|slot| offer(&journal, slot, slot.into()));
     for outcome in join_all(offers).await {
-        assert!(matches!(outcome, Append::Won), "{outcome:?}");
+        assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     }
     assert_eq!(journal.stats().throttles(), 20);
     assert_eq!(journal.stats().unknown_outcomes(), 0);
@@ -49,13 +49,13 @@ async fn a_lost_reply_is_settled_by_its_nonce() {
     let outcome = offer(&journal, 1, 7).await;
     assert!(matches!(outcome, Append::Unknown(JournalError::Unavailable(_))), "{outcome:?}");
     let outcome = offer(&journal, 1, 7).await;
-    assert!(matches!(outcome, Append::Won), "{outcome:?}");
+    assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     let outcome = offer(&journal, 1, 8).await;
     assert!(matches!(outcome, Append::Lost), "{outcome:?}");
     let outcome = offer(&journal, 2, 9).await;
     assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
     let outcome = offer(&journal, 2, 9).await;
-    assert!(matches!(outcome, Append::Won), "{outcome:?}");
+    assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     assert_eq!(journal.stats().unknown_outcomes(), 2);
 }
 
@@ -65,14 +65,14 @@ async fn a_create_that_was_held_up_loses_to_whoever_came_first() {
     let (journal, other) = (open(&container).await, open(&container).await);
     container.script([Fate::Late(1000)]);
     assert!(matches!(offer(&journal, 1, 7).await, Append::Unknown(_)));
-    assert!(matches!(offer(&other, 1, 8).await, Append::Won));
+    assert!(matches!(offer(&other, 1, 8).await, Append::Committed));
     container.deliver();
     assert!(matches!(offer(&journal, 1, 7).await, Append::Lost));
     container.script([Fate::Late(1000)]);
     assert!(matches!(offer(&journal, 2, 9).await, Append::Unknown(_)));
     container.deliver();
     assert!(matches!(offer(&other, 2, 10).await, Append::Lost));
-    assert!(matches!(offer(&journal, 2, 9).await, Append::Won));
+    assert!(matches!(offer(&journal, 2, 9).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,7 +87,7 @@ async fn an_answer_that_never_comes_is_given_up_soon_and_later_each_time() {
         let late = began.elapsed().as_secs_f64() - seconds;
         assert!(late.abs() < 0.3, "{late} after {seconds}");
     }
-    assert!(matches!(offer(&journal, 1, 1).await, Append::Won));
+    assert!(matches!(offer(&journal, 1, 1).await, Append::Committed));
     container.script([Fate::Silence]);
     let began = Instant::now();
     assert!(matches!(offer(&journal, 2, 2).await, Append::Unknown(_)));
@@ -125,7 +125,7 @@ async fn no_room_is_refused_unless_it_may_have_landed() {
         assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
     }
     container.deliver();
-    assert!(matches!(offer(&journal, 1, 4).await, Append::Won));
+    assert!(matches!(offer(&journal, 1, 4).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,7 +135,7 @@ async fn what_is_not_allowed_is_unknown_and_says_why() {
     container.script([Fate::Denied]);
     let Append::Unknown(why) = offer(&journal, 1, 1).await else { panic!("denied") };
     assert!(why.to_string().contains("403"), "{why}");
-    assert!(matches!(offer(&journal, 1, 1).await, Append::Won));
+    assert!(matches!(offer(&journal, 1, 1).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +149,7 @@ async fn an_offer_waits_for_what_another_replica_appends() {
     let looks = journal.stats().requests(crate::Purpose::Tail);
     assert!(looks < 300, "{looks} looks in a minute");
     fill(&other, 2).await;
-    assert!(matches!(waiting.await, Append::Won));
+    assert!(matches!(waiting.await, Append::Committed));
     assert_eq!(container.holes(), Vec::<u64>::new());
 }
 
@@ -195,7 +195,7 @@ async fn a_long_body_stands_in_parts_and_leaves_none_when_it_loses() {
     container.script([Fate::Throttled, Fate::LostReply]);
     let mut won = false;
     for _ in 0..10 {
-        won |= matches!(journal.append(Slot(1), Nonce(1), long.clone()).await, Append::Won);
+        won |= matches!(journal.append(Slot(1), Nonce(1), long.clone()).await, Append::Committed);
     }
     assert!(won);
     assert_eq!(parts(), 15);
@@ -206,11 +206,14 @@ async fn a_long_body_stands_in_parts_and_leaves_none_when_it_loses() {
         journal.append(Slot(2), Nonce(2), long.clone()),
         other.append(Slot(2), Nonce(3), long.clone())
     );
-    assert!(matches!((&one, &two), (Append::Won, Append::Lost) | (Append::Lost, Append::Won)));
+    assert!(matches!(
+        (&one, &two),
+        (Append::Committed, Append::Lost) | (Append::Lost, Append::Committed)
+    ));
     sleep(Duration::from_secs(60)).await;
     assert_eq!(parts(), 30);
     let too_long = vec![0; crate::MAX_BODY + 1].into();
     let outcome = journal.append(Slot(3), Nonce(4), too_long).await;
     assert!(matches!(outcome, Append::Refused(_)), "{outcome:?}");
-    assert!(matches!(journal.append(Slot(3), Nonce(5), body(3)).await, Append::Won));
+    assert!(matches!(journal.append(Slot(3), Nonce(5), body(3)).await, Append::Committed));
 }

@@ -107,7 +107,7 @@ async fn forgotten_slots_wait_and_then_go_with_their_parts() {
     let journal = open(&container).await;
     fill(&journal, 600).await;
     let long = vec![1; 2 << 20].into();
-    assert!(matches!(journal.append(Slot(601), Nonce(601), long).await, Append::Won));
+    assert!(matches!(journal.append(Slot(601), Nonce(601), long).await, Append::Committed));
     let began = Instant::now();
     journal.trim(Slot(500)).await.expect("trim");
     journal.trim(Slot(602)).await.expect("trim");
@@ -119,7 +119,7 @@ async fn forgotten_slots_wait_and_then_go_with_their_parts() {
     assert_eq!(beginning(&container).removed, 602);
     let spent = journal.stats().charge(Purpose::Trim);
     assert!(spent < 700.0, "{spent}");
-    assert!(matches!(journal.append(Slot(602), Nonce(602), body(602)).await, Append::Won));
+    assert!(matches!(journal.append(Slot(602), Nonce(602), body(602)).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]

@@ -53,6 +53,6 @@ async fn fill(journal: &CosmosJournal, count: u64) {
     let tail = journal.tail().await.expect("tail").0;
     for slot in tail..tail + count {
         let outcome = offer(journal, slot, slot.into()).await;
-        assert!(matches!(outcome, Append::Won), "slot {slot}: {outcome:?}");
+        assert!(matches!(outcome, Append::Committed), "slot {slot}: {outcome:?}");
     }
 }

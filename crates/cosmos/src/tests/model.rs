@@ -83,7 +83,7 @@ async fn replica(container: Container, told: Arc<Told>, number: u64) {
         let nonce = Nonce(random.random());
         loop {
             match journal.append(Slot(next), nonce, body(nonce.0)).await {
-                Append::Won => {
+                Append::Committed => {
                     told.is_in(next, nonce);
                     won += 1;
                     break;

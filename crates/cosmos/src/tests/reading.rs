@@ -125,7 +125,7 @@ async fn what_is_missing_or_changed_is_damage() {
     let journal = open(&container).await;
     fill(&journal, 9).await;
     let long = vec![7; 2 << 20].into();
-    assert!(matches!(journal.append(Slot(10), Nonce(10), long).await, Append::Won));
+    assert!(matches!(journal.append(Slot(10), Nonce(10), long).await, Append::Committed));
     let layout = layout();
 
     container.remove(&layout.slot(5));
@@ -192,7 +192,7 @@ async fn what_a_lost_region_took_along_is_missed() {
     let fresh = open(&container).await;
     assert_eq!(fresh.tail().await, Ok(Slot(4)));
     for slot in 4..=7 {
-        assert!(matches!(offer(&fresh, slot, 100 + u128::from(slot)).await, Append::Won));
+        assert!(matches!(offer(&fresh, slot, 100 + u128::from(slot)).await, Append::Committed));
     }
     lost(follower.read(Slot(6), 1000).await);
     for client in [&writer, &follower] {
@@ -231,7 +231,7 @@ async fn one_who_only_appends_misses_what_was_lost_with_the_next_append() {
                 let mut won = 5;
                 for slot in 6..20 {
                     match offer(&writer, slot, slot.into()).await {
-                        Append::Won => won = slot,
+                        Append::Committed => won = slot,
                         Append::Unknown(JournalError::Diverged(_)) => break,
                         outcome => panic!("{outcome:?}"),
                     }
@@ -287,7 +287,7 @@ async fn a_planned_change_of_the_write_region_is_no_loss_and_hides_nothing() {
         assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);
         container.moves(behind);
         let won = offer(&writer, 6, 6).await;
-        assert!(matches!(won, Append::Won), "{behind} behind: {won:?}");
+        assert!(matches!(won, Append::Committed), "{behind} behind: {won:?}");
         assert_eq!(follower.tail().await, Ok(Slot(7)), "{behind} behind");
         assert_eq!(follower.read(Slot(6), 1000).await.expect("read").len(), 1);
         assert_eq!(writer.tail().await, Ok(Slot(7)), "{behind} behind");

@@ -24,7 +24,7 @@ async fn a_log_of_version_1_opens_whole() {
     let read = journal.read(Slot(2), 100).await.expect("read");
     let read: Vec<_> = read.iter().map(|one| (one.slot.0, one.nonce, &*one.body)).collect();
     assert_eq!(read, [(2, Nonce(12), &b"second"[..]), (3, Nonce(13), b"a long body in parts")]);
-    assert!(matches!(offer(&journal, 3, 13).await, Append::Won));
+    assert!(matches!(offer(&journal, 3, 13).await, Append::Committed));
     assert!(matches!(offer(&journal, 4, 15).await, Append::Refused(JournalError::Sealed(_))));
 
     let object = journal.get("checkpoint 1").await.expect("get").expect("there");

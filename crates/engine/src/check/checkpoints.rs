@@ -5,8 +5,8 @@ use std::path::Path;
 use state::State;
 
 use super::{Checkpoint, Finding, Progress, Report, Weight};
-use crate::archive;
-use crate::fault::OpenError;
+use crate::checkpoint;
+use crate::error::OpenError;
 use crate::restore::Unusable;
 
 /// Reads all; the state of the newest that is whole. One of a newer version is not judged: only that version
@@ -16,14 +16,14 @@ pub(super) fn read(
     report: &mut Report,
     progress: Progress<'_>,
 ) -> Result<Option<State>, Unusable> {
-    let listing = archive::list(folder).map_err(|error| Unusable::io(folder, &error))?;
+    let listing = checkpoint::list(folder).map_err(|error| Unusable::io(folder, &error))?;
     let mut base: Option<State> = None;
     let sizes = listing.checkpoints.iter().map(|path| path.metadata().map_or(0, |file| file.len()));
     let of: u64 = sizes.sum();
     let mut done = 0;
     for (age, path) in listing.checkpoints.iter().rev().enumerate() {
         let bytes = path.metadata().map_err(|error| Unusable::io(path, &error))?.len();
-        match archive::read_to_end(path) {
+        match checkpoint::read_to_end(path) {
             Ok((state, end)) => {
                 note(path, bytes, end, &state, report);
                 base.get_or_insert(state);
@@ -44,7 +44,7 @@ pub(super) fn read(
 fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
     let (position, revision) = (state.position(), state.revision());
     report.checkpoints.push(Checkpoint { file: path.to_path_buf(), bytes, position, revision });
-    if let Some(named) = archive::position_of(path).filter(|named| *named != position) {
+    if let Some(named) = checkpoint::position_of(path).filter(|named| *named != position) {
         let what = format!("the name says slot {named}, the content stands at slot {position}");
         let found = Finding::new(Weight::Damage, path, what);
         report.findings.push(

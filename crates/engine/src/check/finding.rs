@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use journal::file::{Disk, ReadOnlyDisk};
 
 use super::Report;
-use crate::archive;
+use crate::checkpoint;
 use crate::restore::Unusable;
 
 /// How bad it is.
@@ -95,7 +95,7 @@ pub(super) fn strangers(dir: &Path, report: &mut Report) -> Result<(), Unusable>
             report.findings.push(note("not a file of Meridian").means("nothing: it is left alone"));
         }
     }
-    let listing = archive::list(&dir.join(super::CHECKPOINTS)).map_err(failed)?;
+    let listing = checkpoint::list(&dir.join(super::CHECKPOINTS)).map_err(failed)?;
     for file in listing.unfinished {
         let note = Finding::new(Weight::Note, &file, "a checkpoint that was being written");
         report.findings.push(note.means("nothing: the next start removes it"));

@@ -8,7 +8,7 @@ use journal::{Journal, Record, Slot};
 use state::{Command, Digest, Entry, Epoch, Level, MemberId, Position, State};
 
 use super::{Finding, Progress, Reached, Report, Weight, log};
-use crate::archive::Written;
+use crate::checkpoint::Written;
 use crate::entries;
 use crate::recover;
 use crate::restore::Unusable;

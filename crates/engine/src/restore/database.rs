@@ -14,7 +14,7 @@ use state::{Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, Sta
 pub use transcribe::Transcribed;
 
 use super::{Progress, Unusable};
-use crate::archive::unforeseeable_hash;
+use crate::checkpoint::unforeseeable_hash;
 use crate::etcd::meta::{self, Meta};
 use crate::etcd::{Malformed, STORAGE_VERSION, alarm, auth, bucket, key, lease, member};
 

@@ -9,7 +9,7 @@ use journal::{FileJournal, FileOptions};
 use state::{Digest, Position, State};
 
 use super::Unusable;
-use crate::archive::{self, AtOnce};
+use crate::checkpoint::{self, AtOnce};
 
 /// The mark.
 pub const RESTORING: &str = "RESTORING";
@@ -74,7 +74,7 @@ impl Destination {
         state: &State,
         written: &mut dyn FnMut(u64),
     ) -> Result<(u64, Digest), Unusable> {
-        let done = archive::write_at_once(&self.checkpoints(), &state.checkpoint(), written);
+        let done = checkpoint::write_at_once(&self.checkpoints(), &state.checkpoint(), written);
         done.map_err(|error| self.unwritten(&error))
     }
 

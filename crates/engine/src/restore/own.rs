@@ -6,7 +6,7 @@ use journal::{FileJournal, FileOptions};
 use state::{Level, State};
 
 use super::Unusable;
-use crate::{archive, recover};
+use crate::{checkpoint, recover};
 
 /// Where a data directory has its checkpoints.
 const CHECKPOINTS: &str = "checkpoints";
@@ -16,7 +16,7 @@ const CHECKPOINTS: &str = "checkpoints";
 /// # Errors
 /// [`Unusable`] if it is damaged: where.
 pub fn checkpoint(path: &Path) -> Result<State, Unusable> {
-    let mut state = archive::read(path)?;
+    let mut state = checkpoint::read(path)?;
     state.start_new_journal();
     Ok(state)
 }

@@ -11,7 +11,7 @@ async fn looked(bodies: Vec<Body>) -> Report {
     let journal = files(kept.path());
     for (slot, body) in (1..).zip(bodies) {
         let append = journal.append(Slot(slot), Nonce(slot.into()), body).await;
-        assert!(matches!(append, Append::Won));
+        assert!(matches!(append, Append::Committed));
     }
     drop(journal);
     look(kept.path()).await.expect("looked at")

@@ -63,9 +63,9 @@ fn parts(journal: Arc<dyn Journal>, dir: &Path, checkpoint_after: u64) -> Parts 
         journal,
         checkpoints: Some(dir.join("checkpoints")),
         clock: Arc::new(SystemClock::new()),
-        errands: Arc::new(Threads),
+        spawner: Arc::new(Threads),
         member: MemberId(7),
-        replicas: None,
+        cluster: None,
         observer: Arc::new(()),
         options: Options { checkpoint_after, ..Options::default() },
     }
@@ -187,7 +187,7 @@ async fn served(engine: &Engine) -> Served {
         digest: state.digest(),
         position: state.position(),
     };
-    engine.ask(ask).await.expect("answers")
+    engine.inspect(ask).await.expect("answers")
 }
 
 fn commands(n: u64) -> Vec<Command> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Fault, Options};
+use engine::{EngineError, Options};
 use journal::MemoryJournal;
 use state::{
     Alarm, AlarmAction, AlarmType, Command, DeleteRange, KeyRange, MemberId, Outcome, Refusal,
@@ -19,8 +19,8 @@ fn options(quota: u64) -> Options {
 }
 
 /// As the server does it.
-async fn guarded(node: &Node, command: Command) -> Result<Outcome, Fault> {
-    if node.engine.admit(command.cost()).await? {
+async fn guarded(node: &Node, command: Command) -> Result<Outcome, EngineError> {
+    if node.engine.check_quota(command.cost()).await? {
         return node.engine.commit(command).await;
     }
     let revision = node.engine.view().revision();
@@ -59,8 +59,8 @@ async fn out_of_quota_is_announced_and_undone_by_a_delete() {
     assert_eq!(node.engine.status().alarms, [noted]);
     // Writes are refused, by the machine as well; deletes and compactions pass.
     assert_eq!(node.put("x", "v").await.unwrap().result, Err(Refusal::NoSpace));
-    assert_eq!(node.engine.admit(100).await, Ok(false));
-    assert_eq!(node.engine.admit(0).await, Ok(true));
+    assert_eq!(node.engine.check_quota(100).await, Ok(false));
+    assert_eq!(node.engine.check_quota(0).await, Ok(true));
     // A delete of nothing frees nothing.
     node.engine.commit(delete("missing")).await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;

@@ -60,7 +60,7 @@ async fn the_course_of_a_command_is_told_in_its_order() {
     node.clock.go(second);
     gauge.stuck.send_replace(true);
     let engine = node.engine.clone();
-    let following = tokio::spawn(async move { engine.commit_followed(put("k", "v")).await });
+    let following = tokio::spawn(async move { engine.commit_timed(put("k", "v")).await });
     until("it is offered", || gauge.under_way.load(Ordering::SeqCst) == 1).await;
     node.clock.go(second * 3);
     gauge.stuck.send_replace(false);
@@ -71,6 +71,6 @@ async fn the_course_of_a_command_is_told_in_its_order() {
     assert_eq!((course.durable, course.applied), (second * 4, second * 4));
     let engine = node.engine.clone();
     node.stop().await;
-    let (outcome, course) = engine.commit_followed(put("k", "v")).await;
+    let (outcome, course) = engine.commit_timed(put("k", "v")).await;
     assert!(outcome.is_err() && course.is_none());
 }

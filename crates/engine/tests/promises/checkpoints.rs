@@ -86,7 +86,7 @@ async fn a_restart_from_checkpoint_and_tail_is_the_same_state() {
     node.engine.commit(state::Command::Compact { revision }).await.unwrap().result.unwrap();
     node.put("tail", "1").await.unwrap();
     let (position, digest) = node.digest().await;
-    let image = node.engine.ask(|state| state.leases().get(state::LeaseId(7))).await.unwrap();
+    let image = node.engine.inspect(|state| state.leases().get(state::LeaseId(7))).await.unwrap();
     let view = node.engine.view();
     let past: Vec<_> =
         (revision.0..=view.revision().0).map(|at| view.hash(Revision(at)).unwrap()).collect();
@@ -103,10 +103,10 @@ async fn a_restart_from_checkpoint_and_tail_is_the_same_state() {
         (revision.0..=view.revision().0).map(|at| view.hash(Revision(at)).unwrap()).collect();
     assert_eq!(now, past, "HashKV at every revision that can be read");
     assert_eq!(
-        node.engine.ask(|state| state.leases().get(state::LeaseId(7))).await.unwrap(),
+        node.engine.inspect(|state| state.leases().get(state::LeaseId(7))).await.unwrap(),
         image
     );
-    assert_eq!(node.engine.leases(), [state::LeaseId(7)]);
+    assert_eq!(node.engine.leases().by_expiry(), [state::LeaseId(7)]);
     node.stop().await;
 }
 

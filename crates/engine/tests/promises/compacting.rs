@@ -61,7 +61,7 @@ async fn a_busy_writer_carries_out_compaction() {
         .collect();
     let revision = node.engine.view().revision();
     node.engine.commit(state::Command::Compact { revision }).await.unwrap();
-    tokio::time::timeout(Duration::from_secs(30), node.engine.quiesce_compaction())
+    tokio::time::timeout(Duration::from_secs(30), node.engine.wait_for_compaction())
         .await
         .expect("it comes to an end")
         .unwrap();

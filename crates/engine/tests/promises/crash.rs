@@ -7,7 +7,7 @@ use std::process::{Command as Process, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Engine, Fault, Options};
+use engine::{Engine, EngineError, Options};
 use journal::faulty::Odds;
 use journal::{Faulty, Journal, MemoryJournal};
 use parking_lot::Mutex;
@@ -50,7 +50,7 @@ async fn client(engine: Engine, book: Book, client: usize) {
                 (known.acked, known.revision) = (number, outcome.revision.0);
                 known.acks += 1;
             }
-            Err(Fault::NoSpace) => known.refused += 1,
+            Err(EngineError::NoSpace) => known.refused += 1,
             Err(_) => return,
         }
     }

@@ -43,6 +43,6 @@ async fn a_million_leases_do_not_stall_a_start() {
     let node = started.await.expect("a start in time");
     assert_eq!(node.engine.status().leases, 1_000_000);
     node.put("a", "1").await.unwrap();
-    assert_eq!(node.engine.keep_alive(LeaseId(500_000)).await, Ok(60));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(500_000)).await, Ok(60));
     node.stop().await;
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Fault, Options};
+use engine::{EngineError, Options};
 use futures::FutureExt;
 use journal::faulty::{Fate, Happens, Reported};
 use journal::{Faulty, Journal, MemoryJournal};
@@ -22,7 +22,7 @@ async fn a_stop_answers_everything_accepted() {
     for commit in &mut commits {
         assert!(commit.as_mut().now_or_never().is_none());
     }
-    let question = engine.ask(|state| state.position());
+    let question = engine.inspect(|state| state.position());
     let stopped = node.stop();
     let (outcomes, answer, ()) =
         futures::future::join3(futures::future::join_all(commits), question, stopped).await;
@@ -30,10 +30,10 @@ async fn a_stop_answers_everything_accepted() {
     for outcome in outcomes {
         outcome.unwrap();
     }
-    assert_eq!(engine.commit(put("late", "v")).await, Err(Fault::Stopped));
-    assert_eq!(engine.ask(|_| ()).await, Err(Fault::Stopped));
-    assert_eq!(engine.keep_alive(LeaseId(1)).await, Err(Fault::Stopped));
-    assert_eq!(engine.time_to_live(LeaseId(1), true).await, Err(Fault::Stopped));
+    assert_eq!(engine.commit(put("late", "v")).await, Err(EngineError::Stopped));
+    assert_eq!(engine.inspect(|_| ()).await, Err(EngineError::Stopped));
+    assert_eq!(engine.leases().keep_alive(LeaseId(1)).await, Err(EngineError::Stopped));
+    assert_eq!(engine.leases().time_to_live(LeaseId(1), true).await, Err(EngineError::Stopped));
     assert_eq!(engine.view().revision().0, 501);
 }
 
@@ -62,7 +62,7 @@ async fn a_stop_does_not_wait_for_a_journal_that_does_not_answer() {
             () = time => {}
             () = tokio::time::sleep(Duration::from_secs(4)) => panic!("it still waits"),
         }
-        assert!(matches!(commit.await, Err(Fault::Unavailable(_))));
+        assert!(matches!(commit.await, Err(EngineError::Unavailable(_))));
     }
 }
 
@@ -79,7 +79,7 @@ async fn a_stop_in_the_middle_of_traffic_leaves_nobody_waiting() {
                     loop {
                         match engine.commit(put("k", "v")).await {
                             Ok(outcome) => last = outcome.revision.0,
-                            Err(Fault::Stopped) => return last,
+                            Err(EngineError::Stopped) => return last,
                             Err(other) => panic!("{other}"),
                         }
                     }
@@ -109,9 +109,9 @@ async fn a_dead_writer_leaves_nobody_waiting() {
     }
     node.kill().await;
     for outcome in futures::future::join_all(commits).await {
-        assert!(matches!(outcome, Err(Fault::Unavailable(_))), "{outcome:?}");
+        assert!(matches!(outcome, Err(EngineError::Unavailable(_))), "{outcome:?}");
     }
-    assert_eq!(engine.commit(put("k", "v")).await, Err(Fault::Stopped));
+    assert_eq!(engine.commit(put("k", "v")).await, Err(EngineError::Stopped));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use engine::{Fault, Options};
+use engine::{EngineError, Options};
 use futures::FutureExt;
 use journal::faulty::{Fate, Happens, Reported};
 use journal::{Faulty, Journal, MemoryJournal, Successor};
@@ -19,7 +19,7 @@ async fn a_full_journal_refuses_writes_until_there_is_room() {
     node.put("a", "1").await.unwrap();
     gauge.full.store(true, Ordering::SeqCst);
     for _ in 0..3 {
-        assert_eq!(node.put("a", "2").await, Err(Fault::NoSpace));
+        assert_eq!(node.put("a", "2").await, Err(EngineError::NoSpace));
         assert_eq!(node.get("a").unwrap().value, "1");
         assert_eq!(node.engine.linearizable_view().await.unwrap().revision().0, 2);
     }
@@ -41,7 +41,7 @@ async fn a_pipeline_that_is_refused_starts_again_at_its_first_slot() {
     let puts: Vec<_> = (0..10).map(|_| node.put("k", &value).boxed()).collect();
     let started = tokio::time::Instant::now();
     for outcome in futures::future::join_all(puts).await {
-        assert_eq!(outcome, Err(Fault::NoSpace));
+        assert_eq!(outcome, Err(EngineError::NoSpace));
     }
     assert!(started.elapsed() < Duration::from_secs(1));
     gauge.full.store(false, Ordering::SeqCst);
@@ -80,9 +80,9 @@ async fn a_lease_that_could_not_be_ended_is_ended_later() {
     assert!(node.get("a").is_some());
     gauge.full.store(false, Ordering::SeqCst);
     node.clock.go(Duration::from_secs(4));
-    until("the lease ends", || node.engine.leases().is_empty()).await;
+    until("the lease ends", || node.engine.leases().by_expiry().is_empty()).await;
     assert!(node.get("a").is_none());
-    assert_eq!(node.engine.keep_alive(LeaseId(7)).await, Ok(0));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(0));
     node.stop().await;
 }
 
@@ -94,9 +94,9 @@ async fn a_sealed_journal_ends_the_engine_and_everybody_is_told() {
     journal.seal(Successor("elsewhere".to_owned())).await.unwrap();
     let puts: Vec<_> = (0..10).map(|_| node.put("a", "2").boxed()).collect();
     for outcome in futures::future::join_all(puts).await {
-        assert!(matches!(outcome, Err(Fault::Unavailable(_))), "{outcome:?}");
+        assert!(matches!(outcome, Err(EngineError::Unavailable(_))), "{outcome:?}");
     }
-    assert_eq!(node.put("a", "3").await, Err(Fault::Stopped));
+    assert_eq!(node.put("a", "3").await, Err(EngineError::Stopped));
     assert_eq!(node.get("a").unwrap().value, "1");
     node.stop().await;
 }

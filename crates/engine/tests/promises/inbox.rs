@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use engine::{Fault, Options};
+use engine::{EngineError, Options};
 use futures::FutureExt;
 
 use crate::support::{Gauge, Node, put, until};
@@ -22,7 +22,7 @@ async fn the_inbox_is_bounded() {
         let mut commit = node.engine.commit(put(&format!("k{n}"), "v")).boxed();
         match commit.as_mut().now_or_never() {
             None => accepted.push(commit),
-            Some(Err(Fault::TooManyRequests)) => refused += 1,
+            Some(Err(EngineError::TooManyRequests)) => refused += 1,
             Some(other) => panic!("{other:?}"),
         }
         // The writer takes what it can: that must not make room.
@@ -80,8 +80,8 @@ async fn who_waits_too_long_is_told_and_order_is_kept() {
     until("it is offered", || gauge.under_way.load(Ordering::SeqCst) == 1).await;
     assert!(waits.as_mut().now_or_never().is_none());
     node.clock.go(Duration::from_secs(8));
-    assert_eq!(offered.await, Err(Fault::Timeout));
-    assert_eq!(waits.await, Err(Fault::Timeout), "in the backlog time counts as well");
+    assert_eq!(offered.await, Err(EngineError::Timeout));
+    assert_eq!(waits.await, Err(EngineError::Timeout), "in the backlog time counts as well");
     let mut late = node.put("k", "late").boxed();
     assert!(late.as_mut().now_or_never().is_none());
     gauge.stuck.send_replace(false);

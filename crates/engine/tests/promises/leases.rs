@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Fault, Options};
+use engine::{EngineError, Options};
 use futures::FutureExt;
 use journal::MemoryJournal;
 use state::{Command, LeaseId, Reply, Revision};
@@ -22,7 +22,7 @@ async fn the_end_of_a_lease_is_a_delete_with_its_own_revision() {
     }
     assert_eq!(node.engine.view().revision().0, 5);
     node.clock.go(Duration::from_millis(10_001));
-    until("both end", || node.engine.leases().is_empty()).await;
+    until("both end", || node.engine.leases().by_expiry().is_empty()).await;
     let view = node.engine.view();
     assert_eq!(view.revision().0, 7, "one revision for each lease");
     let events: Vec<_> = view
@@ -43,16 +43,16 @@ async fn a_keep_alive_extends() {
     for _ in 0..5 {
         node.clock.go(Duration::from_secs(9));
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(node.engine.keep_alive(LeaseId(7)).await, Ok(10));
+        assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(10));
     }
     node.clock.go(Duration::from_secs(4));
-    let status = node.engine.time_to_live(LeaseId(7), true).await.unwrap().unwrap();
+    let status = node.engine.leases().time_to_live(LeaseId(7), true).await.unwrap().unwrap();
     assert_eq!((status.ttl, status.granted_ttl, status.keys.len()), (6, 10, 0));
     node.engine.commit(put_on("a", 7)).await.unwrap();
-    let status = node.engine.time_to_live(LeaseId(7), true).await.unwrap().unwrap();
+    let status = node.engine.leases().time_to_live(LeaseId(7), true).await.unwrap().unwrap();
     assert_eq!(status.keys, ["a"]);
-    assert_eq!(node.engine.time_to_live(LeaseId(9), true).await, Ok(None));
-    assert_eq!(node.engine.keep_alive(LeaseId(9)).await, Ok(0));
+    assert_eq!(node.engine.leases().time_to_live(LeaseId(9), true).await, Ok(None));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(9)).await, Ok(0));
     node.stop().await;
 }
 
@@ -64,7 +64,7 @@ async fn a_keep_alive_of_a_due_lease_waits_for_its_end() {
     gauge.stuck.send_replace(true);
     node.clock.go(Duration::from_secs(11));
     let engine = node.engine.clone();
-    let waits = tokio::spawn(async move { engine.keep_alive(LeaseId(7)).await });
+    let waits = tokio::spawn(async move { engine.leases().keep_alive(LeaseId(7)).await });
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(!waits.is_finished());
     gauge.stuck.send_replace(false);
@@ -73,7 +73,7 @@ async fn a_keep_alive_of_a_due_lease_waits_for_its_end() {
     node.grant(8, 10).await;
     gauge.stuck.send_replace(true);
     node.clock.go(Duration::from_secs(11));
-    assert_eq!(node.engine.keep_alive(LeaseId(8)).await, Err(Fault::Timeout));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(8)).await, Err(EngineError::Timeout));
     gauge.stuck.send_replace(false);
     node.stop().await;
 }
@@ -88,9 +88,9 @@ async fn a_restart_gives_every_lease_its_full_time() {
     let node = Node::start(journal, Options::default()).await;
     node.clock.go(Duration::from_secs(99));
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(node.engine.leases(), [LeaseId(7)]);
+    assert_eq!(node.engine.leases().by_expiry(), [LeaseId(7)]);
     node.clock.go(Duration::from_secs(2));
-    until("it ends", || node.engine.leases().is_empty()).await;
+    until("it ends", || node.engine.leases().by_expiry().is_empty()).await;
     node.stop().await;
 }
 
@@ -100,16 +100,16 @@ async fn leases_are_listed_by_their_end() {
     for (id, ttl) in [(1, 30), (2, 10), (3, 20)] {
         node.grant(id, ttl).await;
     }
-    assert_eq!(node.engine.leases(), [LeaseId(2), LeaseId(3), LeaseId(1)]);
+    assert_eq!(node.engine.leases().by_expiry(), [LeaseId(2), LeaseId(3), LeaseId(1)]);
     node.clock.go(Duration::from_secs(5));
-    node.engine.keep_alive(LeaseId(2)).await.unwrap();
+    node.engine.leases().keep_alive(LeaseId(2)).await.unwrap();
     node.clock.go(Duration::from_secs(4));
-    node.engine.keep_alive(LeaseId(3)).await.unwrap();
-    assert_eq!(node.engine.leases(), [LeaseId(2), LeaseId(3), LeaseId(1)]);
-    node.engine.keep_alive(LeaseId(2)).await.unwrap();
+    node.engine.leases().keep_alive(LeaseId(3)).await.unwrap();
+    assert_eq!(node.engine.leases().by_expiry(), [LeaseId(2), LeaseId(3), LeaseId(1)]);
+    node.engine.leases().keep_alive(LeaseId(2)).await.unwrap();
     let revoked = node.engine.commit(Command::LeaseRevoke { id: LeaseId(1) }).await.unwrap();
     assert_eq!(revoked.result, Ok(Reply::LeaseRevoke));
-    assert_eq!(node.engine.leases(), [LeaseId(2), LeaseId(3)]);
+    assert_eq!(node.engine.leases().by_expiry(), [LeaseId(2), LeaseId(3)]);
     node.stop().await;
 }
 
@@ -131,7 +131,7 @@ async fn a_stalled_journal_does_not_end_a_lease_twice() {
     gauge.stuck.send_replace(false);
     assert!(grant.await.unwrap().result.is_ok());
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(node.engine.keep_alive(LeaseId(7)).await, Ok(60));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(60));
     node.stop().await;
 }
 

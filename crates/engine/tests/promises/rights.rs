@@ -14,7 +14,7 @@ use state::{
 use crate::support::{Node, delete, memory, put, put_on, until};
 
 async fn change(node: &Node, change: AuthChange) {
-    let outcome = node.engine.commit_own(Command::Auth(change)).await.unwrap();
+    let outcome = node.engine.commit_internal(Command::Auth(change)).await.unwrap();
     assert_eq!(outcome.result, Ok(Reply::Auth));
 }
 
@@ -68,16 +68,16 @@ async fn the_servers_own_work_goes_on_with_auth_on() {
     let options = Options { quota: Some(1 << 20), ..Options::default() };
     let node = Node::start(memory(), options).await;
     guard(&node).await;
-    let own = |command: Command| node.engine.commit_own(command);
+    let own = |command: Command| node.engine.commit_internal(command);
     assert_eq!(node.put("a", "v").await.unwrap().result, Err(Refusal::UserEmpty));
     own(Command::LeaseGrant { id: LeaseId(7), ttl: 10 }).await.unwrap().result.unwrap();
     own(put_on("a", 7)).await.unwrap().result.unwrap();
     node.clock.go(Duration::from_millis(10_001));
-    until("the lease ends", || node.engine.leases().is_empty()).await;
+    until("the lease ends", || node.engine.leases().by_expiry().is_empty()).await;
     assert!(node.get("a").is_none());
     // The alarm, and what undoes it.
     let large = put("large", &"v".repeat(1 << 19));
-    while node.engine.admit(large.cost()).await.unwrap() {
+    while node.engine.check_quota(large.cost()).await.unwrap() {
         let by_root = large.clone().by(root(&node));
         node.engine.commit(by_root).await.unwrap().result.unwrap();
     }
@@ -106,9 +106,13 @@ async fn what_was_proposed_before_auth_came_on_is_proposed_again() {
     );
     assert_eq!(enabled.unwrap().result, Ok(Reply::Auth));
     assert_eq!(revoked.unwrap().result, Err(Refusal::UserEmpty));
-    assert_eq!(node.engine.keep_alive(LeaseId(7)).await, Ok(10), "it was not taken for ended");
+    assert_eq!(
+        node.engine.leases().keep_alive(LeaseId(7)).await,
+        Ok(10),
+        "it was not taken for ended"
+    );
     node.clock.go(Duration::from_secs(30));
-    until("the lease ends", || node.engine.leases().is_empty()).await;
+    until("the lease ends", || node.engine.leases().by_expiry().is_empty()).await;
     node.stop().await;
 }
 

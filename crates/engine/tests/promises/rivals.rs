@@ -91,7 +91,7 @@ async fn a_stale_writer_ends_no_lease() {
     old.clock.go(Duration::from_secs(11));
     until("the old one has learnt it", || old.engine.status().epoch.0 == 2).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(new.engine.keep_alive(LeaseId(7)).await, Ok(10));
+    assert_eq!(new.engine.leases().keep_alive(LeaseId(7)).await, Ok(10));
     new.put("b", "1").await.unwrap();
     assert!(new.get("a").is_some());
     assert_eq!(new.engine.status().epoch.0, 2, "nobody claimed the journal only to end a lease");
@@ -132,7 +132,7 @@ async fn a_renewal_that_takes_a_slot_outlives_the_end_that_was_under_way() {
     let commands = vec![Command::LeaseRenew { ids: vec![LeaseId(7)] }];
     let renewal = Entry { epoch, clock: Timestamp(0), commands, origins: Vec::new() };
     let won = inner.append(slot, Nonce(77), renewal.encode()).await;
-    assert!(matches!(won, Append::Won), "another took the slot");
+    assert!(matches!(won, Append::Committed), "another took the slot");
     gauge.stuck.send_replace(false);
     for put in [first, second] {
         assert!(put.await.unwrap().unwrap().result.is_ok());
@@ -140,7 +140,7 @@ async fn a_renewal_that_takes_a_slot_outlives_the_end_that_was_under_way() {
     node.clock.go(Duration::from_secs(9));
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(node.get("a").is_some(), "it was renewed nine seconds ago");
-    assert_eq!(node.engine.keep_alive(LeaseId(7)).await, Ok(10));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(10));
     node.clock.go(Duration::from_secs(11));
     until("the lease ends", || node.get("a").is_none()).await;
     node.stop().await;

@@ -62,9 +62,9 @@ async fn puts_are_answered_in_the_middle_of_a_compaction() {
     for n in 0..10 {
         node.put("beside", &n.to_string()).await.unwrap();
     }
-    let unfinished = node.engine.ask(state::State::needs_maintenance).await.unwrap();
+    let unfinished = node.engine.inspect(state::State::needs_maintenance).await.unwrap();
     assert!(unfinished, "ten puts did not wait for 100,000 dead versions");
-    node.engine.quiesce_compaction().await.unwrap();
+    node.engine.wait_for_compaction().await.unwrap();
     assert_eq!(node.engine.view().len(), 1_001);
     assert_eq!(node.engine.view().revision(), Revision(revision.0 + 10));
     node.stop().await;

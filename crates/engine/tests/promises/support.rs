@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::{Clock, Engine, Fault, OpenError, Options, Parts, Threads};
+use engine::{Clock, Engine, EngineError, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{
@@ -58,9 +58,9 @@ impl Node {
             journal,
             checkpoints,
             clock: Arc::<HandClock>::clone(&clock),
-            errands: Arc::new(Threads),
+            spawner: Arc::new(Threads),
             member: MemberId(1),
-            replicas: None,
+            cluster: None,
             observer: Arc::new(()),
             options,
         };
@@ -89,7 +89,7 @@ impl Node {
         &self,
         key: &str,
         value: &str,
-    ) -> impl Future<Output = Result<Outcome, Fault>> + Send + use<'_> {
+    ) -> impl Future<Output = Result<Outcome, EngineError>> + Send + use<'_> {
         self.engine.commit(put(key, value))
     }
 
@@ -104,7 +104,7 @@ impl Node {
 
     /// Where the machine stands and its digest there.
     pub(crate) async fn digest(&self) -> (Position, Digest) {
-        self.engine.ask(|state| (state.position(), state.digest())).await.unwrap()
+        self.engine.inspect(|state| (state.position(), state.digest())).await.unwrap()
     }
 }
 
@@ -230,7 +230,7 @@ impl Journal for Gauge {
                 Some(asked) => asked.await,
                 None => self.inner.append(slot, nonce, body).await,
             };
-            if matches!(answer, Append::Won) {
+            if matches!(answer, Append::Committed) {
                 self.puts.fetch_add(puts, Ordering::SeqCst);
                 self.won.fetch_max(slot.0, Ordering::SeqCst);
             }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::{Fault, Options};
+use engine::{EngineError, Options};
 use journal::faulty::{Fate, Happens, Odds, Reported};
 use journal::{Faulty, MemoryJournal};
 use state::Reply;
@@ -23,7 +23,7 @@ async fn load(node: &Node, clients: usize, puts: usize) {
                         version += 1;
                     }
                     // Injected: nothing was written.
-                    Err(Fault::NoSpace) => {}
+                    Err(EngineError::NoSpace) => {}
                     Err(other) => panic!("{other}"),
                 }
             }

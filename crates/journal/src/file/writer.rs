@@ -205,7 +205,7 @@ impl Writer {
             Ok,
         );
         match holds {
-            Ok(holds) if holds == nonce => Append::Won,
+            Ok(holds) if holds == nonce => Append::Committed,
             Ok(_) => Append::Lost,
             Err(error) => Append::Unknown(error),
         }
@@ -236,7 +236,7 @@ impl Writer {
             self.full = None;
             self.put(Kind::Record, offer.nonce, &offer.body);
             self.start.recent.push(offer.slot, offer.nonce);
-            self.answers.append(offer, Append::Won);
+            self.answers.append(offer, Append::Committed);
             if let Some(offers) = self.waiting.remove(&self.next) {
                 ready.extend(offers.into_iter().rev());
             }

@@ -372,7 +372,7 @@ impl Appender {
             self.log.known.note(slot, Some(nonce));
         }
         self.log.stats.appended(append.entry.length());
-        append.answer(Append::Won);
+        append.answer(Append::Committed);
     }
 
     /// Refuses an append, unless an earlier attempt of the same may still land.

@@ -216,7 +216,7 @@ impl<R: Remote> Journal for R {
                 let (nonce, content) = (Nonce(rand::rng().random()), Content::End);
                 let bytes = Bytes::from(successor.0.clone().into_bytes());
                 match client.send(Stored { slot: tail, nonce, content, bytes }).await {
-                    Append::Won => return Ok(tail),
+                    Append::Committed => return Ok(tail),
                     // Another member appended or ended it: look again.
                     Append::Lost | Append::Refused(JournalError::Sealed(_)) => {}
                     Append::Unknown(why) | Append::Refused(why) => return Err(why),

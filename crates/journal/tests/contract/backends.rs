@@ -121,7 +121,7 @@ impl Log for File {
         for record in kept {
             while !matches!(
                 block_on(journal.append(record.slot, record.nonce, record.body.clone())),
-                Append::Won
+                Append::Committed
             ) {}
         }
         false

@@ -79,14 +79,14 @@ type Offer = (Slot, Nonce, Bytes);
 fn overlap<'a>(journal: &dyn Journal, offers: impl Iterator<Item = &'a Offer>) {
     let insist = |(slot, nonce, body): &'a Offer| insist(journal, *slot, *nonce, body);
     for outcome in block_on(join_all(offers.map(insist))) {
-        assert!(matches!(outcome, Append::Won), "nobody else offered anything: {outcome:?}");
+        assert!(matches!(outcome, Append::Committed), "nobody else offered anything: {outcome:?}");
     }
 }
 
 /// Whether the offer wins, once that is known.
 fn settle(journal: &dyn Journal, slot: Slot, nonce: Nonce, body: &Bytes) -> bool {
     match block_on(insist(journal, slot, nonce, body)) {
-        Append::Won => true,
+        Append::Committed => true,
         Append::Lost => false,
         outcome => panic!("slot {slot}: {outcome:?}"),
     }
@@ -147,7 +147,10 @@ pub(crate) fn first_slot_is_one(log: &mut impl Log) {
     assert!(settle(&*journal, Slot(1), nonce(), &body(1)));
     assert_eq!(tail(&*journal), Slot(2));
     let refused = block_on(journal.append(Slot(0), nonce(), body(0)));
-    assert!(!matches!(refused, Append::Won | Append::Lost), "there is no slot 0: {refused:?}");
+    assert!(
+        !matches!(refused, Append::Committed | Append::Lost),
+        "there is no slot 0: {refused:?}"
+    );
 }
 
 pub(crate) fn a_slot_is_written_once(log: &mut impl Log) {
@@ -274,7 +277,7 @@ pub(crate) fn trim_forgets_a_prefix(log: &mut impl Log) {
     assert!(first <= Slot(150) && first.0 >= kept, "trimmed to {first}");
     assert_eq!(read_to_tail(&*other, first).len() as u64, 201 - first.0);
     let late = block_on(insist(&*journal, Slot(1), nonces[0], &body(1)));
-    assert!(matches!(late, Append::Unknown(_) | Append::Won), "slot 1 was ours: {late:?}");
+    assert!(matches!(late, Append::Unknown(_) | Append::Committed), "slot 1 was ours: {late:?}");
     assert!(settle(&*journal, Slot(201), nonce(), &body(201)));
     ask(|| journal.trim(Slot(5000))).expect("trim");
     assert_eq!(tail(&*journal), Slot(202), "a trim never moves the tail");

@@ -247,7 +247,7 @@ fn another_logs_frames_in_a_body_prove_nothing() {
     let (journal, _) = open(&disk).expect("open");
     for slot in 1..=3 {
         let append = block_on(journal.append(Slot(slot), Nonce(slot.into()), body.clone()));
-        assert!(matches!(append, Append::Won));
+        assert!(matches!(append, Append::Committed));
     }
     let mut files = disk.files();
     let first = files.get_mut(&Path::new(DIR).join("00000000000000000001.journal"));

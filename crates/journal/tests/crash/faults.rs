@@ -20,7 +20,7 @@ fn append(journal: &FileJournal, slot: u64, size: usize) -> Append {
 fn fill(journal: &FileJournal, mut slot: u64) -> u64 {
     loop {
         match append(journal, slot, 1000) {
-            Append::Won => slot += 1,
+            Append::Committed => slot += 1,
             Append::Refused(JournalError::Full(_)) => return slot,
             outcome => panic!("slot {slot}: {outcome:?}"),
         }
@@ -41,7 +41,7 @@ fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
     assert_eq!(names.len(), 3, "nothing half-made is left: {names:?}");
 
     // What fits the last segment still goes in; then room comes back.
-    assert!(matches!(append(&journal, slot, 10), Append::Won), "a small one fits");
+    assert!(matches!(append(&journal, slot, 10), Append::Committed), "a small one fits");
     let slot = fill(&journal, slot + 1);
     disk.faults.capacity.store(5 * SEGMENT, Ordering::SeqCst);
     let next = fill(&journal, slot);
@@ -67,7 +67,7 @@ fn nobody_waits_behind_a_refused_slot() {
     let disk = Recorder::default();
     let (journal, _) = open(&disk).expect("open");
     disk.faults.capacity.store(SEGMENT, Ordering::SeqCst);
-    assert!(matches!(append(&journal, 1, 10), Append::Won));
+    assert!(matches!(append(&journal, 1, 10), Append::Committed));
     let offers = [4, 3, 2, 5]
         .map(|slot| journal.append(Slot(slot), Nonce(99), Bytes::from(vec![2; SEGMENT as usize])));
     for outcome in block_on(join_all(offers)) {
@@ -75,7 +75,7 @@ fn nobody_waits_behind_a_refused_slot() {
     }
     disk.faults.capacity.store(u64::MAX, Ordering::SeqCst);
     for slot in 2..6 {
-        assert!(matches!(append(&journal, slot, 1000), Append::Won));
+        assert!(matches!(append(&journal, slot, 1000), Append::Committed));
     }
 }
 
@@ -99,7 +99,7 @@ fn failing() -> (Recorder, FileJournal, Arc<Mutex<Vec<String>>>) {
     let opened = FileJournal::open_on(Arc::new(disk.clone()), Path::new(DIR), options);
     let (journal, _) = opened.expect("open");
     for slot in 1..=5 {
-        assert!(matches!(append(&journal, slot, 100), Append::Won));
+        assert!(matches!(append(&journal, slot, 100), Append::Committed));
     }
     (disk, journal, said)
 }
@@ -176,7 +176,7 @@ fn an_idle_journal_marks_what_is_durable() {
     let options = FileOptions { mark_after: std::time::Duration::from_millis(5), ..options() };
     let opened = FileJournal::open_on(Arc::new(disk.clone()), Path::new(DIR), options);
     let (journal, _) = opened.expect("open");
-    assert!(matches!(append(&journal, 1, 100), Append::Won));
+    assert!(matches!(append(&journal, 1, 100), Append::Committed));
     let ops = disk.ops();
     let marked = AtomicUsize::new(0);
     for _ in 0..500 {

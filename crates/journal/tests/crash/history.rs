@@ -127,7 +127,7 @@ impl History {
         drop(hold);
         for (slot, nonce, outcome, ops) in block_on(join_all(futures)) {
             match outcome {
-                Append::Won => self.acked.push((slot, nonce, ops)),
+                Append::Committed => self.acked.push((slot, nonce, ops)),
                 Append::Lost => {}
                 outcome => panic!("slot {slot}: {outcome:?}"),
             }

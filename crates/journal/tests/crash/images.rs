@@ -41,7 +41,7 @@ fn goes_on(disk: &Recorder, found: &Opening, what: &str) {
         let expected = if again { found.tail.next() } else { found.tail };
         assert_eq!(opening.tail, expected, "{what}");
         let append = block_on(journal.append(found.tail, nonce, Bytes::from_static(b"more")));
-        assert!(matches!(append, Append::Won), "{what}: {append:?}");
+        assert!(matches!(append, Append::Committed), "{what}: {append:?}");
     }
 }
 
@@ -95,13 +95,13 @@ fn what_an_opened_journal_shows_is_durable() {
         let (before, appended) = (killed.ops(), more(&journal));
         let after = killed.ops();
         drop(journal);
-        let won = matches!(appended, Append::Won);
+        let won = matches!(appended, Append::Committed);
         assert!(won || shown.sealed.is_some(), "operation {at}: {appended:?}");
         if won {
             let (_, opened) = open_files(killed.crash(after, Keeps::Nothing));
             let (journal, opening) = opened.expect("open after the power cut");
             assert_eq!(opening.tail, shown.tail.next(), "operation {at}");
-            assert!(matches!(more(&journal), Append::Won), "operation {at}");
+            assert!(matches!(more(&journal), Append::Committed), "operation {at}");
         }
         let (_, opened) = open_files(killed.crash(before, Keeps::Nothing));
         let (journal, opening) = opened.expect("open after the power cut");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use engine::Status;
-use engine::replicas::Role;
+use engine::replication::Role;
 
 use crate::observe::exposition::Type::{Counter, Gauge};
 use crate::observe::exposition::{Exposition, Labels};
@@ -114,7 +114,7 @@ fn standing(services: &Services, out: &mut Exposition) {
         (
             "etcd_server_is_learner",
             "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-            u64::from(services.engine.is_learner()),
+            u64::from(services.engine.cluster().is_learner()),
         ),
         (
             "etcd_server_proposals_pending",
@@ -219,9 +219,13 @@ fn replicas(services: &Services, status: &Status, out: &mut Exposition) {
         Gauge,
         "What this replica is to those it shares the journal with: 1 is what it is.",
     );
-    for role in [Role::Writer, Role::Follower, Role::Guest, Role::Claiming] {
-        let label = format!("{role:?}").to_ascii_lowercase();
-        out.value(name, &[("role", &label)], u8::from(role == status.role));
+    for (role, label) in [
+        (Role::Leader, "writer"),
+        (Role::Follower, "follower"),
+        (Role::Detached, "guest"),
+        (Role::Candidate, "claiming"),
+    ] {
+        out.value(name, &[("role", label)], u8::from(role == status.role));
     }
     let help = "The epoch of the current writer: it grows by one with each change of writer.";
     out.single("meridian_epoch", Gauge, help, status.epoch.0);
@@ -231,7 +235,7 @@ fn replicas(services: &Services, status: &Status, out: &mut Exposition) {
     let lowest = status.cluster.lowest().map_or(0, |(_, lowest)| lowest.level.0);
     out.single("meridian_level_lowest_member", Gauge, help, lowest);
     let help = "What this replica says it can apply.";
-    out.single("meridian_level_own", Gauge, help, services.engine.level().0);
+    out.single("meridian_level_own", Gauge, help, services.engine.cluster().level().0);
     let help = "How many members the cluster has.";
     out.single("meridian_members", Gauge, help, status.cluster.members().len());
     journal.expose(out);

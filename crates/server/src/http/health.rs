@@ -52,7 +52,7 @@ impl Check {
             }
             Self::SerializableRead => read(services, true).await,
             Self::LinearizableRead => read(services, false).await,
-            Self::NonLearner if services.engine.is_learner() => {
+            Self::NonLearner if services.engine.cluster().is_learner() => {
                 Err("not supported for learner".to_owned())
             }
             Self::NonLearner => Ok(()),
@@ -110,8 +110,8 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
 
 /// Up to which level the journal may hold entries, and who keeps it from rising.
 fn level(services: &Services, status: &engine::Status) -> String {
-    let (now, own) = (status.cluster.level(), services.engine.level());
-    let held = engine::replicas::held_back(&status.cluster, state::Level::NEWEST);
+    let (now, own) = (status.cluster.level(), services.engine.cluster().level());
+    let held = engine::replication::held_back(&status.cluster, state::Level::NEWEST);
     let held = held.map_or_else(String::new, |by| format!(", held back by {by}"));
     format!("{now}; this replica goes up to {own}{held}")
 }
@@ -182,7 +182,7 @@ async fn read(services: &Services, serializable: bool) -> Result<(), String> {
     let said = |fault| Status::from(fault).message.into_owned();
     services.engine.serializable_view().map_err(said)?;
     if services.engine.stopping() {
-        return Err(said(engine::Fault::Stopped));
+        return Err(said(engine::EngineError::Stopped));
     }
     if serializable {
         return Ok(());

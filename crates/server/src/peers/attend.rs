@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
 use bytes::Bytes;
-use engine::replicas::{News, Order};
+use engine::replication::{FollowerMessage, LeaderMessage};
 use futures::{StreamExt, poll, stream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -20,7 +20,7 @@ use crate::observe::peers::{Peer, PeerMetrics, Standing};
 
 /// Answers other replicas.
 #[derive(Clone)]
-pub struct Attendant {
+pub struct PeerService {
     cluster: u64,
     writer: Arc<dyn Writer>,
     /// Nobody looks at these: what lines do is measured by the engine.
@@ -42,7 +42,7 @@ const NAME: MethodName = MethodName {
     timed: None,
 };
 
-impl Attendant {
+impl PeerService {
     /// For the members of this cluster.
     #[must_use]
     pub fn new(cluster: u64, writer: Arc<dyn Writer>) -> Self {
@@ -73,7 +73,7 @@ impl Attendant {
     async fn attend(
         self,
         mut requests: Requests,
-        news: mpsc::Sender<News>,
+        news: mpsc::Sender<LeaderMessage>,
         open: oneshot::Sender<()>,
         left: oneshot::Receiver<Infallible>,
         follower: Arc<OnceLock<Arc<Peer>>>,
@@ -119,7 +119,7 @@ impl Attendant {
 /// Takes in orders until the line ends.
 async fn take_in(
     mut requests: Requests,
-    mut queue: Queue<Order>,
+    mut queue: Queue<FollowerMessage>,
     peer: &Peer,
 ) -> Result<(), Status> {
     while let Some(message) = requests.next().await {
@@ -146,7 +146,7 @@ fn malformed(why: String) -> Status {
     Status::new(Code::InvalidArgument, why)
 }
 
-impl Service for Attendant {
+impl Service for PeerService {
     type Method = Method;
 
     fn route(&self, path: &str) -> Result<(Method, Kind), Status> {
@@ -192,7 +192,7 @@ fn misled() -> Status {
 struct Attended {
     task: Option<JoinHandle<Result<(), Status>>>,
     opened: Option<oneshot::Receiver<()>>,
-    news: mpsc::Receiver<News>,
+    news: mpsc::Receiver<LeaderMessage>,
     /// Who hears it, once that is known.
     follower: Arc<OnceLock<Arc<Peer>>>,
     _stays: oneshot::Sender<Infallible>,

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
-use engine::replicas::{Hello, Line, News, Order, Peers};
+use engine::replication::{FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers};
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, header};
 use http_body::{Body, Frame};
@@ -37,7 +37,7 @@ const TOGETHER: usize = 64 << 10;
 
 /// Calls other replicas.
 #[derive(Clone, Debug)]
-pub struct Caller {
+pub struct PeerClient {
     cluster: u64,
     dialer: Dialer,
     counts: PeerMetrics,
@@ -45,7 +45,7 @@ pub struct Caller {
     runtime: Handle,
 }
 
-impl Caller {
+impl PeerClient {
     /// For the members of this cluster. Lines live on `runtime`, which must drive I/O and time.
     #[must_use]
     pub fn new(cluster: u64, dialer: Dialer, runtime: Handle) -> Self {
@@ -59,13 +59,13 @@ impl Caller {
     }
 }
 
-impl Peers for Caller {
+impl Peers for PeerClient {
     fn call(
         &self,
         member: MemberId,
         peer_urls: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<Line, String>> {
+    ) -> BoxFuture<'static, Result<PeerConnection, String>> {
         let Self { cluster, dialer, counts, runtime } = self.clone();
         let peer = counts.of(member.0);
         let first = message::hello(cluster, &hello);
@@ -97,7 +97,7 @@ async fn open_any(
     urls: Vec<String>,
     hello: Bytes,
     peer: Arc<Peer>,
-) -> Result<Line, String> {
+) -> Result<PeerConnection, String> {
     let mut failures = Vec::new();
     for url in urls {
         let opened = match Url::parse(&url) {
@@ -116,7 +116,12 @@ async fn open_any(
     Err(failures.join("; "))
 }
 
-async fn open(dialer: &Dialer, url: &Url, hello: Bytes, peer: &Arc<Peer>) -> Result<Line, String> {
+async fn open(
+    dialer: &Dialer,
+    url: &Url,
+    hello: Bytes,
+    peer: &Arc<Peer>,
+) -> Result<PeerConnection, String> {
     let wire = dialer.dial(url).await?;
     let (mut sender, connection) = shake_hands(wire).await.map_err(|e| e.to_string())?;
     tokio::spawn(async move { drop(connection.await) });
@@ -145,7 +150,7 @@ async fn open(dialer: &Dialer, url: &Url, hello: Bytes, peer: &Arc<Peer>) -> Res
         // Both directions end together.
         drop((sender, goes_on, standing));
     });
-    Ok(Line { orders, news })
+    Ok(PeerConnection { orders, news })
 }
 
 type Connection = http2::Connection<TokioIo<Box<dyn Wire>>, Orders, TokioExecutor>;
@@ -165,7 +170,7 @@ async fn shake_hands(
 }
 
 /// Takes in news until there is no more; says why.
-async fn listen(mut incoming: Listener, mut queue: Queue<News>) -> String {
+async fn listen(mut incoming: Listener, mut queue: Queue<LeaderMessage>) -> String {
     loop {
         let next = tokio::select! {
             next = incoming.next() => next,
@@ -248,7 +253,7 @@ fn refusal(headers: &HeaderMap) -> Result<(), String> {
 /// nobody listens any more.
 struct Orders {
     hello: Option<Bytes>,
-    orders: mpsc::Receiver<Order>,
+    orders: mpsc::Receiver<FollowerMessage>,
     next: Option<Bytes>,
     /// Ready once the other direction is over.
     over: oneshot::Receiver<Infallible>,

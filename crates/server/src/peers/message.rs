@@ -2,8 +2,8 @@
 //! is another version, and what it says must not be guessed.
 
 use bytes::Bytes;
-use engine::Fault;
-use engine::replicas::{Answer, Ask, Hello, News, Order};
+use engine::EngineError;
+use engine::replication::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
 use journal::{Nonce, Slot};
 use prost::Message;
 use state::{Epoch, LeaseId, MemberId, Position};
@@ -52,20 +52,20 @@ pub fn read_hello(message: Bytes) -> Result<(u64, Hello), String> {
 }
 
 /// An order, framed.
-pub(super) fn order(order: Order) -> Bytes {
+pub(super) fn order(order: FollowerMessage) -> Bytes {
     request(match order {
-        Order::Commands { epoch, first, body } => {
+        FollowerMessage::Commands { epoch, first, body } => {
             Request::Commands(pb::Commands { epoch: epoch.0, first, body })
         }
-        Order::Ask { id, ask } => {
+        FollowerMessage::Lease { id, ask } => {
             let what = match ask {
-                Ask::Renew(lease) => Asked::Renew(lease.0),
-                Ask::Remaining(lease) => Asked::Remaining(lease.0),
-                Ask::Leases => Asked::Leases(pb::Nothing {}),
+                LeaseRequest::Renew(lease) => Asked::Renew(lease.0),
+                LeaseRequest::Remaining(lease) => Asked::Remaining(lease.0),
+                LeaseRequest::Leases => Asked::Leases(pb::Nothing {}),
             };
             Request::Ask(pb::Ask { id, what: Some(what) })
         }
-        Order::Leaving => Request::Leaving(pb::Nothing {}),
+        FollowerMessage::Leaving => Request::Leaving(pb::Nothing {}),
     })
 }
 
@@ -73,21 +73,21 @@ pub(super) fn order(order: Order) -> Bytes {
 ///
 /// # Errors
 /// It cannot be understood.
-pub fn read_order(message: Bytes) -> Result<Order, String> {
+pub fn read_order(message: Bytes) -> Result<FollowerMessage, String> {
     let says = pb::FollowRequest::decode(message).ok().and_then(|request| request.says);
     match says {
         Some(Request::Commands(pb::Commands { epoch, first, body })) => {
-            Ok(Order::Commands { epoch: Epoch(epoch), first, body })
+            Ok(FollowerMessage::Commands { epoch: Epoch(epoch), first, body })
         }
         Some(Request::Ask(pb::Ask { id, what: Some(what) })) => {
             let ask = match what {
-                Asked::Renew(lease) => Ask::Renew(LeaseId(lease)),
-                Asked::Remaining(lease) => Ask::Remaining(LeaseId(lease)),
-                Asked::Leases(_) => Ask::Leases,
+                Asked::Renew(lease) => LeaseRequest::Renew(LeaseId(lease)),
+                Asked::Remaining(lease) => LeaseRequest::Remaining(LeaseId(lease)),
+                Asked::Leases(_) => LeaseRequest::Leases,
             };
-            Ok(Order::Ask { id, ask })
+            Ok(FollowerMessage::Lease { id, ask })
         }
-        Some(Request::Leaving(_)) => Ok(Order::Leaving),
+        Some(Request::Leaving(_)) => Ok(FollowerMessage::Leaving),
         _ => Err(not_understood("an order")),
     }
 }
@@ -107,29 +107,29 @@ pub(super) fn is_welcome(message: Bytes) -> bool {
 }
 
 /// News, framed.
-pub(super) fn news(news: News) -> Bytes {
+pub(super) fn news(news: LeaderMessage) -> Bytes {
     response(match news {
-        News::Entry { slot, nonce, body } => {
+        LeaderMessage::Entry { slot, nonce, body } => {
             let nonce = nonce.map(|Nonce(nonce)| Bytes::copy_from_slice(&nonce.to_le_bytes()));
             Response::Entry(pb::Entry { slot: slot.0, body, nonce: nonce.unwrap_or_default() })
         }
-        News::Refused { first, count, fault } => {
+        LeaderMessage::Refused { first, count, fault } => {
             let fault = Some(pb::Fault { kind: Some(kind(fault)) });
             Response::Refused(pb::Refused { first, count, fault })
         }
-        News::Answer { id, answer } => {
+        LeaderMessage::Lease { id, answer } => {
             let what = match answer {
-                Answer::Seconds(Some(seconds)) => Answered::Seconds(seconds),
-                Answer::Seconds(None) => Answered::NoSuchLease(pb::Nothing {}),
-                Answer::Leases(leases) => {
+                LeaseResponse::Seconds(Some(seconds)) => Answered::Seconds(seconds),
+                LeaseResponse::Seconds(None) => Answered::NoSuchLease(pb::Nothing {}),
+                LeaseResponse::Leases(leases) => {
                     let ids = leases.into_iter().map(|lease| lease.0).collect();
                     Answered::Leases(pb::Leases { ids })
                 }
-                Answer::Unknown => Answered::Unknown(pb::Nothing {}),
+                LeaseResponse::Unknown => Answered::Unknown(pb::Nothing {}),
             };
             Response::Answer(pb::Answer { id, what: Some(what) })
         }
-        News::Idle => Response::Idle(pb::Nothing {}),
+        LeaderMessage::Heartbeat => Response::Idle(pb::Nothing {}),
     })
 }
 
@@ -137,28 +137,28 @@ pub(super) fn news(news: News) -> Bytes {
 ///
 /// # Errors
 /// It cannot be understood.
-pub fn read_news(message: Bytes) -> Result<News, String> {
+pub fn read_news(message: Bytes) -> Result<LeaderMessage, String> {
     let says = pb::FollowResponse::decode(message).ok().and_then(|response| response.says);
     match says {
         Some(Response::Entry(pb::Entry { slot, body, nonce })) => {
             let nonce = nonce.as_ref().try_into().map(u128::from_le_bytes).ok().map(Nonce);
-            Ok(News::Entry { slot: Slot(slot), nonce, body })
+            Ok(LeaderMessage::Entry { slot: Slot(slot), nonce, body })
         }
         Some(Response::Refused(pb::Refused { first, count, fault })) => {
-            Ok(News::Refused { first, count, fault: read_fault(fault) })
+            Ok(LeaderMessage::Refused { first, count, fault: read_fault(fault) })
         }
         Some(Response::Answer(pb::Answer { id, what: Some(what) })) => {
             let answer = match what {
-                Answered::Seconds(seconds) => Answer::Seconds(Some(seconds)),
-                Answered::NoSuchLease(_) => Answer::Seconds(None),
+                Answered::Seconds(seconds) => LeaseResponse::Seconds(Some(seconds)),
+                Answered::NoSuchLease(_) => LeaseResponse::Seconds(None),
                 Answered::Leases(leases) => {
-                    Answer::Leases(leases.ids.into_iter().map(LeaseId).collect())
+                    LeaseResponse::Leases(leases.ids.into_iter().map(LeaseId).collect())
                 }
-                Answered::Unknown(_) => Answer::Unknown,
+                Answered::Unknown(_) => LeaseResponse::Unknown,
             };
-            Ok(News::Answer { id, answer })
+            Ok(LeaderMessage::Lease { id, answer })
         }
-        Some(Response::Idle(_)) => Ok(News::Idle),
+        Some(Response::Idle(_)) => Ok(LeaderMessage::Heartbeat),
         _ => Err(not_understood("news")),
     }
 }
@@ -167,27 +167,29 @@ fn response(says: Response) -> Bytes {
     frame(&pb::FollowResponse { says: Some(says) })
 }
 
-fn kind(fault: Fault) -> Kind {
+fn kind(fault: EngineError) -> Kind {
     match fault {
-        Fault::Stopped => Kind::Stopped(pb::Nothing {}),
-        Fault::TooManyRequests => Kind::TooManyRequests(pb::Nothing {}),
-        Fault::Timeout => Kind::Timeout(pb::Nothing {}),
-        Fault::NoSpace => Kind::NoSpace(pb::Nothing {}),
-        Fault::HeldBack(why) => Kind::HeldBack(why),
-        Fault::Unavailable(why) => Kind::Unavailable(why),
+        EngineError::Stopped => Kind::Stopped(pb::Nothing {}),
+        EngineError::TooManyRequests => Kind::TooManyRequests(pb::Nothing {}),
+        EngineError::Timeout => Kind::Timeout(pb::Nothing {}),
+        EngineError::NoSpace => Kind::NoSpace(pb::Nothing {}),
+        EngineError::HeldBack(why) => Kind::HeldBack(why),
+        EngineError::Unavailable(why) => Kind::Unavailable(why),
     }
 }
 
 /// One that a later version has added is told as what it is to a client in any case.
-fn read_fault(fault: Option<pb::Fault>) -> Fault {
+fn read_fault(fault: Option<pb::Fault>) -> EngineError {
     match fault.and_then(|fault| fault.kind) {
-        Some(Kind::Stopped(_)) => Fault::Stopped,
-        Some(Kind::TooManyRequests(_)) => Fault::TooManyRequests,
-        Some(Kind::Timeout(_)) => Fault::Timeout,
-        Some(Kind::NoSpace(_)) => Fault::NoSpace,
-        Some(Kind::HeldBack(why)) => Fault::HeldBack(why),
-        Some(Kind::Unavailable(why)) => Fault::Unavailable(why),
-        None => Fault::Unavailable("the writer refused it for a reason unknown here".to_owned()),
+        Some(Kind::Stopped(_)) => EngineError::Stopped,
+        Some(Kind::TooManyRequests(_)) => EngineError::TooManyRequests,
+        Some(Kind::Timeout(_)) => EngineError::Timeout,
+        Some(Kind::NoSpace(_)) => EngineError::NoSpace,
+        Some(Kind::HeldBack(why)) => EngineError::HeldBack(why),
+        Some(Kind::Unavailable(why)) => EngineError::Unavailable(why),
+        None => {
+            EngineError::Unavailable("the writer refused it for a reason unknown here".to_owned())
+        }
     }
 }
 
@@ -210,19 +212,19 @@ mod tests {
         };
         assert_eq!(read_hello(bare(hello(0xc1, &said))), Ok((0xc1, said)));
         assert!(read_hello(Bytes::from_static(b"\xff\xff")).is_err());
-        assert!(read_hello(bare(news(News::Idle))).is_err(), "the wrong direction");
+        assert!(read_hello(bare(news(LeaderMessage::Heartbeat))).is_err(), "the wrong direction");
     }
 
     #[test]
     fn every_order_comes_back() {
         let body = Bytes::from_static(b"commands");
         for said in [
-            Order::Commands { epoch: Epoch(3), first: 0, body: Bytes::new() },
-            Order::Commands { epoch: Epoch(u64::MAX), first: u64::MAX, body },
-            Order::Ask { id: 0, ask: Ask::Renew(LeaseId(i64::MIN)) },
-            Order::Ask { id: 1, ask: Ask::Remaining(LeaseId(-1)) },
-            Order::Ask { id: 2, ask: Ask::Leases },
-            Order::Leaving,
+            FollowerMessage::Commands { epoch: Epoch(3), first: 0, body: Bytes::new() },
+            FollowerMessage::Commands { epoch: Epoch(u64::MAX), first: u64::MAX, body },
+            FollowerMessage::Lease { id: 0, ask: LeaseRequest::Renew(LeaseId(i64::MIN)) },
+            FollowerMessage::Lease { id: 1, ask: LeaseRequest::Remaining(LeaseId(-1)) },
+            FollowerMessage::Lease { id: 2, ask: LeaseRequest::Leases },
+            FollowerMessage::Leaving,
         ] {
             assert_eq!(read_order(bare(order(said.clone()))), Ok(said));
         }
@@ -230,35 +232,35 @@ mod tests {
 
     #[test]
     fn all_news_comes_back() {
-        let entry = |slot, nonce: Option<u128>, body| News::Entry {
+        let entry = |slot, nonce: Option<u128>, body| LeaderMessage::Entry {
             slot: Slot(slot),
             nonce: nonce.map(Nonce),
             body: Bytes::from_static(body),
         };
-        let fault = |fault| News::Refused { first: 5, count: 2, fault };
-        let answer = |answer| News::Answer { id: u64::MAX, answer };
+        let fault = |fault| LeaderMessage::Refused { first: 5, count: 2, fault };
+        let answer = |answer| LeaderMessage::Lease { id: u64::MAX, answer };
         for said in [
             entry(1, None, b"entry"),
             entry(2, Some(0), b"entry"),
             entry(u64::MAX, Some(u128::MAX), b""),
-            fault(Fault::Stopped),
-            fault(Fault::TooManyRequests),
-            fault(Fault::Timeout),
-            fault(Fault::NoSpace),
-            fault(Fault::HeldBack("who".to_owned())),
-            fault(Fault::Unavailable("why".to_owned())),
-            answer(Answer::Seconds(Some(0))),
-            answer(Answer::Seconds(Some(i64::MIN))),
-            answer(Answer::Seconds(None)),
-            answer(Answer::Leases(Vec::new())),
-            answer(Answer::Leases(vec![LeaseId(1), LeaseId(-1), LeaseId(i64::MAX)])),
-            answer(Answer::Unknown),
-            News::Idle,
+            fault(EngineError::Stopped),
+            fault(EngineError::TooManyRequests),
+            fault(EngineError::Timeout),
+            fault(EngineError::NoSpace),
+            fault(EngineError::HeldBack("who".to_owned())),
+            fault(EngineError::Unavailable("why".to_owned())),
+            answer(LeaseResponse::Seconds(Some(0))),
+            answer(LeaseResponse::Seconds(Some(i64::MIN))),
+            answer(LeaseResponse::Seconds(None)),
+            answer(LeaseResponse::Leases(Vec::new())),
+            answer(LeaseResponse::Leases(vec![LeaseId(1), LeaseId(-1), LeaseId(i64::MAX)])),
+            answer(LeaseResponse::Unknown),
+            LeaderMessage::Heartbeat,
         ] {
             assert_eq!(read_news(bare(news(said.clone()))), Ok(said));
         }
         assert!(is_welcome(bare(welcome())));
-        assert!(!is_welcome(bare(news(News::Idle))));
+        assert!(!is_welcome(bare(news(LeaderMessage::Heartbeat))));
     }
 
     #[test]

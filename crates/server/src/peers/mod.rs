@@ -12,13 +12,13 @@ mod queue;
 
 use std::time::Duration;
 
-use engine::replicas::{Hello, News, Order};
-use engine::{Engine, Fault};
+use engine::replication::{FollowerMessage, Hello, LeaderMessage};
+use engine::{Engine, EngineError};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
-pub use attend::{Attendant, Method};
-pub use call::Caller;
+pub use attend::{Method, PeerService};
+pub use call::PeerClient;
 pub use dial::{Dialer, Network};
 
 /// A line on which nothing is heard for so long is dead.
@@ -47,18 +47,18 @@ pub trait Writer: Send + Sync + 'static {
     fn follow(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<Order>,
-        news: mpsc::Sender<News>,
-    ) -> BoxFuture<'static, Result<(), Fault>>;
+        orders: mpsc::Receiver<FollowerMessage>,
+        news: mpsc::Sender<LeaderMessage>,
+    ) -> BoxFuture<'static, Result<(), EngineError>>;
 }
 
 impl Writer for Engine {
     fn follow(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<Order>,
-        news: mpsc::Sender<News>,
-    ) -> BoxFuture<'static, Result<(), Fault>> {
+        orders: mpsc::Receiver<FollowerMessage>,
+        news: mpsc::Sender<LeaderMessage>,
+    ) -> BoxFuture<'static, Result<(), EngineError>> {
         let engine = self.clone();
         Box::pin(async move { Engine::follow(&engine, hello, orders, news).await })
     }

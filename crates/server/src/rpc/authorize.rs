@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use engine::Fault;
+use engine::EngineError;
 use http::{HeaderMap, HeaderValue};
 use state::{Auth, Command, Identity, KeyRange, LeaseId, Refusal, Txn};
 
@@ -254,7 +254,7 @@ impl Services {
         }
         let who = self.who_showed(&auth, shown)?.ok_or(Refusal::UserEmpty)?;
         if auth.may_administer(Some(&who)).is_err() {
-            self.engine.ask(move |state| state.may_revoke_lease(Some(&who), id)).await??;
+            self.engine.inspect(move |state| state.may_revoke_lease(Some(&who), id)).await??;
         }
         Ok(())
     }
@@ -271,7 +271,7 @@ impl Services {
             let who = who.clone();
             let looked =
                 move |state: &state::State| state.may_list_leases(who.as_ref(), after, KEYS_A_TURN);
-            after = self.engine.ask(looked).await??;
+            after = self.engine.inspect(looked).await??;
             if after.is_none() {
                 return Ok(());
             }
@@ -290,9 +290,9 @@ impl Services {
                 continue;
             }
             let command = Command::Auth(state::AuthChange::TokenExpire { digests: expired });
-            match self.engine.commit_own(command).await {
+            match self.engine.commit_internal(command).await {
                 Ok(_) => {}
-                Err(Fault::Stopped) => return,
+                Err(EngineError::Stopped) => return,
                 Err(error) => tracing::warn!(%error, "tokens that have expired are still kept"),
             }
         }

@@ -114,7 +114,7 @@ impl Services {
         let command = self.by(context, Command::Compact { revision })?;
         let outcome = self.commit(command).await?;
         if request.physical {
-            self.engine.quiesce_compaction().await?;
+            self.engine.wait_for_compaction().await?;
         }
         let Reply::Compact = outcome.result? else { return Err(mismatched()) };
         Ok(pb::CompactionResponse { header: Some(self.header(outcome.revision)) })
@@ -125,7 +125,7 @@ impl Services {
     /// arguments.
     pub(super) async fn admit(&self, cost: usize) -> Result<(), Status> {
         let cost = cost as u64;
-        if self.engine.admit(cost).await? {
+        if self.engine.check_quota(cost).await? {
             return Ok(());
         }
         let status = self.engine.status();

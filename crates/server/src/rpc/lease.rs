@@ -33,7 +33,7 @@ impl Services {
     ) -> Result<pb::LeaseGrantResponse, Status> {
         self.admit(LEASE_COST).await?;
         let id = match LeaseId(request.id) {
-            LeaseId::NONE => self.engine.draw_lease_id(),
+            LeaseId::NONE => self.engine.leases().random_id(),
             chosen => chosen,
         };
         let ttl = request.ttl.max(self.limits.min_lease_ttl);
@@ -63,7 +63,7 @@ impl Services {
         context: &Context,
         request: pb::LeaseTimeToLiveRequest,
     ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
-        let found = self.engine.time_to_live(LeaseId(request.id), request.keys).await?;
+        let found = self.engine.leases().time_to_live(LeaseId(request.id), request.keys).await?;
         let header = Some(self.header_now());
         let (ttl, granted_ttl, keys) = match found {
             Some(lease) => {
@@ -79,7 +79,7 @@ impl Services {
         &self,
         context: &Context,
     ) -> Result<pb::LeaseLeasesResponse, Status> {
-        let leases = self.engine.list_leases().await;
+        let leases = self.engine.leases().list().await;
         self.may_list_leases(context).await?;
         let leases = leases.into_iter().map(|id| pb::LeaseStatus { id: id.0 }).collect();
         Ok(pb::LeaseLeasesResponse { header: Some(self.header_now()), leases })
@@ -104,7 +104,7 @@ impl Services {
         let header = Some(self.header_now());
         let id = LeaseId(request.id);
         self.may_renew(shown, id).await?;
-        let ttl = self.engine.keep_alive(id).await?;
+        let ttl = self.engine.leases().keep_alive(id).await?;
         self.metrics.leases.renewed.fetch_add(u64::from(ttl != 0), Relaxed);
         Ok(frame(&pb::LeaseKeepAliveResponse { header, id: request.id, ttl }))
     }

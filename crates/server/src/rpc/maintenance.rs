@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use engine::Fault;
+use engine::EngineError;
 use engine::etcd::STORAGE_VERSION;
 use state::{AlarmAction, AlarmType, Cluster, ClusterVersion, Command, MemberId, Reply, Revision};
 
@@ -49,7 +49,7 @@ impl Services {
             raft_applied_index: status.applied.0,
             errors,
             db_size_in_use: signed(status.in_use_bytes),
-            is_learner: self.engine.is_learner(),
+            is_learner: self.engine.cluster().is_learner(),
             storage_version: storage_version.to_string(),
             db_size_quota: status.quota.map_or(-1, signed),
             downgrade_info: Some(pb::DowngradeInfo {
@@ -122,8 +122,10 @@ impl Services {
         }
         if target != engine.member {
             tracing::info!(to = %format_args!("{:x}", target.0), "leadership transfer starting");
-            let moved = timeout(HANDING_OVER, self.engine.hand_over(Some(target))).await;
-            let moved = moved.unwrap_or(Err(Fault::Timeout));
+            let moved =
+                timeout(HANDING_OVER, self.engine.cluster().transfer_leadership(Some(target)))
+                    .await;
+            let moved = moved.unwrap_or(Err(EngineError::Timeout));
             moved.map_err(|reason| {
                 tracing::warn!(%reason, "leadership transfer failed");
                 status::TRANSFER_TOO_LONG

@@ -31,7 +31,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use engine::{Engine, Fault};
+use engine::{Engine, EngineError};
 use http::HeaderMap;
 use state::{Cluster, Command, Outcome};
 
@@ -143,20 +143,21 @@ impl Services {
 
     /// Has a command ordered. One whose outcome does not become known, also because the client
     /// went away, counts as failed; one that found the queue full was never proposed.
-    async fn commit(&self, command: Command) -> Result<Outcome, Fault> {
+    async fn commit(&self, command: Command) -> Result<Outcome, EngineError> {
         let mut proposal = Proposal { metrics: &self.metrics, failed: true };
         let outcome = match spans::current() {
             Some(span) => Box::pin(self.followed(&span, command)).await,
             None => self.engine.commit(command).await,
         };
-        proposal.failed = !matches!(outcome, Ok(_) | Err(Fault::TooManyRequests | Fault::Stopped));
+        proposal.failed =
+            !matches!(outcome, Ok(_) | Err(EngineError::TooManyRequests | EngineError::Stopped));
         outcome
     }
 
     /// Has a command ordered that belongs to a trace.
-    async fn followed(&self, span: &CallSpan, command: Command) -> Result<Outcome, Fault> {
+    async fn followed(&self, span: &CallSpan, command: Command) -> Result<Outcome, EngineError> {
         span.step("decode");
-        let (outcome, course) = self.engine.commit_followed(command).await;
+        let (outcome, course) = self.engine.commit_timed(command).await;
         if let Some(course) = course {
             span.ordered(&course);
         }
@@ -166,7 +167,7 @@ impl Services {
     /// A learner answers what needs nobody else, as in etcd: serializable reads, how it stands, and the
     /// whole of what it has.
     fn check_learner(&self, method: Method, message: &Bytes) -> Result<(), Status> {
-        if !self.engine.is_learner() {
+        if !self.engine.cluster().is_learner() {
             return Ok(());
         }
         let serializable = || {

@@ -50,7 +50,7 @@ impl Services {
     pub(super) async fn snapshot(&self, _: &pb::SnapshotRequest) -> Result<Messages, Status> {
         let began = Instant::now();
         let turn = Arc::clone(&self.snapshots.0).try_acquire_owned().map_err(|_| busy())?;
-        let image = self.engine.ask(State::image).await?;
+        let image = self.engine.inspect(State::checkpoint).await?;
         let (messages, sent) = mpsc::channel(AHEAD);
         let member = member(self.member());
         let (metrics, runtime) = (Arc::clone(&self.metrics), Handle::current());

@@ -1,7 +1,7 @@
 //! The one place where refusals and faults become gRPC codes and etcd's exact words: Go clients
 //! tell errors apart by their words, the others by their codes.
 
-use engine::Fault;
+use engine::EngineError;
 use state::Refusal;
 
 use crate::grpc::{Code, Status};
@@ -204,16 +204,20 @@ fn auth(refusal: Refusal) -> Status {
     Status::fixed(code, words)
 }
 
-impl From<Fault> for Status {
-    fn from(fault: Fault) -> Self {
+impl From<EngineError> for Status {
+    fn from(fault: EngineError) -> Self {
         match fault {
-            Fault::Stopped => STOPPED,
+            EngineError::Stopped => STOPPED,
             // etcd hands out the client's own error type here, which gRPC shows as Unknown.
-            Fault::TooManyRequests => Self::fixed(Code::Unknown, "etcdserver: too many requests"),
-            Fault::Timeout => Self::fixed(Code::Unavailable, "etcdserver: request timed out"),
-            Fault::NoSpace => Refusal::NoSpace.into(),
-            Fault::HeldBack(why) => Self::new(Code::FailedPrecondition, format!("meridian: {why}")),
-            Fault::Unavailable(why) => {
+            EngineError::TooManyRequests => {
+                Self::fixed(Code::Unknown, "etcdserver: too many requests")
+            }
+            EngineError::Timeout => Self::fixed(Code::Unavailable, "etcdserver: request timed out"),
+            EngineError::NoSpace => Refusal::NoSpace.into(),
+            EngineError::HeldBack(why) => {
+                Self::new(Code::FailedPrecondition, format!("meridian: {why}"))
+            }
+            EngineError::Unavailable(why) => {
                 Self::new(Code::Unavailable, format!("etcdserver: no leader ({why})"))
             }
         }

@@ -14,7 +14,7 @@ use super::socket::{Socket, Stream, Wire};
 use super::{Encryption, Traffic};
 use crate::grpc::{self, Broken, Peer, Rewound, serve_connection};
 use crate::http::{Access, Pages};
-use crate::peers::Attendant;
+use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Caller;
 
@@ -24,7 +24,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// What all listeners share.
 pub(super) struct Shared {
     pub(super) services: Services,
-    pub(super) peers: Option<Attendant>,
+    pub(super) peers: Option<PeerService>,
     pub(super) settings: grpc::Settings,
     pub(super) access: Arc<Access>,
     pub(super) gateway: bool,
@@ -163,7 +163,7 @@ impl Acceptor {
         let pages = Pages::new(self.shared.services.clone()).of_peer(peer.clone(), false);
         let pages = ListenerPages::new(self.traffic, pages);
         let address = peer.address;
-        let settings = Attendant::settings();
+        let settings = PeerService::settings();
         let ended = serve_connection(stream, peer, attendant, pages, settings, shutdown).await;
         ended.or_else(|broken| self.broken_off(address, &broken))
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::Engine;
-use engine::replicas::{Myself, Replicas};
+use engine::replication::{ClusterOptions, LocalMember};
 use journal::Objects;
 use state::MemberId;
 use tokio::runtime::Handle;
@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use super::{StartError, texts};
 use crate::config::Config;
 use crate::observe::peers::PeerMetrics;
-use crate::peers::{Attendant, Caller, Dialer};
+use crate::peers::{Dialer, PeerClient, PeerService};
 use crate::rpc::maintenance::VERSION;
 use crate::security::Credentials;
 
@@ -28,30 +28,31 @@ pub(super) fn parts(
     objects: Arc<dyn Objects>,
     counts: &PeerMetrics,
     credentials: Option<Arc<Credentials>>,
-) -> Replicas {
+) -> ClusterOptions {
     let caller =
-        Caller::new(config.identity.cluster_id, Dialer::new(credentials), Handle::current());
-    let myself = Myself {
+        PeerClient::new(config.identity.cluster_id, Dialer::new(credentials), Handle::current());
+    let local = LocalMember {
         member: member.map(MemberId),
         name: config.name.clone(),
         peer_urls: texts(&config.initial_advertise_peer_urls),
         client_urls: texts(&config.advertise_client_urls),
         version: VERSION,
     };
-    let founders = config.founders.iter();
-    let founders = founders.map(|founder| (MemberId(founder.member_id), texts(&founder.peer_urls)));
-    Replicas {
+    let initial_members = config.founders.iter();
+    let initial_members =
+        initial_members.map(|founder| (MemberId(founder.member_id), texts(&founder.peer_urls)));
+    ClusterOptions {
         peers: Arc::new(caller.counting(counts.clone())),
         objects,
-        myself,
+        local,
         digest_every: config.digest_every,
-        founders: founders.collect(),
-        patience: config.election_timeout,
+        initial_members: initial_members.collect(),
+        election_timeout: config.election_timeout,
     }
 }
 
 /// The server's part of it.
-pub(super) fn attendant(config: &Config, engine: &Engine, counts: &PeerMetrics) -> Attendant {
-    let attendant = Attendant::new(config.identity.cluster_id, Arc::new(engine.clone()));
+pub(super) fn attendant(config: &Config, engine: &Engine, counts: &PeerMetrics) -> PeerService {
+    let attendant = PeerService::new(config.identity.cluster_id, Arc::new(engine.clone()));
     attendant.counting(counts.clone())
 }

@@ -166,7 +166,7 @@ async fn a_lease_ends_in_time_with_auth_on() {
     auth::<_, pb::LeaseGrantResponse>(&mut guarded.root, path, request).await.unwrap();
     put_on(&mut guarded.root, "a", 5).await.unwrap();
     let engine = &guarded.server.engine;
-    eventually("the lease ends", || engine.leases().is_empty()).await;
+    eventually("the lease ends", || engine.leases().by_expiry().is_empty()).await;
     assert_eq!(engine.view().revision().0, 3, "the key was deleted");
     tokio::time::sleep(Duration::from_millis(1)).await;
 }

@@ -250,7 +250,7 @@ async fn a_learner_answers_what_needs_nobody_else() {
     assert!(ready.contains("[-]non_learner failed: not supported for learner"), "{ready}");
     let promoted = promote(&mut client, learner.id).await.unwrap();
     assert!(promoted.members.iter().all(|member| !member.is_learner));
-    eventually("it has heard of it", || !replica.engine.is_learner()).await;
+    eventually("it has heard of it", || !replica.engine.cluster().is_learner()).await;
     assert_eq!(soon(there.range(everything())).await.unwrap().count, 1);
     let counts = |count| format!("\netcd_server_learner_promote_successes {count}\n");
     assert!(replica.http("/metrics").await.contains(&counts(0)), "the writer counts it");

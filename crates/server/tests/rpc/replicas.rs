@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replicas::{Myself, Replicas};
+use engine::replication::{ClusterOptions, LocalMember};
 use engine::{Engine, Options, Parts, SystemClock, Threads};
 use journal::{Journal, MemoryJournal, MemoryObjects};
 use meridian::grpc::Settings;
@@ -13,7 +13,7 @@ use meridian::observe::exposition::{Exposition, Type};
 use meridian::observe::journal::SharedJournal;
 use meridian::observe::metrics::Settings as Measured;
 use meridian::observe::store::StoreMetrics;
-use meridian::peers::{Attendant, Caller, Dialer};
+use meridian::peers::{Dialer, PeerClient, PeerService};
 use meridian::rpc::maintenance::VERSION;
 use meridian::rpc::{Authentication, Identity, Limits, Parts as ServiceParts, Services};
 use meridian::serve::{self, Encryption, Listener, Socket, Traffic};
@@ -69,12 +69,12 @@ pub(crate) async fn founded(count: u64) -> (Arc<MemoryJournal>, Vec<Replica>) {
     for _ in 0..count {
         ports.push(port().await);
     }
-    let founders: Vec<_> =
+    let initial_members: Vec<_> =
         (1..).map(MemberId).zip(ports.iter().map(|(_, url)| vec![url.clone()])).collect();
     let mut replicas = Vec::new();
     for (number, port) in (1..).zip(ports) {
         let name = format!("r{number}");
-        replicas.push(start(&journal, &name, port, founders.clone()).await);
+        replicas.push(start(&journal, &name, port, initial_members.clone()).await);
     }
     (journal, replicas)
 }
@@ -84,9 +84,9 @@ pub(crate) async fn start<J: Journal>(
     journal: &Arc<J>,
     name: &str,
     port: (TcpListener, String),
-    founders: Vec<(MemberId, Vec<String>)>,
+    initial_members: Vec<(MemberId, Vec<String>)>,
 ) -> Replica {
-    start_with(journal, name, port, founders, Limits::default()).await
+    start_with(journal, name, port, initial_members, Limits::default()).await
 }
 
 /// The same, with limits of its own.
@@ -94,13 +94,13 @@ pub(crate) async fn start_with<J: Journal>(
     journal: &Arc<J>,
     name: &str,
     (peer_socket, peer_url): (TcpListener, String),
-    founders: Vec<(MemberId, Vec<String>)>,
+    initial_members: Vec<(MemberId, Vec<String>)>,
     limits: Limits,
 ) -> Replica {
     let (socket, client_url) = port().await;
     let address = socket.local_addr().unwrap();
     let metrics = Arc::new(Services::metrics(Measured::default()));
-    let myself = Myself {
+    let local = LocalMember {
         member: None,
         name: name.to_owned(),
         peer_urls: vec![peer_url.clone()],
@@ -108,22 +108,23 @@ pub(crate) async fn start_with<J: Journal>(
         version: VERSION,
     };
     let counts = metrics.peers.clone();
-    let peers = Caller::new(CLUSTER, Dialer::default(), Handle::current()).counting(counts.clone());
+    let peers =
+        PeerClient::new(CLUSTER, Dialer::default(), Handle::current()).counting(counts.clone());
     let peers = Arc::new(peers);
     let shared: Arc<dyn Journal> = Arc::<J>::clone(journal);
     let parts = Parts {
         journal: shared,
         checkpoints: None,
         clock: Arc::new(SystemClock::new()),
-        errands: Arc::new(Threads),
+        spawner: Arc::new(Threads),
         member: MemberId(0),
-        replicas: Some(Replicas {
+        cluster: Some(ClusterOptions {
             peers,
             objects: Arc::<MemoryObjects>::default(),
-            myself,
-            founders,
+            local,
+            initial_members,
             digest_every: Duration::from_secs(1),
-            patience: PATIENCE,
+            election_timeout: PATIENCE,
         }),
         observer: Arc::<StoreMetrics>::clone(&metrics.store),
         options: Options::default(),
@@ -148,7 +149,7 @@ pub(crate) async fn start_with<J: Journal>(
     });
     let parts = serve::Parts {
         services,
-        peers: Some(Attendant::new(CLUSTER, Arc::new(engine.clone())).counting(counts)),
+        peers: Some(PeerService::new(CLUSTER, Arc::new(engine.clone())).counting(counts)),
         settings: Settings::default(),
         access: Access::default(),
         gateway: false,

@@ -133,9 +133,9 @@ async fn services_with(
         journal,
         checkpoints: None,
         clock: Arc::new(SystemClock::new()),
-        errands: Arc::new(Threads),
+        spawner: Arc::new(Threads),
         member: MemberId(MEMBER),
-        replicas: None,
+        cluster: None,
         observer: Arc::<StoreMetrics>::clone(&metrics.store),
         options,
     };

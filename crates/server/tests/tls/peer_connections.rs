@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use engine::Fault;
-use engine::replicas::{Answer, Ask, Hello, Line, News, Order, Peers};
+use engine::EngineError;
+use engine::replication::{
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, PeerConnection, Peers,
+};
 use futures::future::BoxFuture;
 use journal::Slot;
 use meridian::config::{Side, Tls};
-use meridian::peers::{Attendant, Caller, Dialer, SILENCE, Writer};
+use meridian::peers::{Dialer, PeerClient, PeerService, SILENCE, Writer};
 use meridian::security::Credentials;
 use meridian::serve::Encryption;
 use state::{Epoch, LeaseId, MemberId, Position};
@@ -28,26 +30,26 @@ const HELLO: Hello =
     Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Position(11) };
 
 /// A writer's end: what it is for is decided by the test.
-type End = (Hello, mpsc::Receiver<Order>, mpsc::Sender<News>);
+type End = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);
 
 /// Hands each line to the test; follows for as long as the test keeps `Kept`.
 struct Played {
     lines: mpsc::UnboundedSender<(End, Kept)>,
-    refuses: Option<Fault>,
+    refuses: Option<EngineError>,
 }
 
 /// The line is followed while the test has this; it sees when the line broke.
 struct Kept {
-    end: tokio::sync::oneshot::Sender<Fault>,
+    end: tokio::sync::oneshot::Sender<EngineError>,
 }
 
 impl Writer for Played {
     fn follow(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<Order>,
-        news: mpsc::Sender<News>,
-    ) -> BoxFuture<'static, Result<(), Fault>> {
+        orders: mpsc::Receiver<FollowerMessage>,
+        news: mpsc::Sender<LeaderMessage>,
+    ) -> BoxFuture<'static, Result<(), EngineError>> {
         if let Some(fault) = self.refuses.clone() {
             return Box::pin(async move { Err(fault) });
         }
@@ -68,10 +70,10 @@ struct Port {
 }
 
 impl Port {
-    async fn open(encryption: Encryption, refuses: Option<Fault>) -> Self {
+    async fn open(encryption: Encryption, refuses: Option<EngineError>) -> Self {
         let (sender, lines) = mpsc::unbounded_channel();
         let played = Arc::new(Played { lines: sender, refuses });
-        let served = Served::peers(Attendant::new(CLUSTER, played), encryption).await;
+        let served = Served::peers(PeerService::new(CLUSTER, played), encryption).await;
         Self { served, lines }
     }
 
@@ -84,12 +86,12 @@ impl Port {
     }
 }
 
-fn caller(tls: Option<&Tls>) -> Caller {
+fn caller(tls: Option<&Tls>) -> PeerClient {
     let credentials = tls.map(|tls| Arc::new(Credentials::open(tls).expect("credentials")));
-    Caller::new(CLUSTER, Dialer::new(credentials), Handle::current())
+    PeerClient::new(CLUSTER, Dialer::new(credentials), Handle::current())
 }
 
-async fn called(caller: &Caller, urls: &[String]) -> Result<Line, String> {
+async fn called(caller: &PeerClient, urls: &[String]) -> Result<PeerConnection, String> {
     within(caller.call(MemberId(1), urls.to_vec(), HELLO)).await
 }
 
@@ -101,33 +103,41 @@ fn replica(pki: &TestPki, caller: &Leaf, any_address: bool) -> Tls {
 }
 
 /// Says all kinds of things in both directions, and that all of it arrives in order.
-async fn converse(line: &mut Line, (hello, orders, news): &mut End) {
+async fn converse(line: &mut PeerConnection, (hello, orders, news): &mut End) {
     assert_eq!(*hello, HELLO);
     let body = Bytes::from(vec![7; 100_000]);
     for first in 0..50 {
-        let order = Order::Commands { epoch: Epoch(3), first, body: body.clone() };
+        let order = FollowerMessage::Commands { epoch: Epoch(3), first, body: body.clone() };
         within(line.orders.send(order)).await.expect("a line");
-        let ask = Ask::Renew(LeaseId(first as i64));
-        within(line.orders.send(Order::Ask { id: first, ask })).await.expect("a line");
+        let ask = LeaseRequest::Renew(LeaseId(first as i64));
+        within(line.orders.send(FollowerMessage::Lease { id: first, ask })).await.expect("a line");
     }
     for number in 0..50 {
-        let Order::Commands { first, body: came, .. } = within(orders.recv()).await.unwrap() else {
+        let FollowerMessage::Commands { first, body: came, .. } =
+            within(orders.recv()).await.unwrap()
+        else {
             panic!("commands")
         };
         assert!(first == number && came == body);
-        let ask = Ask::Renew(LeaseId(number as i64));
-        assert_eq!(within(orders.recv()).await, Some(Order::Ask { id: number, ask }));
+        let ask = LeaseRequest::Renew(LeaseId(number as i64));
+        assert_eq!(within(orders.recv()).await, Some(FollowerMessage::Lease { id: number, ask }));
     }
     for number in 0..500 {
-        let entry =
-            News::Entry { slot: Slot(number), nonce: None, body: Bytes::from(number.to_string()) };
+        let entry = LeaderMessage::Entry {
+            slot: Slot(number),
+            nonce: None,
+            body: Bytes::from(number.to_string()),
+        };
         within(news.send(entry)).await.expect("a line");
     }
-    let answer = News::Answer { id: 5, answer: Answer::Seconds(None) };
+    let answer = LeaderMessage::Lease { id: 5, answer: LeaseResponse::Seconds(None) };
     within(news.send(answer.clone())).await.expect("a line");
     for number in 0..500 {
-        let entry =
-            News::Entry { slot: Slot(number), nonce: None, body: Bytes::from(number.to_string()) };
+        let entry = LeaderMessage::Entry {
+            slot: Slot(number),
+            nonce: None,
+            body: Bytes::from(number.to_string()),
+        };
         assert_eq!(within(line.news.recv()).await, Some(entry));
     }
     assert_eq!(within(line.news.recv()).await, Some(answer));
@@ -150,20 +160,24 @@ async fn the_largest_entry_passes_in_both_directions() {
     let mut line = called(&caller(None), &[port.url()]).await.expect("a line");
     let ((_, mut orders, news), _kept) = port.attended().await;
     let body = Bytes::from(vec![1; 64 << 20]);
-    within(news.send(News::Entry { slot: Slot(1), nonce: None, body: body.clone() }))
+    within(news.send(LeaderMessage::Entry { slot: Slot(1), nonce: None, body: body.clone() }))
         .await
         .unwrap();
-    let Some(News::Entry { body: came, .. }) = within(line.news.recv()).await else { panic!() };
+    let Some(LeaderMessage::Entry { body: came, .. }) = within(line.news.recv()).await else {
+        panic!()
+    };
     assert!(came == body);
     // Meanwhile somebody has to say something: the line is not dead.
     let idle = tokio::spawn(async move {
-        while news.send(News::Idle).await.is_ok() {
+        while news.send(LeaderMessage::Heartbeat).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
-    let order = Order::Commands { epoch: Epoch(1), first: 1, body: body.clone() };
+    let order = FollowerMessage::Commands { epoch: Epoch(1), first: 1, body: body.clone() };
     within(line.orders.send(order)).await.unwrap();
-    let Some(Order::Commands { body: came, .. }) = within(orders.recv()).await else { panic!() };
+    let Some(FollowerMessage::Commands { body: came, .. }) = within(orders.recv()).await else {
+        panic!()
+    };
     assert!(came == body);
     idle.abort();
 }
@@ -190,7 +204,7 @@ async fn urls_are_tried_in_their_order_and_each_failure_is_told() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_of_another_cluster_is_told_so() {
     let port = Port::open(Encryption::Plaintext, None).await;
-    let stranger = Caller::new(0xbad, Dialer::default(), Handle::current());
+    let stranger = PeerClient::new(0xbad, Dialer::default(), Handle::current());
     let why = called(&stranger, &[port.url()]).await.err().expect("a refusal");
     let words = "this is a replica of cluster c1, and it was called by one of cluster bad";
     assert!(why.contains(words) && why.contains("--initial-cluster-token"), "{why}");
@@ -198,7 +212,7 @@ async fn a_replica_of_another_cluster_is_told_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_not_the_writer_says_so_before_the_line_is_open() {
-    let fault = Fault::Unavailable("the writer is another".to_owned());
+    let fault = EngineError::Unavailable("the writer is another".to_owned());
     let port = Port::open(Encryption::Plaintext, Some(fault)).await;
     let why = called(&caller(None), &[port.url()]).await.err().expect("a refusal");
     assert!(why.contains("the writer is another"), "{why}");
@@ -212,7 +226,7 @@ async fn a_line_ends_at_both_ends_when_either_is_dropped() {
     for drop_news in [true, false] {
         let line = called(&caller, &[port.url()]).await.expect("a line");
         let ((_, mut orders, news), mut kept) = port.attended().await;
-        let Line { orders: ours, news: theirs } = line;
+        let PeerConnection { orders: ours, news: theirs } = line;
         if drop_news {
             drop(theirs);
             within(kept.end.closed()).await;
@@ -228,7 +242,7 @@ async fn a_line_ends_at_both_ends_when_either_is_dropped() {
     // The writer's.
     let mut line = called(&caller, &[port.url()]).await.expect("a line");
     let ((_, _orders, news), kept) = port.attended().await;
-    kept.end.send(Fault::Stopped).expect("followed");
+    kept.end.send(EngineError::Stopped).expect("followed");
     drop(news);
     assert_eq!(within(line.news.recv()).await, None);
     within(line.orders.closed()).await;
@@ -240,8 +254,8 @@ async fn a_writer_that_says_nothing_is_dead_after_a_second() {
     let mut line = called(&caller(None), &[port.url()]).await.expect("a line");
     let ((_, _orders, news), mut kept) = port.attended().await;
     for _ in 0..20 {
-        within(news.send(News::Idle)).await.unwrap();
-        assert_eq!(within(line.news.recv()).await, Some(News::Idle));
+        within(news.send(LeaderMessage::Heartbeat)).await.unwrap();
+        assert_eq!(within(line.news.recv()).await, Some(LeaderMessage::Heartbeat));
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let began = Instant::now();
@@ -276,11 +290,11 @@ async fn what_is_cut_off_without_a_word_is_noticed_at_both_ends() {
     let mut line = called(&caller(None), &[format!("http://{proxy}")]).await.expect("a line");
     let ((_, _orders, news), mut kept) = port.attended().await;
     let said = tokio::spawn(async move {
-        while news.send(News::Idle).await.is_ok() {
+        while news.send(LeaderMessage::Heartbeat).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
-    assert_eq!(within(line.news.recv()).await, Some(News::Idle));
+    assert_eq!(within(line.news.recv()).await, Some(LeaderMessage::Heartbeat));
     frozen.store(true, Relaxed);
     let began = Instant::now();
     while within(line.news.recv()).await.is_some() {}

@@ -14,7 +14,7 @@ use journal::MemoryJournal;
 use meridian::config::Tls;
 use meridian::grpc::Settings;
 use meridian::http::Access;
-use meridian::peers::Attendant;
+use meridian::peers::PeerService;
 use meridian::security::Credentials;
 use meridian::serve::{Encryption, Listener, Parts, Socket, Traffic, serve};
 use rustls::ClientConfig;
@@ -62,7 +62,7 @@ impl Served {
     }
 
     /// A peer port, attended to.
-    pub(crate) async fn peers(attendant: Attendant, encryption: Encryption) -> Self {
+    pub(crate) async fn peers(attendant: PeerService, encryption: Encryption) -> Self {
         let socket = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addresses = vec![socket.local_addr().expect("an address")];
         let listener =
@@ -71,7 +71,7 @@ impl Served {
     }
 
     async fn attended(
-        peers: Option<Attendant>,
+        peers: Option<PeerService>,
         listeners: Vec<Listener>,
         addresses: Vec<SocketAddr>,
     ) -> Self {

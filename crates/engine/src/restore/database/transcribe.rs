@@ -5,7 +5,7 @@ use bytes::Bytes;
 use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint};
 
 use super::{Database, note_astray, note_nameless, refused};
-use crate::archive::{AtOnce, unforeseeable_hash};
+use crate::checkpoint::{AtOnce, unforeseeable_hash};
 use crate::etcd::{bucket, key};
 use crate::restore::{Destination, Progress, Unusable};
 

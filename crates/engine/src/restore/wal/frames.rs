@@ -41,7 +41,7 @@ pub(super) struct Frames<'a> {
     pub(super) torn: Option<(usize, u64)>,
 }
 
-enum Fault {
+enum EngineError {
     /// Broken off, if this is the end of the log.
     Short(&'static str),
     Damaged(String),
@@ -93,13 +93,16 @@ impl<'a> Frames<'a> {
     }
 
     /// The lengths of the record and its padding that come next in this file.
-    fn head(&mut self, segment: &Segment) -> Result<Result<Option<(u64, u64)>, Fault>, Unusable> {
+    fn head(
+        &mut self,
+        segment: &Segment,
+    ) -> Result<Result<Option<(u64, u64)>, EngineError>, Unusable> {
         let left = segment.bytes - self.offset;
         if left == 0 {
             return Ok(Ok(None));
         }
         if left < HEAD {
-            return Ok(Err(Fault::Short("the file ends within the length of a record")));
+            return Ok(Err(EngineError::Short("the file ends within the length of a record")));
         }
         let mut head = [0; 8];
         head.copy_from_slice(self.window.read(segment, self.offset, 8)?);
@@ -109,9 +112,9 @@ impl<'a> Frames<'a> {
         Ok(if head == 0 {
             Ok(None)
         } else if length + padding > left - HEAD {
-            Err(Fault::Short("a record is longer than what is left of the file"))
+            Err(EngineError::Short("a record is longer than what is left of the file"))
         } else if length > LONGEST {
-            Err(Fault::Damaged(format!("a record of {length} bytes is longer than any")))
+            Err(EngineError::Damaged(format!("a record of {length} bytes is longer than any")))
         } else {
             Ok(Some((length, padding)))
         })
@@ -123,19 +126,19 @@ impl<'a> Frames<'a> {
         segment: &Segment,
         length: u64,
         padding: u64,
-    ) -> Result<Result<bool, Fault>, Unusable> {
+    ) -> Result<Result<bool, EngineError>, Unusable> {
         let at = self.offset + HEAD;
         let framed = self.window.read(segment, at, (length + padding) as usize)?;
         let torn = has_empty_sector(framed, at);
         let Ok(record) = Record::decode(&framed[..length as usize]) else {
             return Ok(Err(match torn {
-                true => Fault::Short("a record is empty in part"),
-                false => Fault::Damaged("it is no record".to_owned()),
+                true => EngineError::Short("a record is empty in part"),
+                false => EngineError::Damaged("it is no record".to_owned()),
             }));
         };
         if record.kind == CHECKSUM {
             if self.checksum != 0 && self.checksum != record.checksum {
-                return Ok(Err(Fault::Damaged(format!(
+                return Ok(Err(EngineError::Damaged(format!(
                     "the file begins with checksum {:08x}, but the records before it give {:08x}",
                     record.checksum, self.checksum
                 ))));
@@ -146,8 +149,8 @@ impl<'a> Frames<'a> {
         let computed = crc32c::crc32c_append(self.checksum, record.data);
         if computed != record.checksum {
             return Ok(Err(match torn {
-                true => Fault::Short("a record is empty in part"),
-                false => Fault::Damaged(format!(
+                true => EngineError::Short("a record is empty in part"),
+                false => EngineError::Damaged(format!(
                     "a record's checksum is {:08x}, but its bytes give {computed:08x}",
                     record.checksum
                 )),
@@ -157,17 +160,17 @@ impl<'a> Frames<'a> {
         Ok(Ok(true))
     }
 
-    fn stop<T>(&mut self, segment: &Segment, fault: Fault) -> Result<Option<T>, Unusable> {
+    fn stop<T>(&mut self, segment: &Segment, fault: EngineError) -> Result<Option<T>, Unusable> {
         let last = self.segment + 1 == self.segments.len();
         match fault {
-            Fault::Short(_) if last => {
+            EngineError::Short(_) if last => {
                 self.torn = Some((self.segment, self.offset));
                 self.segment = self.segments.len();
                 self.offset = 0;
                 Ok(None)
             }
-            Fault::Short(what) => Err(damaged(segment, self.offset, what)),
-            Fault::Damaged(what) => Err(damaged(segment, self.offset, &what)),
+            EngineError::Short(what) => Err(damaged(segment, self.offset, what)),
+            EngineError::Damaged(what) => Err(damaged(segment, self.offset, &what)),
         }
     }
 }

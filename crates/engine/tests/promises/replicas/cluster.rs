@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replicas::{Hello, Line, Myself, Peers, Replicas, Role};
+use engine::replication::{ClusterOptions, Hello, LocalMember, PeerConnection, Peers, Role};
 use engine::{Clock, Engine, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -57,18 +57,18 @@ impl Network {
     }
 }
 
-struct Caller {
+struct PeerClient {
     me: MemberId,
     network: Arc<Network>,
 }
 
-impl Peers for Caller {
+impl Peers for PeerClient {
     fn call(
         &self,
         member: MemberId,
         _: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<Line, String>> {
+    ) -> BoxFuture<'static, Result<PeerConnection, String>> {
         let (me, network) = (self.me, Arc::clone(&self.network));
         async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -77,7 +77,7 @@ impl Peers for Caller {
             if network.is_cut(me, member) {
                 return Err("cut".to_owned());
             }
-            if engine.role() != Role::Writer {
+            if engine.cluster().role() != Role::Leader {
                 return Err("not the writer".to_owned());
             }
             let (orders, taken) = mpsc::channel(8_192);
@@ -92,7 +92,7 @@ impl Peers for Caller {
                     () = until_cut => {}
                 }
             });
-            Ok(Line { orders, news })
+            Ok(PeerConnection { orders, news })
         }
         .boxed()
     }
@@ -122,7 +122,7 @@ impl Replica {
     }
 
     pub(crate) async fn digest(&self) -> (Position, Digest) {
-        self.engine.ask(|state| (state.position(), state.digest())).await.unwrap()
+        self.engine.inspect(|state| (state.position(), state.digest())).await.unwrap()
     }
 }
 
@@ -132,7 +132,7 @@ pub(crate) struct Cluster {
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) options: Options,
     pub(crate) version: ClusterVersion,
-    pub(crate) founders: u64,
+    pub(crate) initial_members: u64,
     pub(crate) objects: MemoryObjects,
     /// Where each keeps its checkpoints, if any.
     pub(crate) folder: Option<PathBuf>,
@@ -143,7 +143,7 @@ impl Cluster {
         let (network, options) = (Arc::default(), Options::default());
         let objects = MemoryObjects::default();
         let version = ClusterVersion { major: 3, minor: 7 };
-        Self { network, journal, options, version, founders: 3, objects, folder: None }
+        Self { network, journal, options, version, initial_members: 3, objects, folder: None }
     }
 
     pub(crate) async fn try_start(&self, n: u64) -> Result<Replica, OpenError> {
@@ -175,28 +175,28 @@ impl Cluster {
         options: Options,
     ) -> Result<Replica, OpenError> {
         let url = |n: u64| vec![format!("http://replica{n}:2380")];
-        let caller = Caller { me: MemberId(n), network: Arc::clone(&self.network) };
-        let replicas = Replicas {
+        let caller = PeerClient { me: MemberId(n), network: Arc::clone(&self.network) };
+        let replicas = ClusterOptions {
             peers: Arc::new(caller),
             objects: Arc::new(self.objects.clone()),
-            myself: Myself {
+            local: LocalMember {
                 member: None,
                 name: format!("replica{n}"),
                 peer_urls: url(n),
                 client_urls: vec![format!("http://replica{n}:2379")],
                 version: self.version,
             },
-            founders: (1..=self.founders).map(|n| (MemberId(n), url(n))).collect(),
+            initial_members: (1..=self.initial_members).map(|n| (MemberId(n), url(n))).collect(),
             digest_every: Duration::from_secs(60),
-            patience: Duration::from_secs(1),
+            election_timeout: Duration::from_secs(1),
         };
         let parts = Parts {
             journal,
             checkpoints: self.folder.as_ref().map(|folder| folder.join(n.to_string())),
             clock: Arc::new(TestClock(Instant::now())),
-            errands: Arc::new(Threads),
+            spawner: Arc::new(Threads),
             member: MemberId(n),
-            replicas: Some(replicas),
+            cluster: Some(replicas),
             observer: Arc::new(()),
             options,
         };
@@ -223,7 +223,8 @@ impl Cluster {
 /// The one that takes itself for the writer, once there is just one.
 pub(crate) async fn writer(of: &[&Replica]) -> MemberId {
     for _ in 0..10_000 {
-        let writers: Vec<_> = of.iter().filter(|one| one.engine.role() == Role::Writer).collect();
+        let writers: Vec<_> =
+            of.iter().filter(|one| one.engine.cluster().role() == Role::Leader).collect();
         if let [one] = writers[..] {
             return one.member;
         }

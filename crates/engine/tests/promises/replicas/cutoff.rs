@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use engine::replicas::Role;
+use engine::replication::Role;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
@@ -95,7 +95,7 @@ async fn three() -> (Cluster, [Arc<Reached>; 3], [Replica; 3]) {
 #[tokio::test(start_paused = true)]
 async fn a_writer_that_is_cut_off_from_the_journal_is_replaced() {
     let (_cluster, ways, [first, second, third]) = three().await;
-    assert_eq!(first.engine.role(), Role::Writer);
+    assert_eq!(first.engine.cluster().role(), Role::Leader);
     ways[0].set_away(true);
     let began = Instant::now();
     second.engine.commit(put("meanwhile", "")).await.unwrap();
@@ -105,7 +105,7 @@ async fn a_writer_that_is_cut_off_from_the_journal_is_replaced() {
     ways[0].set_away(false);
     first.engine.commit(put("back", "")).await.unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(first.engine.role(), Role::Follower);
+    assert_eq!(first.engine.cluster().role(), Role::Follower);
     agree(&[&first, &second, &third]).await;
 }
 

@@ -34,7 +34,7 @@ async fn a_replica_whose_state_differs_raises_corrupt_and_ends() {
     cluster.network.cut(MemberId(1), MemberId(3), false);
     assert_eq!(third.engine.view().get(b"key").unwrap().value, b"lies");
     agree(&[&first, &second]).await;
-    first.engine.commit_own(state::Command::DigestDue).await.unwrap();
+    first.engine.commit_internal(state::Command::DigestDue).await.unwrap();
     for _ in 0..1_000 {
         if third.engine.stopping() {
             break;

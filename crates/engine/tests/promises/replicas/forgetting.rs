@@ -1,7 +1,7 @@
 //! A journal whose database loses entries that were acknowledged: by a failover to a standby that lacked them, or by
 //! a backup that was restored.
 
-use engine::{Ending, Fault, OpenError};
+use engine::{EngineError, OpenError, StopReason};
 use futures::future::join_all;
 use journal::{JournalError, MemoryJournal, Slot};
 
@@ -31,17 +31,17 @@ fn tail(of: &Replica) -> Slot {
 /// Waits until a member has ended by itself, and checks that it answers nothing that rests on lost entries.
 async fn has_stopped(one: &Replica) {
     for _ in 0..10_000 {
-        if one.engine.status().ending.is_some() {
+        if one.engine.status().stop_reason.is_some() {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
     let engine = &one.engine;
-    assert_eq!(engine.status().ending, Some(Ending::Diverged));
+    assert_eq!(engine.status().stop_reason, Some(StopReason::Diverged));
     assert!(engine.stopping() && engine.diverged().is_some());
-    assert!(matches!(engine.serializable_view(), Err(Fault::Unavailable(_))));
+    assert!(matches!(engine.serializable_view(), Err(EngineError::Unavailable(_))));
     let read = engine.linearizable_view().await.err();
-    assert!(matches!(read, Some(Fault::Unavailable(_))), "{read:?}");
+    assert!(matches!(read, Some(EngineError::Unavailable(_))), "{read:?}");
     let written = engine.commit(put("too late", "")).await;
     assert!(written.is_err(), "{written:?}");
 }

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::replicas::{Role, held_back};
-use engine::{Engine, Fault};
+use engine::replication::{Role, held_back};
+use engine::{Engine, EngineError};
 use journal::{JournalError, MemoryJournal, Slot};
 use parking_lot::Mutex;
 use state::{ClusterVersion, Command, Entry, Level, MemberId, Position, Reply, State};
@@ -66,8 +66,8 @@ impl Load {
     /// Another program takes the place of the `at`-th.
     async fn replace(&self, cluster: &Cluster, at: usize, old: Replica, level: Level) -> Replica {
         tokio::time::sleep(Duration::from_millis(300)).await;
-        if old.engine.role() == Role::Writer {
-            old.engine.hand_over(None).await.expect("another follows");
+        if old.engine.cluster().role() == Role::Leader {
+            old.engine.cluster().transfer_leadership(None).await.expect("another follows");
         }
         old.stop().await;
         let new = cluster.start_at(at as u64 + 1, level).await;
@@ -95,8 +95,8 @@ async fn client(n: usize, engines: Arc<Mutex<Vec<Engine>>>, ended: Arc<AtomicBoo
                 assert!((least..=most).contains(&before), "{key}: {before} puts took effect");
                 (least, most) = (before + 1, before + 1);
             }
-            Err(Fault::Timeout | Fault::Unavailable(_)) => most += 1,
-            Err(Fault::Stopped) => {}
+            Err(EngineError::Timeout | EngineError::Unavailable(_)) => most += 1,
+            Err(EngineError::Stopped) => {}
             Err(fault) => panic!("{fault}"),
         }
         tokio::time::sleep(Duration::from_millis(7)).await;
@@ -150,13 +150,13 @@ async fn a_member_of_a_lower_level_holds_the_writer_back() {
     let (first, second) = (cluster.start_at(1, NEW).await, cluster.start_at(2, NEW).await);
     let raise = || Command::LevelRaise { level: NEW };
     let held = first.engine.commit(raise()).await;
-    let Err(Fault::HeldBack(why)) = &held else { panic!("{held:?}") };
+    let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
     assert!(why.contains("which has not started"), "{why}");
     let third = cluster.start_at(3, OLD).await;
     for one in [&first, &second, &third] {
         one.engine.linearizable_view().await.unwrap();
         let held = one.engine.commit(raise()).await;
-        let Err(Fault::HeldBack(why)) = &held else { panic!("{held:?}") };
+        let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
         let words = ["takes level 2", "the cluster's is 1", "replica3, which can apply level 1"];
         assert!(words.iter().all(|words| why.contains(words)), "{why}");
         assert_eq!(one.engine.status().cluster.level(), OLD);
@@ -178,7 +178,7 @@ async fn the_one_owner_of_a_journal_goes_by_its_own_level() {
     let options = engine::Options { level: OLD, ..engine::Options::default() };
     let node = Node::start(Arc::new(MemoryJournal::default()), options).await;
     let held = node.engine.commit(Command::LevelRaise { level: NEW }).await;
-    let Err(Fault::HeldBack(why)) = &held else { panic!("{held:?}") };
+    let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
     assert!(why.contains("this replica goes up to level 1"), "{why}");
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::Ending;
-use engine::replicas::Role;
+use engine::StopReason;
+use engine::replication::Role;
 use journal::{MemoryJournal, Objects};
 use state::{Command, Epoch, Level, MemberId, Refusal};
 use tokio::time::{Instant, timeout};
@@ -51,7 +51,7 @@ async fn who_was_removed_stops_and_is_refused_with_its_old_id() {
 async fn a_writer_that_is_removed_is_replaced() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
-    assert_eq!(first.engine.role(), Role::Writer);
+    assert_eq!(first.engine.cluster().role(), Role::Leader);
     let began = Instant::now();
     // Wherever it is asked for, also at the one that goes.
     let remove = Command::MemberRemove { member: first.member };
@@ -59,7 +59,7 @@ async fn a_writer_that_is_removed_is_replaced() {
     for left in [&second, &third] {
         left.engine.commit(put("key", "value")).await.unwrap();
     }
-    assert_eq!(first.engine.status().ending, Some(Ending::Removed));
+    assert_eq!(first.engine.status().stop_reason, Some(StopReason::Removed));
     let next = second.engine.status().leader;
     let remove = Command::MemberRemove { member: next };
     second.engine.commit(remove).await.unwrap().result.unwrap();
@@ -132,14 +132,14 @@ async fn who_slept_until_the_journal_was_trimmed_begins_anew_from_a_checkpoint()
         second.engine.commit(put("key", &"v".repeat(1_000))).await.unwrap();
     }
     // By now it has begun to take over.
-    while third.engine.role() != Role::Claiming {
+    while third.engine.cluster().role() != Role::Candidate {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     asleep.sleeps.send_replace(false);
-    while third.engine.status().ending.is_none() {
+    while third.engine.status().stop_reason.is_none() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    assert_eq!(third.engine.status().ending, Some(Ending::Overtaken));
+    assert_eq!(third.engine.status().stop_reason, Some(StopReason::Overtaken));
     // It does nothing more, wherever the journal stands by now.
     tokio::time::sleep(Duration::from_millis(200)).await;
     for other in [first.member, second.member] {
@@ -149,7 +149,7 @@ async fn who_slept_until_the_journal_was_trimmed_begins_anew_from_a_checkpoint()
     let third = cluster.start(3).await;
     agree(&[&first, &second, &third]).await;
     third.engine.commit(put("key", "after")).await.unwrap();
-    assert_eq!(third.engine.status().ending, None);
+    assert_eq!(third.engine.status().stop_reason, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,10 +193,10 @@ async fn a_learner_follows_and_never_takes_over() {
         let second = cluster.start(2).await;
         assert_eq!(second.member, MemberId(2), "it is found by where it is reached");
         second.engine.commit(put("key", "value")).await.unwrap();
-        assert!(first.engine.hand_over(Some(MemberId(2))).await.is_err());
+        assert!(first.engine.cluster().transfer_leadership(Some(MemberId(2))).await.is_err());
         first.kill().await;
         tokio::time::sleep(Duration::from_secs(5)).await;
-        assert_eq!(second.engine.role(), engine::replicas::Role::Follower);
+        assert_eq!(second.engine.cluster().role(), engine::replication::Role::Follower);
         cluster.start(1).await
     };
     first.engine.commit(put("key", "again")).await.unwrap();

@@ -62,7 +62,7 @@ async fn watches_on_every_replica_show_the_same() {
         let at = [&first, &second, &third][n % 3];
         at.engine.commit(put("key", &n.to_string())).await.unwrap();
         if n == 15 {
-            first.engine.hand_over(None).await.unwrap();
+            first.engine.cluster().transfer_leadership(None).await.unwrap();
         }
     }
     let mut seen = Vec::new();

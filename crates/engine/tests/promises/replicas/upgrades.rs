@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replicas::Role;
+use engine::replication::Role;
 use state::Level;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -72,7 +72,7 @@ async fn nobody_waits_for_a_follower_that_is_replaced_nor_for_the_level() {
         let paused = longest(clients).await;
         assert!(paused <= ALONE, "to level {to}: {paused:?}");
         assert_eq!(first.engine.status().cluster.level(), Level(to));
-        assert_eq!(first.engine.role(), Role::Writer);
+        assert_eq!(first.engine.cluster().role(), Role::Leader);
     }
     agree(&[&first, &second, &third]).await;
 }
@@ -87,7 +87,7 @@ async fn a_writer_that_is_replaced_is_hardly_missed() {
     ];
     let clients = [&second, &third].map(Client::of);
     sleep(Duration::from_millis(500)).await;
-    first.engine.hand_over(None).await.expect("another follows");
+    first.engine.cluster().transfer_leadership(None).await.expect("another follows");
     first.stop().await;
     sleep(Duration::from_millis(500)).await;
     first = cluster.start_at(1, Level(2)).await;

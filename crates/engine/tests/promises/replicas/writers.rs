@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::Fault;
-use engine::replicas::Role;
+use engine::EngineError;
+use engine::replication::Role;
 use journal::faulty::Odds;
 use journal::{Faulty, Journal, MemoryJournal};
 use state::{MemberId, Reply};
@@ -33,7 +33,7 @@ fn clients(at: &Replica, clients: usize, puts: i64) -> Vec<JoinHandle<i64>> {
                         );
                         (least, most) = (before + 1, before + 1);
                     }
-                    Err(Fault::Timeout | Fault::Unavailable(_)) => most += 1,
+                    Err(EngineError::Timeout | EngineError::Unavailable(_)) => most += 1,
                     Err(fault) => panic!("{fault}"),
                 }
                 tokio::time::sleep(Duration::from_millis(3)).await;
@@ -60,8 +60,8 @@ async fn commands_are_handed_to_the_writer_and_take_effect_once() {
     let all = [&first, &second, &third].map(|one| clients(one, 4, 100));
     finish(all.into_iter().flatten().collect()).await;
     assert_eq!(first.engine.epoch(), epoch, "nobody has taken the journal");
-    let roles = [&first, &second, &third].map(|one| one.engine.role());
-    assert_eq!(roles, [Role::Writer, Role::Follower, Role::Follower]);
+    let roles = [&first, &second, &third].map(|one| one.engine.cluster().role());
+    assert_eq!(roles, [Role::Leader, Role::Follower, Role::Follower]);
     assert_eq!(third.engine.status().leader, MemberId(1));
     agree(&[&first, &second, &third]).await;
 }
@@ -95,14 +95,14 @@ async fn a_writer_that_is_cut_off_appends_beside_the_next() {
     let epoch = second.engine.epoch();
     first.engine.commit(put("from", "outside")).await.unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(first.engine.role(), Role::Guest);
+    assert_eq!(first.engine.cluster().role(), Role::Detached);
     assert_eq!(second.engine.epoch(), epoch, "they do not take it from one another in turn");
     for other in [2, 3] {
         cluster.network.cut(MemberId(1), MemberId(other), false);
     }
     finish(all.into_iter().flatten().collect()).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(first.engine.role(), Role::Follower);
+    assert_eq!(first.engine.cluster().role(), Role::Follower);
     agree(&[&first, &second, &third]).await;
 }
 
@@ -114,7 +114,10 @@ async fn the_journal_is_handed_over_without_a_pause() {
     for (from, to) in [(&first, 3), (&third, 2), (&second, 1)] {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let began = Instant::now();
-        assert_eq!(from.engine.hand_over(Some(MemberId(to))).await, Ok(MemberId(to)));
+        assert_eq!(
+            from.engine.cluster().transfer_leadership(Some(MemberId(to))).await,
+            Ok(MemberId(to))
+        );
         let handed = began.elapsed();
         from.engine.commit(put("handed", "over")).await.unwrap();
         assert!(
@@ -125,8 +128,8 @@ async fn the_journal_is_handed_over_without_a_pause() {
     }
     finish(all.into_iter().flatten().collect()).await;
     assert_eq!(writer(&[&first, &second, &third]).await, MemberId(1));
-    let refused = second.engine.hand_over(None).await;
-    assert_eq!(refused, Err(Fault::Unavailable("this replica is not the writer".to_owned())));
+    let refused = second.engine.cluster().transfer_leadership(None).await;
+    assert_eq!(refused, Err(EngineError::Unavailable("this replica is not the writer".to_owned())));
     agree(&[&first, &second, &third]).await;
 }
 
@@ -136,7 +139,7 @@ async fn a_writer_that_stops_hands_over_what_waits() {
     let [first, second, third] = cluster.three().await;
     let all = [&second, &third].map(|one| clients(one, 4, 200));
     tokio::time::sleep(Duration::from_millis(100)).await;
-    first.engine.hand_over(None).await.unwrap();
+    first.engine.cluster().transfer_leadership(None).await.unwrap();
     first.stop().await;
     finish(all.into_iter().flatten().collect()).await;
     agree(&[&second, &third]).await;
@@ -172,7 +175,7 @@ async fn replicas_on_many_threads_agree() {
     let [first, second, third] = cluster.three().await;
     let all = [&first, &second, &third].map(|one| clients(one, 4, 200));
     tokio::time::sleep(Duration::from_millis(100)).await;
-    first.engine.hand_over(Some(MemberId(2))).await.unwrap();
+    first.engine.cluster().transfer_leadership(Some(MemberId(2))).await.unwrap();
     cluster.network.cut(MemberId(2), MemberId(3), true);
     finish(all.into_iter().flatten().collect()).await;
     cluster.network.cut(MemberId(2), MemberId(3), false);

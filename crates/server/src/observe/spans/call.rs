@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use engine::Course;
+use engine::CommitTimes;
 use parking_lot::Mutex;
 use rand::Rng;
 
@@ -92,7 +92,7 @@ impl CallSpan {
     }
 
     /// The stages of a command that was proposed when the last stage ended.
-    pub fn ordered(&self, times: &Course) {
+    pub fn ordered(&self, times: &CommitTimes) {
         let mut course = self.course.lock();
         let queued = course.last;
         let since = |time: Duration| queued + time.saturating_sub(times.queued);

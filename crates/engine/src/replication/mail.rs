@@ -7,8 +7,8 @@ use journal::{JournalError, Record};
 use state::{Command, Digest, Epoch, MemberId, Position};
 use tokio::sync::oneshot;
 
-use super::{Answer, Ask, Line, News};
-use crate::fault::Fault;
+use super::{LeaderMessage, LeaseRequest, LeaseResponse, PeerConnection};
+use crate::error::EngineError;
 
 /// So much waits at most for the loop; who sends more waits.
 pub(crate) const WAITING: usize = 1_024;
@@ -20,9 +20,9 @@ pub(crate) enum Mail {
     /// Somebody reads and needs everything up to here.
     Wanted(Position),
     /// A call to the writer of an epoch has come to an end.
-    Called(Epoch, Result<Line, String>),
+    Called(Epoch, Result<PeerConnection, String>),
     /// From the writer, over the line of this number.
-    News(u64, News),
+    LeaderMessage(u64, LeaderMessage),
     /// The line of this number is at its end.
     LineEnded(u64),
     /// A follower has a line to us, or has none any more.
@@ -40,7 +40,7 @@ pub(crate) enum Mail {
     /// A reader found that the journal's database has lost entries.
     Diverged(String),
     /// Let another be the writer.
-    HandOver(Option<MemberId>, oneshot::Sender<Result<MemberId, Fault>>),
+    HandOver(Option<MemberId>, oneshot::Sender<Result<MemberId, EngineError>>),
 }
 
 /// Commands of a follower.
@@ -55,8 +55,8 @@ pub(crate) struct Forwarded {
 
 /// Something that only the writer knows.
 pub(crate) struct Question {
-    pub(crate) ask: Ask,
-    pub(crate) reply: oneshot::Sender<Answer>,
+    pub(crate) ask: LeaseRequest,
+    pub(crate) reply: oneshot::Sender<LeaseResponse>,
     /// When it was asked.
     pub(crate) since: Duration,
 }

@@ -6,9 +6,9 @@ use state::{Entry, MemberId};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 use super::mail::{Forwarded, Mail, Question};
-use super::{Answer, Hello, News, Order};
+use super::{FollowerMessage, Hello, LeaderMessage, LeaseResponse};
 use crate::engine::Engine;
-use crate::fault::Fault;
+use crate::error::EngineError;
 
 /// A line on which nothing happens is told so this often, so that silence means something.
 pub const IDLE: Duration = Duration::from_millis(100);
@@ -21,22 +21,22 @@ const QUESTIONS: usize = 1_024;
 #[derive(Clone, Debug)]
 pub(crate) enum Told {
     /// To all of them.
-    All(News),
+    All(LeaderMessage),
     /// To one start of one of them.
-    One(MemberId, u64, News),
+    One(MemberId, u64, LeaderMessage),
 }
 
 impl Engine {
     /// The writer's end of a line: serves a follower until either end goes, or we are no longer the writer.
     ///
     /// # Errors
-    /// [`Fault::Unavailable`] if we are not the writer.
+    /// [`EngineError::Unavailable`] if we are not the writer.
     pub async fn follow(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<Order>,
-        news: mpsc::Sender<News>,
-    ) -> Result<(), Fault> {
+        orders: mpsc::Receiver<FollowerMessage>,
+        news: mpsc::Sender<LeaderMessage>,
+    ) -> Result<(), EngineError> {
         let Some(shared) = &self.shared.replicas else { return Err(not_the_writer()) };
         let told = shared.told.lock().as_ref().map(broadcast::Sender::subscribe);
         let Some(told) = told else { return Err(not_the_writer()) };
@@ -55,14 +55,14 @@ impl Engine {
     async fn take(
         &self,
         hello: Hello,
-        mut orders: mpsc::Receiver<Order>,
-        news: mpsc::Sender<News>,
+        mut orders: mpsc::Receiver<FollowerMessage>,
+        news: mpsc::Sender<LeaderMessage>,
     ) {
         let Some(shared) = &self.shared.replicas else { return };
         let questions = std::sync::Arc::new(tokio::sync::Semaphore::new(QUESTIONS));
         while let Some(order) = orders.recv().await {
             match order {
-                Order::Commands { epoch, first, body } => {
+                FollowerMessage::Commands { epoch, first, body } => {
                     let Ok(Entry { commands, .. }) = Entry::decode(&body) else {
                         tracing::error!(member = %hello.member, "a replica sent commands that cannot be read");
                         return;
@@ -73,10 +73,10 @@ impl Engine {
                         return;
                     }
                 }
-                Order::Leaving => {
+                FollowerMessage::Leaving => {
                     drop(shared.mail.send(Mail::Leaving(hello.member)).await);
                 }
-                Order::Ask { id, ask } => {
+                FollowerMessage::Lease { id, ask } => {
                     let Ok(place) = std::sync::Arc::clone(&questions).acquire_owned().await else {
                         return;
                     };
@@ -88,8 +88,8 @@ impl Engine {
                     }
                     let news = news.clone();
                     tokio::spawn(async move {
-                        let answer = answer.await.unwrap_or(Answer::Unknown);
-                        drop(news.send(News::Answer { id, answer }).await);
+                        let answer = answer.await.unwrap_or(LeaseResponse::Unknown);
+                        drop(news.send(LeaderMessage::Lease { id, answer }).await);
                         drop(place);
                     });
                 }
@@ -98,15 +98,19 @@ impl Engine {
     }
 }
 
-fn not_the_writer() -> Fault {
-    Fault::Unavailable("this replica is not the writer".to_owned())
+fn not_the_writer() -> EngineError {
+    EngineError::Unavailable("this replica is not the writer".to_owned())
 }
 
 /// Tells a follower what is durable, for as long as we are the writer.
-async fn tell(hello: Hello, mut told: broadcast::Receiver<Told>, news: mpsc::Sender<News>) {
+async fn tell(
+    hello: Hello,
+    mut told: broadcast::Receiver<Told>,
+    news: mpsc::Sender<LeaderMessage>,
+) {
     loop {
         let next = match tokio::time::timeout(IDLE, told.recv()).await {
-            Err(_) => News::Idle,
+            Err(_) => LeaderMessage::Heartbeat,
             Ok(Ok(Told::All(news))) => news,
             Ok(Ok(Told::One(member, session, news))) => {
                 if (member, session) != (hello.member, hello.session) {

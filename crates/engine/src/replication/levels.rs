@@ -4,7 +4,7 @@
 use state::{Cluster, Command, Entry, Level, Member, MemberId};
 
 use super::Role;
-use crate::fault::{Fault, OpenError};
+use crate::error::{EngineError, NEWER, OpenError};
 use crate::writer::Writer;
 
 /// What a replica knows of levels besides the state.
@@ -34,7 +34,7 @@ fn holds_back(cluster: &Cluster, up_to: Level) -> Option<(MemberId, &Member)> {
 
 /// Whether a command may be ordered: all who read the journal must be able to apply it, now and when they
 /// come back. `own` is what the journal's one owner goes by.
-pub(crate) fn admit(command: &Command, cluster: &Cluster, own: Level) -> Result<(), Fault> {
+pub(crate) fn admit(command: &Command, cluster: &Cluster, own: Level) -> Result<(), EngineError> {
     let (needs, alone) = (command.level(), cluster.members().is_empty());
     if needs == Level::FIRST {
         return Ok(());
@@ -48,7 +48,7 @@ pub(crate) fn admit(command: &Command, cluster: &Cluster, own: Level) -> Result<
         Some(by) => format!("the cluster's is {has}, held back by {by}"),
         None => format!("the cluster's is {has} and about to rise"),
     };
-    Err(Fault::HeldBack(format!("this takes level {needs}: {why}")))
+    Err(EngineError::HeldBack(format!("this takes level {needs}: {why}")))
 }
 
 /// Whether `what` the journal or a checkpoint holds can be applied here.
@@ -69,9 +69,6 @@ fn way_out(own: Level) -> String {
     format!("this program goes up to level {own}: {NEWER}")
 }
 
-/// What to do about what a newer version wrote, which all others run by then.
-pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or a later one";
-
 impl Writer {
     /// Whether all who will read an entry can apply it.
     pub(crate) fn is_for_all(&self, entry: &Entry) -> bool {
@@ -90,7 +87,7 @@ impl Writer {
         let highest = highest.unwrap_or_default();
         let by = holds_back(cluster, highest).map(|(id, by)| (id, by.version.is_some()));
         let now = (cluster.level(), by);
-        let is_writer = self.role == Role::Writer;
+        let is_writer = self.role == Role::Leader;
         let Some(replica) = &mut self.replica else { return };
         replica.levels.due = due.filter(|_| is_writer);
         if replica.levels.said.replace(now) == Some(now) {

@@ -10,11 +10,11 @@ use super::follow::Told;
 use super::levels::admit;
 use super::mail::{Forwarded, Mail};
 use super::replica::Way;
-use super::{News, Role};
+use super::{LeaderMessage, Role};
 use crate::entries::Stored;
-use crate::fault::Fault;
+use crate::error::EngineError;
 use crate::inbox::{Handed, Load};
-use crate::vitals::Ending;
+use crate::status::StopReason;
 use crate::writer::Writer;
 
 /// How often what time brings is looked at.
@@ -33,14 +33,14 @@ impl Writer {
             Mail::Fetched(found) => self.fetched(found),
             Mail::Wanted(position) => self.want(position),
             Mail::Called(epoch, line) => self.called(epoch, line),
-            Mail::News(number, news) => self.news(number, news),
+            Mail::LeaderMessage(number, news) => self.news(number, news),
             Mail::LineEnded(number) => self.line_ended(number),
             Mail::Follower(member, comes) => self.follower(member, comes),
             Mail::Leaving(member) => self.leaving(member),
             Mail::Forwarded(forwarded) => self.forwarded(forwarded),
             Mail::Ask(question) => self.question(question),
             Mail::Digested(position, digest) => self.digested(position, digest),
-            Mail::Corrupt(why) => self.stop_for(Ending::Failed, why),
+            Mail::Corrupt(why) => self.stop_for(StopReason::Failed, why),
             Mail::Diverged(why) => self.diverged(&why),
             Mail::HandOver(to, reply) => self.hand_over(to, reply),
         }
@@ -62,19 +62,19 @@ impl Writer {
             let late = sent.waiter.take_if(|waiter| waiter.is_late(now, patience));
             let Some(late) = late else { continue };
             self.backlog.settle(Load::one(sent.command.size()));
-            late.answer(Err(Fault::Timeout));
+            late.answer(Err(EngineError::Timeout));
         }
         let line = matches!(replica.way, Way::Line { .. });
         let fetched = replica.fetched;
         let pause = match role {
             Role::Follower if !line => FETCH_ALONE,
-            Role::Guest => FETCH_ALONE,
+            Role::Detached => FETCH_ALONE,
             _ => FETCH_WATCHFUL,
         };
         if replica.handing.as_ref().is_some_and(|handing| handing.is_given_up()) {
             replica.handing = None;
         }
-        if role == Role::Writer && !replica.parked.is_empty() {
+        if role == Role::Leader && !replica.parked.is_empty() {
             self.ask_parked();
         }
         if now.saturating_sub(fetched) >= pause {
@@ -83,10 +83,10 @@ impl Writer {
         self.consider_yielding(now);
         self.consider_digest(now);
         self.consider_level();
-        if role != Role::Writer {
+        if role != Role::Leader {
             self.dial(now);
         }
-        if matches!(role, Role::Follower | Role::Guest) {
+        if matches!(role, Role::Follower | Role::Detached) {
             self.consider_taking_over(now);
         }
     }
@@ -108,7 +108,7 @@ impl Writer {
     /// Takes a follower's commands into the order, those excepted that it has sent before.
     pub(super) fn forwarded(&mut self, forwarded: Forwarded) {
         let Forwarded { member, session, epoch, first, commands } = forwarded;
-        if self.role != Role::Writer || epoch != self.state.epoch() {
+        if self.role != Role::Leader || epoch != self.state.epoch() {
             return;
         }
         let (cluster, own) = (self.state.cluster(), self.shared.options.level);
@@ -123,7 +123,9 @@ impl Writer {
                 newest.1 = number;
                 match admit(&command, cluster, own) {
                     Ok(()) => self.backlog.forwarded(command, Handed { member, session, number }),
-                    Err(fault) => refused.push(News::Refused { first: number, count: 1, fault }),
+                    Err(fault) => {
+                        refused.push(LeaderMessage::Refused { first: number, count: 1, fault })
+                    }
                 }
             }
         }
@@ -138,24 +140,24 @@ impl Writer {
     pub(crate) fn teller(&self, stored: Stored<'_>) -> Teller {
         let Stored { slot, nonce, body } = stored;
         let told = self.replica.as_ref().and_then(|replica| replica.shared.told.lock().clone());
-        Teller(told.map(|told| (told, News::Entry { slot, nonce, body: body.clone() })))
+        Teller(told.map(|told| (told, LeaderMessage::Entry { slot, nonce, body: body.clone() })))
     }
 
     /// Tells the followers whose commands these are that they will not take effect.
-    pub(crate) fn hand_back(&self, entry: &Entry, fault: &Fault) {
+    pub(crate) fn hand_back(&self, entry: &Entry, fault: &EngineError) {
         let Some(replica) = &self.replica else { return };
         let told = replica.shared.told.lock();
         let Some(told) = &*told else { return };
         for origin in &entry.origins {
             let (first, count) = (origin.first, origin.count);
-            let news = News::Refused { first, count, fault: fault.clone() };
+            let news = LeaderMessage::Refused { first, count, fault: fault.clone() };
             drop(told.send(Told::One(origin.member, origin.session, news)));
         }
     }
 }
 
 /// See [`Writer::teller`]; what it knows of followers outlasts our being their writer.
-pub(crate) struct Teller(Option<(broadcast::Sender<Told>, News)>);
+pub(crate) struct Teller(Option<(broadcast::Sender<Told>, LeaderMessage)>);
 
 impl Teller {
     pub(crate) fn tell(self) {

@@ -9,8 +9,8 @@ use super::duties::FETCH_WATCHFUL;
 use super::follow::KEPT;
 use super::replica::{Handing, Way};
 use super::{Replica, Role};
-use crate::fault::Fault;
-use crate::vitals::Ending;
+use crate::error::EngineError;
+use crate::status::StopReason;
 use crate::writer::Writer;
 
 /// Whoever took the journal is left in peace for so many times the patience.
@@ -28,7 +28,7 @@ impl Writer {
         let members = self.state.cluster().members();
         let voters = members.iter().filter(|(_, member)| !member.learner);
         let Some(rank) = voters.map(|(id, _)| *id).position(|id| id == replica.me) else { return };
-        let patience = replica.settings.patience;
+        let patience = replica.settings.election_timeout;
         // One after the other, so that two do not claim at once.
         let turn = patience / 10 * u32::try_from(rank).unwrap_or(u32::MAX).min(10);
         let silent = now.saturating_sub(replica.heard) >= patience.saturating_add(turn);
@@ -37,12 +37,12 @@ impl Writer {
         });
         // A member that was taken out ends, and nobody is left to call; what of it lands before a
         // claim counts.
-        let gone = self.state.cluster().writer().is_none()
+        let gone = self.state.cluster().leader().is_none()
             && now.saturating_sub(replica.heard) >= (patience / 20).saturating_add(turn);
         if gone {
             let epoch = self.state.epoch();
             tracing::info!(%epoch, "the writer is no member any more, taking over");
-            self.role = Role::Claiming;
+            self.role = Role::Candidate;
             return;
         }
         let stuck = self.is_stuck(now, turn);
@@ -57,10 +57,10 @@ impl Writer {
         let at_work = replica.at_work.is_some_and(alive);
         let recent = |moment: Duration| now.saturating_sub(moment) < PEACE * patience;
         if at_work && replica.changed.is_some_and(recent) {
-            if self.role != Role::Guest {
+            if self.role != Role::Detached {
                 tracing::warn!("the writer cannot be reached but is at work: appending beside it");
                 // What was handed over stays so: in this epoch it may still take effect.
-                self.role = Role::Guest;
+                self.role = Role::Detached;
                 self.observe();
             }
             return;
@@ -71,7 +71,7 @@ impl Writer {
         } else {
             tracing::warn!(%epoch, silent, "the writer is not heard of, taking over");
         }
-        self.role = Role::Claiming;
+        self.role = Role::Candidate;
     }
 
     /// Ends a line that says nothing: if the writer is there it learns that we do not hear it.
@@ -86,7 +86,7 @@ impl Writer {
     /// journal answers us all the time. It is cut off from the journal, and we are not.
     fn is_stuck(&self, now: Duration, turn: Duration) -> bool {
         let Some(replica) = &self.replica else { return false };
-        let most = (replica.settings.patience * LOST).saturating_add(turn);
+        let most = (replica.settings.election_timeout * LOST).saturating_add(turn);
         let waits = replica.sent.values().next().is_some_and(|oldest| {
             oldest.waiter.as_ref().is_none_or(|waiter| waiter.is_late(now, most))
         });
@@ -99,12 +99,12 @@ impl Writer {
     /// Whether we know of nobody who orders what we are asked: the writer is silent, the journal shows nothing
     /// of it, and nobody has taken its place, for longer than that should take.
     pub(crate) fn has_lost_the_writer(&self) -> bool {
-        let Some(replica) = self.replica.as_ref().filter(|_| self.role != Role::Writer) else {
+        let Some(replica) = self.replica.as_ref().filter(|_| self.role != Role::Leader) else {
             return false;
         };
         let heard = replica.heard.max(replica.at_work.unwrap_or_default());
         let silence = self.shared.clock.monotonic().saturating_sub(heard);
-        silence > replica.settings.patience * LOST
+        silence > replica.settings.election_timeout * LOST
     }
 
     /// Another epoch began with the entry that was just applied.
@@ -112,13 +112,13 @@ impl Writer {
         let epoch = self.state.epoch();
         let now = self.shared.clock.monotonic();
         let Some(replica) = &mut self.replica else {
-            self.role = if ours { Role::Writer } else { Role::Claiming };
+            self.role = if ours { Role::Leader } else { Role::Candidate };
             if ours {
                 self.shared.leases.restart(now);
             }
             return;
         };
-        let was_writer = self.role == Role::Writer;
+        let was_writer = self.role == Role::Leader;
         replica.changed = Some(now);
         replica.heard = now;
         replica.at_work = None;
@@ -128,15 +128,15 @@ impl Writer {
         replica.left.clear();
         (replica.overtaken, replica.yielding, replica.outsider) = (false, false, Some(now));
         replica.hang_up(now);
-        let writer = self.state.cluster().writer();
+        let writer = self.state.cluster().leader();
         if let Some(Handing { to, reply: Some(reply) }) = replica.handing.take() {
             let handed = writer == Some(to);
-            let failed = || Fault::Unavailable("another replica took over".to_owned());
+            let failed = || EngineError::Unavailable("another replica took over".to_owned());
             drop(reply.send(if handed { Ok(to) } else { Err(failed()) }));
         }
         if writer == Some(replica.me) {
             tracing::info!(%epoch, "this replica is the writer");
-            self.role = Role::Writer;
+            self.role = Role::Leader;
             *replica.shared.told.lock() = Some(broadcast::channel(KEPT).0);
             self.shared.leases.restart(now);
         } else {
@@ -164,7 +164,7 @@ impl Writer {
             let error = "the member has been permanently removed from the cluster";
             tracing::warn!(member = %format_args!("{:x}", me.0), error, "server error");
             tracing::warn!("data-dir used by this member must be removed");
-            self.stop_for(Ending::Removed, error.to_owned());
+            self.stop_for(StopReason::Removed, error.to_owned());
         }
     }
 
@@ -180,11 +180,11 @@ impl Writer {
     pub(super) fn hand_over(
         &mut self,
         to: Option<MemberId>,
-        reply: oneshot::Sender<Result<MemberId, Fault>>,
+        reply: oneshot::Sender<Result<MemberId, EngineError>>,
     ) {
-        let refuse = |why: &str| Err(Fault::Unavailable(why.to_owned()));
+        let refuse = |why: &str| Err(EngineError::Unavailable(why.to_owned()));
         let Some(replica) = &mut self.replica else { return };
-        if self.role != Role::Writer {
+        if self.role != Role::Leader {
             drop(reply.send(refuse("this replica is not the writer")));
             return;
         }
@@ -206,9 +206,9 @@ impl Writer {
     pub(crate) fn hands_over_before(&mut self, commands: &[Command]) -> bool {
         let Some(replica) = &mut self.replica else { return false };
         let removed = commands.iter().find(|command| removes(command, replica.me));
-        let Some(removed) = removed.filter(|_| self.role == Role::Writer) else { return false };
+        let Some(removed) = removed.filter(|_| self.role == Role::Leader) else { return false };
         // What will be refused moves nothing.
-        if self.state.auth().may_administer(removed.who()).is_err() {
+        if self.state.auth().may_administer(removed.identity()).is_err() {
             return false;
         }
         let to = successor(replica, self.state.cluster(), None);

@@ -7,9 +7,11 @@ use state::{Entry, Epoch, MemberId, Outcome, Reply, Timestamp};
 
 use super::mail::{Mail, Question};
 use super::replica::{Sent, Way};
-use super::{Answer, Ask, Hello, Line, News, Order, Peers, Role};
+use super::{
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, PeerConnection, Peers, Role,
+};
 use crate::entries::Stored;
-use crate::fault::Fault;
+use crate::error::EngineError;
 use crate::inbox::Load;
 use crate::lease::Renewal;
 use crate::writer::Writer;
@@ -29,14 +31,14 @@ impl Writer {
         if !matches!(replica.way, Way::None { again } if again <= now) {
             return;
         }
-        let Some(writer) = self.state.cluster().writer().filter(|writer| *writer != replica.me)
+        let Some(writer) = self.state.cluster().leader().filter(|writer| *writer != replica.me)
         else {
             return;
         };
         let urls = self.state.cluster().peer_urls(writer).unwrap_or_default().to_vec();
         let hello = Hello { member: replica.me, session: replica.session, epoch, applied };
         let peers = Arc::clone(&replica.settings.peers);
-        let (mail, patience) = (replica.shared.mail.clone(), replica.settings.patience);
+        let (mail, patience) = (replica.shared.mail.clone(), replica.settings.election_timeout);
         replica.way = Way::Calling;
         tokio::spawn(async move {
             let line = tokio::time::timeout(patience, persist(&*peers, writer, &urls, hello)).await;
@@ -45,7 +47,7 @@ impl Writer {
         });
     }
 
-    pub(super) fn called(&mut self, epoch: Epoch, line: Result<Line, String>) {
+    pub(super) fn called(&mut self, epoch: Epoch, line: Result<PeerConnection, String>) {
         let now = self.shared.clock.monotonic();
         let current = epoch == self.state.epoch();
         let Some(replica) = &mut self.replica else { return };
@@ -53,20 +55,20 @@ impl Writer {
             return;
         }
         match line {
-            Ok(Line { orders, mut news }) if current => {
+            Ok(PeerConnection { orders, mut news }) if current => {
                 tracing::info!(%epoch, "following the writer");
                 replica.lines += 1;
                 let number = replica.lines;
                 replica.way = Way::Line { number, orders };
                 replica.heard = now;
                 replica.broken = None;
-                if self.role == Role::Guest {
+                if self.role == Role::Detached {
                     self.role = Role::Follower;
                 }
                 let mail = replica.shared.mail.clone();
                 tokio::spawn(async move {
                     while let Some(news) = news.recv().await {
-                        if mail.send(Mail::News(number, news)).await.is_err() {
+                        if mail.send(Mail::LeaderMessage(number, news)).await.is_err() {
                             return;
                         }
                     }
@@ -97,7 +99,7 @@ impl Writer {
         self.dial(now);
     }
 
-    pub(super) fn news(&mut self, number: u64, news: News) {
+    pub(super) fn news(&mut self, number: u64, news: LeaderMessage) {
         let now = self.shared.clock.monotonic();
         let Some(replica) = &mut self.replica else { return };
         if !matches!(replica.way, Way::Line { number: current, .. } if current == number) {
@@ -105,20 +107,22 @@ impl Writer {
         }
         replica.heard = now;
         match news {
-            News::Entry { slot, nonce, body } => {
+            LeaderMessage::Entry { slot, nonce, body } => {
                 self.journal.remember(slot, nonce);
                 self.take_entry(Stored { slot, nonce, body: &body });
             }
-            News::Refused { first, count, fault } => self.handed_back(first, count, &fault),
-            News::Answer { id, answer } => {
+            LeaderMessage::Refused { first, count, fault } => {
+                self.handed_back(first, count, &fault)
+            }
+            LeaderMessage::Lease { id, answer } => {
                 let asked = replica.asked.remove(&id);
                 match (asked, answer) {
-                    (Some(question), Answer::Unknown) => replica.parked.push_back(question),
+                    (Some(question), LeaseResponse::Unknown) => replica.parked.push_back(question),
                     (Some(question), answer) => drop(question.reply.send(answer)),
                     (None, _) => {}
                 }
             }
-            News::Idle => {}
+            LeaderMessage::Heartbeat => {}
         }
     }
 
@@ -160,7 +164,7 @@ impl Writer {
                 commands: commands.collect(),
                 origins: Vec::new(),
             };
-            let order = Order::Commands { epoch, first: run.start, body: entry.encode() };
+            let order = FollowerMessage::Commands { epoch, first: run.start, body: entry.encode() };
             if orders.try_send(order).is_err() {
                 // The line is clogged or gone: whoever opens the next sends it all again.
                 let again = self.shared.clock.monotonic();
@@ -180,7 +184,7 @@ impl Writer {
     }
 
     /// What the writer has refused goes back to those who wait for it.
-    pub(super) fn handed_back(&mut self, first: u64, count: u64, fault: &Fault) {
+    pub(super) fn handed_back(&mut self, first: u64, count: u64, fault: &EngineError) {
         let Some(replica) = &mut self.replica else { return };
         for number in first..first.saturating_add(count) {
             let Some(sent) = replica.sent.remove(&number) else { continue };
@@ -216,26 +220,26 @@ impl Writer {
     pub(super) fn question(&mut self, question: Question) {
         let now = self.shared.clock.monotonic();
         let Some(replica) = &mut self.replica else { return };
-        if self.role == Role::Writer {
+        if self.role == Role::Leader {
             let leases = &self.shared.leases;
             let answer = match question.ask {
-                Ask::Renew(id) => match leases.renew(id, now) {
-                    Renewal::Renewed(ttl) => Answer::Seconds(Some(ttl)),
-                    Renewal::Absent => Answer::Seconds(None),
+                LeaseRequest::Renew(id) => match leases.renew(id, now) {
+                    Renewal::Renewed(ttl) => LeaseResponse::Seconds(Some(ttl)),
+                    Renewal::Absent => LeaseResponse::Seconds(None),
                     Renewal::Ending => {
                         // Known when its end is applied or given up; asked again with the next pulse.
                         replica.parked.push_back(question);
                         return;
                     }
                 },
-                Ask::Remaining(id) => Answer::Seconds(leases.remaining(id, now)),
-                Ask::Leases => Answer::Leases(leases.by_expiry()),
+                LeaseRequest::Remaining(id) => LeaseResponse::Seconds(leases.remaining(id, now)),
+                LeaseRequest::Leases => LeaseResponse::Leases(leases.by_expiry()),
             };
             drop(question.reply.send(answer));
             return;
         }
-        if self.role == Role::Guest {
-            drop(question.reply.send(Answer::Unknown));
+        if self.role == Role::Detached {
+            drop(question.reply.send(LeaseResponse::Unknown));
             return;
         }
         let Way::Line { orders, .. } = &replica.way else {
@@ -244,7 +248,7 @@ impl Writer {
         };
         replica.questions += 1;
         let id = replica.questions;
-        if orders.try_send(Order::Ask { id, ask: question.ask }).is_ok() {
+        if orders.try_send(FollowerMessage::Lease { id, ask: question.ask }).is_ok() {
             replica.asked.insert(id, question);
         } else {
             replica.parked.push_back(question);
@@ -266,7 +270,7 @@ async fn persist(
     writer: MemberId,
     urls: &[String],
     hello: Hello,
-) -> Result<Line, String> {
+) -> Result<PeerConnection, String> {
     let mut pause = FIRST_REDIAL;
     loop {
         match peers.call(writer, urls.to_vec(), hello).await {

@@ -29,39 +29,39 @@ use journal::{Nonce, Objects, Slot};
 use state::{ClusterVersion, Epoch, LeaseId, MemberId, Position};
 use tokio::sync::mpsc;
 
-use crate::fault::Fault;
+use crate::error::EngineError;
 
 pub(crate) use duties::PULSE;
 pub use follow::IDLE;
 pub(crate) use follow::KEPT;
 pub(crate) use join::{has_another_writer, join};
 pub use levels::held_back;
-pub(crate) use levels::{NEWER, admit, check};
+pub(crate) use levels::{admit, check};
 pub(crate) use mail::{Mail, Question};
 pub use replica::Role;
 pub(crate) use replica::{Replica, SharedReplicas};
 
 /// What makes an engine one of many.
 #[derive(Clone)]
-pub struct Replicas {
+pub struct ClusterOptions {
     /// How the others are reached.
     pub peers: Arc<dyn Peers>,
     /// Where checkpoints are shared.
     pub objects: Arc<dyn Objects>,
     /// What this replica says of itself.
-    pub myself: Myself,
+    pub local: LocalMember,
     /// The members of a cluster that is to be made if the journal is empty, with their peer URLs; this
     /// replica is one of them.
-    pub founders: Vec<(MemberId, Vec<String>)>,
+    pub initial_members: Vec<(MemberId, Vec<String>)>,
     /// How often the replicas hold their states against one another.
     pub digest_every: Duration,
     /// After so long without word from the writer another one is made (etcd: `--election-timeout`).
-    pub patience: Duration,
+    pub election_timeout: Duration,
 }
 
 /// What a replica says of itself when it starts.
 #[derive(Clone, Debug)]
-pub struct Myself {
+pub struct LocalMember {
     /// The id it had at an earlier start, if any.
     pub member: Option<MemberId>,
     /// Its name.
@@ -85,7 +85,7 @@ pub trait Peers: Send + Sync + 'static {
         member: MemberId,
         peer_urls: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<Line, String>>;
+    ) -> BoxFuture<'static, Result<PeerConnection, String>>;
 }
 
 /// What a follower opens a line with.
@@ -102,16 +102,16 @@ pub struct Hello {
 }
 
 /// A follower's end of a line. Both directions keep their order.
-pub struct Line {
+pub struct PeerConnection {
     /// To the writer.
-    pub orders: mpsc::Sender<Order>,
+    pub orders: mpsc::Sender<FollowerMessage>,
     /// From the writer.
-    pub news: mpsc::Receiver<News>,
+    pub news: mpsc::Receiver<LeaderMessage>,
 }
 
 /// What a follower sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum FollowerMessage {
     /// Commands to be ordered, if the writer's epoch is still this.
     Commands {
         /// The epoch.
@@ -122,11 +122,11 @@ pub enum Order {
         body: Bytes,
     },
     /// What only the writer knows.
-    Ask {
+    Lease {
         /// Comes back with the answer.
         id: u64,
         /// What.
-        ask: Ask,
+        ask: LeaseRequest,
     },
     /// This start of it comes to its end and appends nothing any more: it is not to be waited for.
     Leaving,
@@ -134,7 +134,7 @@ pub enum Order {
 
 /// What only the writer knows: the time that leases have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum LeaseRequest {
     /// Give a lease its full time again.
     Renew(LeaseId),
     /// What is left of a lease.
@@ -145,7 +145,7 @@ pub enum Ask {
 
 /// What a writer sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum News {
+pub enum LeaderMessage {
     /// An entry that is durable.
     Entry {
         /// Where.
@@ -162,25 +162,25 @@ pub enum News {
         /// How many.
         count: u64,
         /// What to tell who asked.
-        fault: Fault,
+        fault: EngineError,
     },
-    /// To [`Order::Ask`].
-    Answer {
+    /// To [`FollowerMessage::Lease`].
+    Lease {
         /// Of the question.
         id: u64,
         /// What.
-        answer: Answer,
+        answer: LeaseResponse,
     },
     /// Nothing happened for a while: the line stands.
-    Idle,
+    Heartbeat,
 }
 
-/// To an [`Ask`].
+/// To an [`LeaseRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// Seconds: granted for [`Ask::Renew`], left for [`Ask::Remaining`]; `None` if there is no such lease.
+pub enum LeaseResponse {
+    /// Seconds: granted for [`LeaseRequest::Renew`], left for [`LeaseRequest::Remaining`]; `None` if there is no such lease.
     Seconds(Option<i64>),
-    /// To [`Ask::Leases`].
+    /// To [`LeaseRequest::Leases`].
     Leases(Vec<LeaseId>),
     /// Whoever was asked is not the writer, or could not say in time.
     Unknown,

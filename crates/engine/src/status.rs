@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::replicas::Role;
+use crate::replication::Role;
 use state::{Alarm, Cluster, Epoch, MemberId, Position, Revision, State, Timestamp};
 
 /// Why an engine ended by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum StopReason {
     /// It is no member of the cluster any more, and will not be one again.
     Removed,
     /// The journal begins behind what it has applied: opened anew, it begins from a shared checkpoint.
@@ -28,7 +28,7 @@ pub struct Status {
     /// How often another one became known, since the start.
     pub leader_changes: u64,
     /// Why it takes no more requests, if nobody asked it to stop.
-    pub ending: Option<Ending>,
+    pub stop_reason: Option<StopReason>,
     /// What we are to those we share the journal with.
     pub role: Role,
     /// The newest slot known to be durable.
@@ -77,7 +77,7 @@ impl Status {
     /// Takes over what the machine says of itself; `lost` if nothing is heard of the writer that it names.
     pub(crate) fn observe(&mut self, state: &State, lost: bool) {
         let alone = state.cluster().members().is_empty();
-        let writer = if alone { Some(self.member) } else { state.cluster().writer() };
+        let writer = if alone { Some(self.member) } else { state.cluster().leader() };
         let leader = writer.filter(|_| !lost).unwrap_or_default();
         if std::mem::replace(&mut self.leader, leader) != leader && leader.0 != 0 {
             self.leader_changes += 1;

@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use bytes::Bytes;
 use state::{Checkpoint, Digest, Position};
 
-use super::checkpoint::Unfinished;
+use super::file::Unfinished;
 
 /// So many blocks wait to be written.
 const AHEAD: usize = 4;

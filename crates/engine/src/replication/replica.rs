@@ -15,8 +15,8 @@ use super::digests::Digests;
 use super::follow::Told;
 use super::levels::Levels;
 use super::mail::{Mail, Question, WAITING};
-use super::{Order, Replicas};
-use crate::fault::Fault;
+use super::{ClusterOptions, FollowerMessage};
+use crate::error::EngineError;
 use crate::inbox::Waiter;
 
 /// The pause before a journal that does not answer is asked again, doubled each time up to the longest.
@@ -28,14 +28,14 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 pub enum Role {
     /// It orders what all of them are asked.
     #[default]
-    Writer,
+    Leader,
     /// It hands commands to the writer.
     Follower,
     /// It reaches the journal but not the writer, who is at work: it appends in the writer's epoch, slot by
     /// slot against it.
-    Guest,
+    Detached,
     /// It has claimed the next epoch and awaits what comes of it.
-    Claiming,
+    Candidate,
 }
 
 /// What the loop of a replica shares with its handles.
@@ -72,8 +72,8 @@ impl SharedReplicas {
     }
 
     /// Waits until everything is applied that may have been acknowledged before this call.
-    pub(crate) async fn catch_up(&self) -> Result<(), Fault> {
-        let gone = || Fault::Unavailable("the engine has ended".to_owned());
+    pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
+        let gone = || EngineError::Unavailable("the engine has ended".to_owned());
         let won = self.won.subscribe();
         let ticket = self.next_offer.load(Ordering::Acquire);
         tokio::select! {
@@ -92,14 +92,14 @@ impl SharedReplicas {
         }
     }
 
-    async fn pass_barrier(&self) -> Result<Position, Fault> {
+    async fn pass_barrier(&self) -> Result<Position, EngineError> {
         let mut pause = FIRST_PAUSE;
         loop {
             match self.barrier.pass(&*self.journal).await {
                 Ok(upto) => return Ok(upto),
                 Err(JournalError::Diverged(why)) => {
                     drop(self.mail.send(Mail::Diverged(why.clone())).await);
-                    return Err(Fault::Unavailable(why));
+                    return Err(EngineError::Unavailable(why));
                 }
                 Err(error) => tracing::debug!(%error, "cannot learn the journal's tail"),
             }
@@ -124,7 +124,7 @@ pub(crate) struct Sent {
 pub(crate) struct Handing {
     pub(crate) to: MemberId,
     /// Who asked for it; nobody, if we are about to be removed.
-    pub(crate) reply: Option<oneshot::Sender<Result<MemberId, Fault>>>,
+    pub(crate) reply: Option<oneshot::Sender<Result<MemberId, EngineError>>>,
 }
 
 impl Handing {
@@ -140,12 +140,12 @@ pub(crate) enum Way {
     /// One is being opened.
     Calling,
     /// A line stands.
-    Line { number: u64, orders: mpsc::Sender<Order> },
+    Line { number: u64, orders: mpsc::Sender<FollowerMessage> },
 }
 
 /// See the module.
 pub(crate) struct Replica {
-    pub(crate) settings: Replicas,
+    pub(crate) settings: ClusterOptions,
     pub(crate) me: MemberId,
     /// Which start of us.
     pub(crate) session: u64,
@@ -202,7 +202,7 @@ pub(crate) struct Replica {
 
 impl Replica {
     pub(crate) fn new(
-        settings: Replicas,
+        settings: ClusterOptions,
         me: MemberId,
         shared: Arc<SharedReplicas>,
         mail: mpsc::Receiver<Mail>,
@@ -247,7 +247,7 @@ impl Replica {
     /// Whether there is a line to the writer, and it says something.
     pub(crate) fn hears(&self, now: Duration) -> bool {
         let line = matches!(self.way, Way::Line { .. });
-        line && now.saturating_sub(self.heard) < self.settings.patience
+        line && now.saturating_sub(self.heard) < self.settings.election_timeout
     }
 
     /// Drops the line; what was asked over it waits for another.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use state::MemberId;
 
 use super::replica::Way;
-use super::{Order, Role};
+use super::{FollowerMessage, Role};
 use crate::writer::Writer;
 
 /// A writer leaves the journal to outsiders for one pulse in so many, for so long after it last saw a sign of
@@ -31,12 +31,12 @@ impl Writer {
     pub(super) fn consider_yielding(&mut self, now: Duration) {
         let role = self.role;
         let Some(replica) = &mut self.replica else { return };
-        if replica.yielding && role == Role::Writer && now < replica.yields_until {
+        if replica.yielding && role == Role::Leader && now < replica.yields_until {
             return;
         }
         replica.pulses = replica.pulses.wrapping_add(1);
         let recent = |moment: Duration| now.saturating_sub(moment) < YIELD_FOR;
-        let wanted = role == Role::Writer
+        let wanted = role == Role::Leader
             && replica.pulses.is_multiple_of(YIELD_EVERY)
             && replica.outsider.is_some_and(recent);
         replica.yielding = wanted && {
@@ -48,7 +48,7 @@ impl Writer {
                 .any(|id| *id != replica.me && gone(id) && !replica.left.contains(id))
         };
         if replica.yielding {
-            let pause = room(replica.append, replica.settings.patience);
+            let pause = room(replica.append, replica.settings.election_timeout);
             replica.yields_until = now.saturating_add(pause);
         }
     }
@@ -67,15 +67,15 @@ impl Writer {
         let way = self.replica.as_ref().map(|replica| &replica.way);
         if let (Role::Follower, Some(Way::Line { orders, .. })) = (self.role, way) {
             // Where there is no room for it, we are missed for a while.
-            drop(orders.try_send(Order::Leaving));
+            drop(orders.try_send(FollowerMessage::Leaving));
         }
     }
 
     /// Whether nothing is to be offered just now.
     pub(crate) fn is_holding_back(&self) -> bool {
         self.replica.as_ref().is_some_and(|replica| match self.role {
-            Role::Writer => replica.yielding,
-            Role::Guest | Role::Claiming => replica.overtaken,
+            Role::Leader => replica.yielding,
+            Role::Detached | Role::Candidate => replica.overtaken,
             Role::Follower => false,
         })
     }
@@ -84,23 +84,23 @@ impl Writer {
     pub(crate) fn met_another(&mut self) {
         let now = self.shared.clock.monotonic();
         let role = self.role;
-        let has_writer = self.state.cluster().writer().is_some();
+        let has_writer = self.state.cluster().leader().is_some();
         let Some(replica) = &mut self.replica else { return };
         match role {
-            Role::Writer => {
+            Role::Leader => {
                 // Whoever it is, it has come back.
                 replica.left.clear();
                 replica.outsider = Some(now);
             }
             // Whom we hear orders after all, and is better followed than contended with: its appends are under
             // way before we have read what we lost to.
-            Role::Claiming if has_writer && replica.hears(now) => {
+            Role::Candidate if has_writer && replica.hears(now) => {
                 tracing::info!("the writer is at work: following it again");
                 replica.overtaken = false;
                 self.role = Role::Follower;
                 self.observe();
             }
-            Role::Guest | Role::Claiming => replica.overtaken = true,
+            Role::Detached | Role::Candidate => replica.overtaken = true,
             Role::Follower => {}
         }
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::thread;
 
 /// Who does what takes its time.
-pub trait Errands: Send + Sync + 'static {
+pub trait Spawner: Send + Sync + 'static {
     /// Has the work done beside the caller, once. It may block, and may be dropped undone.
     ///
     /// # Errors
@@ -17,7 +17,7 @@ pub trait Errands: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug)]
 pub struct Threads;
 
-impl Errands for Threads {
+impl Spawner for Threads {
     fn run(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
         thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
     }

@@ -9,7 +9,7 @@ use crate::inbox::Waiter;
 
 /// The stages of a command that took its way to the end, by the engine's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Course {
+pub struct CommitTimes {
     /// It came into the inbox.
     pub queued: Duration,
     /// Its batch was offered to the journal.
@@ -20,15 +20,15 @@ pub struct Course {
     pub applied: Duration,
 }
 
-/// Where a [`Course`] is written, once.
-pub(crate) type Followed = OnceLock<Course>;
+/// Where a [`CommitTimes`] is written, once.
+pub(crate) type Followed = OnceLock<CommitTimes>;
 
 impl Waiter {
     /// Notes how the command fared, if somebody follows it.
     pub(crate) fn note_course(&self, offered: Duration, durable: Duration, clock: &dyn Clock) {
         if let Some(followed) = &self.followed {
             let applied = clock.monotonic();
-            followed.get_or_init(|| Course { queued: self.since, offered, durable, applied });
+            followed.get_or_init(|| CommitTimes { queued: self.since, offered, durable, applied });
         }
     }
 }

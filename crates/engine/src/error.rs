@@ -2,9 +2,12 @@
 
 use std::fmt;
 
+/// The remedy for data that a newer version wrote.
+pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or a later one";
+
 /// The engine could not answer. What a command came to is unknown unless said otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum EngineError {
     /// The engine is shutting down. Nothing was ordered.
     Stopped,
     /// The queue is full. Nothing was ordered.
@@ -19,7 +22,7 @@ pub enum Fault {
     Unavailable(String),
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for EngineError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Stopped => f.write_str("the engine is stopping"),
@@ -32,7 +35,7 @@ impl fmt::Display for Fault {
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for EngineError {}
 
 /// Why an engine could not be opened. The text names the file and what to do.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use rand::Rng;
 use state::{Entry, Level, Outcome};
 
 use crate::entries::{Stored, read_entry};
-use crate::fault::{Fault, OpenError};
+use crate::error::{EngineError, OpenError};
 use crate::inbox::{Load, Waiter};
 
 /// The pause before an unsettled batch is offered again, doubled each time up to the longest.
@@ -43,13 +43,13 @@ impl Offer {
     pub(crate) fn expire(&mut self, now: Duration, patience: Duration) {
         for waiter in &mut self.waiters {
             if let Some(late) = waiter.take_if(|waiter| waiter.is_late(now, patience)) {
-                late.answer(Err(Fault::Timeout));
+                late.answer(Err(EngineError::Timeout));
             }
         }
     }
 
     /// Answers everybody who waits.
-    pub(crate) fn fail(&mut self, fault: &Fault) {
+    pub(crate) fn fail(&mut self, fault: &EngineError) {
         for waiter in self.waiters.drain(..).flatten() {
             waiter.answer(Err(fault.clone()));
         }
@@ -62,15 +62,15 @@ impl Waiter {
     }
 
     /// The receiver may have gone away; that is its right.
-    pub(crate) fn answer(self, with: Result<Outcome, Fault>) {
+    pub(crate) fn answer(self, with: Result<Outcome, EngineError>) {
         drop(self.reply.send(with));
     }
 }
 
 /// How an offer ended. Unknown is not an end.
-pub(crate) enum Settled {
+pub(crate) enum AppendOutcome {
     /// Ours is there.
-    Won,
+    Committed,
     /// Somebody else's entry is there, in this record.
     Lost(Box<Entry>, Record),
     /// Nothing is there of ours, now or later.
@@ -84,35 +84,37 @@ pub(crate) enum Settled {
 }
 
 /// A nonce that no other offer has.
-pub(crate) fn draw_nonce() -> Nonce {
+pub(crate) fn random_nonce() -> Nonce {
     Nonce(rand::rng().random())
 }
 
 /// Offers `body` to `slot` until the slot is decided. The same bytes, the same nonce, the same slot:
 /// an absent slot proves nothing, only an occupied one does. What another put there must be of the level
 /// `own` at most.
-pub(crate) fn settle(
+pub(crate) fn append_until_known(
     journal: Arc<dyn Journal>,
     (slot, nonce): (Slot, Nonce),
     body: Bytes,
     own: Level,
-) -> BoxFuture<'static, Settled> {
+) -> BoxFuture<'static, AppendOutcome> {
     Box::pin(async move {
         let mut pause = FIRST_PAUSE;
         let mut unknown = false;
         loop {
             match journal.append(slot, nonce, body.clone()).await {
-                Append::Won => return Settled::Won,
+                Append::Committed => return AppendOutcome::Committed,
                 Append::Lost => return lost(&*journal, slot, own).await,
                 Append::Unknown(JournalError::Diverged(why))
-                | Append::Refused(JournalError::Diverged(why)) => return Settled::Diverged(why),
+                | Append::Refused(JournalError::Diverged(why)) => {
+                    return AppendOutcome::Diverged(why);
+                }
                 // That this offer was refused says nothing of an earlier one that may still land.
                 Append::Refused(why) if !unknown || matches!(why, JournalError::Sealed(_)) => {
-                    return Settled::Refused(why);
+                    return AppendOutcome::Refused(why);
                 }
                 // Somebody else went on without us, and what became of our offer is forgotten.
                 Append::Unknown(why @ JournalError::Trimmed { .. }) => {
-                    return Settled::Overtaken(why.to_string());
+                    return AppendOutcome::Overtaken(why.to_string());
                 }
                 Append::Unknown(why) | Append::Refused(why) => {
                     unknown = true;
@@ -125,13 +127,15 @@ pub(crate) fn settle(
     })
 }
 
-async fn lost(journal: &dyn Journal, slot: Slot, own: Level) -> Settled {
+async fn lost(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOutcome {
     match read_entry(journal, slot, own).await {
-        Ok((entry, record)) => Settled::Lost(Box::new(entry), record),
-        Err(OpenError::Journal(JournalError::Diverged(why))) => Settled::Diverged(why),
+        Ok((entry, record)) => AppendOutcome::Lost(Box::new(entry), record),
+        Err(OpenError::Journal(JournalError::Diverged(why))) => AppendOutcome::Diverged(why),
         Err(OpenError::Journal(why @ JournalError::Trimmed { .. })) => {
-            Settled::Overtaken(why.to_string())
+            AppendOutcome::Overtaken(why.to_string())
         }
-        Err(error) => Settled::Failed(format!("slot {slot} was lost and cannot be read: {error}")),
+        Err(error) => {
+            AppendOutcome::Failed(format!("slot {slot} was lost and cannot be read: {error}"))
+        }
     }
 }

@@ -43,7 +43,7 @@ impl Writer {
     /// As the writer, asks for a digest if one is due.
     pub(crate) fn consider_digest(&mut self, now: Duration) {
         let position = self.state.position();
-        let is_writer = self.role == Role::Writer;
+        let is_writer = self.role == Role::Leader;
         let Some(replica) = &mut self.replica else { return };
         let every = replica.settings.digest_every;
         let last = replica.digests.last.get_or_insert((now, position));
@@ -71,19 +71,19 @@ impl Writer {
     /// Pins the state and has its digest computed.
     fn compute_digest(&self) {
         let Some(replica) = &self.replica else { return };
-        let (image, mail) = (self.state.image(), replica.shared.mail.clone());
+        let (image, mail) = (self.state.checkpoint(), replica.shared.mail.clone());
         let work = move || {
             let (position, digest) = (image.position(), image.digest());
             drop(mail.blocking_send(Mail::Digested(position, digest)));
         };
-        if let Err(error) = self.shared.errands.run("digest", Box::new(work)) {
+        if let Err(error) = self.shared.spawner.run("digest", Box::new(work)) {
             tracing::warn!(%error, "nobody computes the digest");
         }
     }
 
     /// Our own digest is known.
     pub(crate) fn digested(&mut self, position: Position, digest: Digest) {
-        if self.role == Role::Writer {
+        if self.role == Role::Leader {
             self.backlog.propose(self.shared.own(Command::DigestIs { position, digest }));
         }
         self.digest(position, digest, true);

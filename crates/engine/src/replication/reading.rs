@@ -10,7 +10,7 @@ use state::Position;
 use super::mail::Mail;
 use super::replica::Way;
 use crate::entries::{Stored, decode};
-use crate::vitals::Ending;
+use crate::status::StopReason;
 use crate::writer::Writer;
 
 /// Bytes of entries read from the journal at a time.
@@ -53,7 +53,7 @@ impl Writer {
             Ok(records) => {
                 records.iter().for_each(|record| self.take_entry(record.into()));
             }
-            Err(JournalError::Trimmed { first }) => self.stop_for(Ending::Overtaken, format!(
+            Err(JournalError::Trimmed { first }) => self.stop_for(StopReason::Overtaken, format!(
                 "the journal begins at slot {first}, and this replica stands at {before}: it begins \
                  anew from a checkpoint"
             )),
@@ -114,7 +114,7 @@ impl Writer {
                 self.apply(stored, &entry, None);
                 self.maintain();
             }
-            Err(error) => self.stop_for(Ending::Failed, error.to_string()),
+            Err(error) => self.stop_for(StopReason::Failed, error.to_string()),
         }
     }
 

@@ -8,9 +8,9 @@ use journal::{Journal, JournalError, Slot};
 use state::{Command, Entry, Level, MemberId, Origin, Position, Refusal, State, Timestamp};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::{Hello, Line, News, Order, Replicas};
+use super::{ClusterOptions, FollowerMessage, Hello, LeaderMessage, PeerConnection};
 use crate::entries::decode;
-use crate::fault::OpenError;
+use crate::error::OpenError;
 
 /// Bytes of entries read at a time, and the pause before a journal with nothing new is asked again.
 const READ_BYTES: usize = 8 << 20;
@@ -27,18 +27,18 @@ type Came = Result<(), Refusal>;
 pub(super) async fn introduce(
     state: &mut State,
     journal: &dyn Journal,
-    (replicas, own): (&Replicas, Level),
+    (replicas, own): (&ClusterOptions, Level),
     (me, commands): (MemberId, &[Command]),
 ) -> Result<Option<Came>, OpenError> {
     let session = rand::random();
     let Some(mut line) = call(state, replicas, (me, session)).await else { return Ok(None) };
     let (epoch, clock) = (state.epoch(), Timestamp::default());
     let entry = Entry { epoch, clock, commands: commands.to_vec(), origins: Vec::new() };
-    let order = Order::Commands { epoch, first: 1, body: entry.encode() };
+    let order = FollowerMessage::Commands { epoch, first: 1, body: entry.encode() };
     if line.orders.send(order).await.is_err() {
         return Ok(None);
     }
-    let until = Instant::now() + replicas.patience * WAIT;
+    let until = Instant::now() + replicas.election_timeout * WAIT;
     while Instant::now() < until && state.epoch() == epoch {
         let came = catch_up(state, journal, own, Some((me, session))).await?;
         if came.is_some() {
@@ -46,7 +46,7 @@ pub(super) async fn introduce(
         }
         // What comes over the line tells that there is something to read, and nothing that is not there.
         match timeout_at(until, line.news.recv()).await {
-            Ok(Some(News::Refused { fault, .. })) => {
+            Ok(Some(LeaderMessage::Refused { fault, .. })) => {
                 return Err(OpenError::Entry(format!("this replica cannot join: {fault}")));
             }
             Ok(Some(_)) => {}
@@ -58,13 +58,17 @@ pub(super) async fn introduce(
 }
 
 /// A line to the writer, if there is one and it is not we.
-async fn call(state: &State, replicas: &Replicas, who: (MemberId, u64)) -> Option<Line> {
+async fn call(
+    state: &State,
+    replicas: &ClusterOptions,
+    who: (MemberId, u64),
+) -> Option<PeerConnection> {
     let (member, session) = who;
-    let writer = state.cluster().writer().filter(|writer| *writer != member)?;
+    let writer = state.cluster().leader().filter(|writer| *writer != member)?;
     let urls = state.cluster().peer_urls(writer)?.to_vec();
     let hello = Hello { member, session, epoch: state.epoch(), applied: state.position() };
     let call = replicas.peers.call(writer, urls, hello);
-    match timeout(replicas.patience, call).await {
+    match timeout(replicas.election_timeout, call).await {
         Ok(Ok(line)) => Some(line),
         Ok(Err(error)) => {
             tracing::info!(%error, "the writer cannot be told of this replica, appending beside it");

@@ -8,10 +8,10 @@ use std::path::Path;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use journal::{Journal, JournalError, Objects, Slot};
-use state::{Image, Position};
+use state::{Checkpoint, Position};
 
-use super::checkpoint::{self, SUFFIX, forget_before, position_of};
-use crate::fault::OpenError;
+use super::file::{self, SUFFIX, forget_before, position_of};
+use crate::error::OpenError;
 
 /// What is kept: the newest, and one before it for whoever is reading that.
 const KEPT: usize = 2;
@@ -56,12 +56,12 @@ pub(super) fn share(
 /// is made in `folder`.
 pub(crate) async fn replace(
     folder: &Path,
-    image: &Image,
+    image: &Checkpoint,
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), String> {
     let (position, failed) = (image.position(), |error: JournalError| error.to_string());
-    checkpoint::write(folder, image).map_err(|error| error.to_string())?;
+    file::write(folder, image).map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
     // Before the trim: whoever misses the entries takes the newest checkpoint that there is.

@@ -11,10 +11,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use state::{DecodeError, Image, ImageError, ImageLoader, KeyHash, Position, State};
+use state::{Checkpoint, CheckpointError, CheckpointLoader, DecodeError, KeyHash, Position, State};
 
-use crate::fault::OpenError;
-use crate::replicas::NEWER;
+use crate::error::{NEWER, OpenError};
 
 /// The last byte is the version.
 const MAGIC: [u8; 8] = *b"MRDNCKP1";
@@ -29,7 +28,7 @@ const READ_AHEAD: usize = 4;
 
 /// Writes `image` to `folder`; on return it is durable under its final name. The size of the
 /// file, and what its last sync took.
-pub(crate) fn write(folder: &Path, image: &Image) -> io::Result<(u64, Duration)> {
+pub(crate) fn write(folder: &Path, image: &Checkpoint) -> io::Result<(u64, Duration)> {
     let mut file = Unfinished::begin(folder, image.position())?;
     let mut unsynced = 0;
     for chunk in image.chunks() {
@@ -240,7 +239,7 @@ fn load_blocks(
     blocks: Receiver<Result<BytesMut, OpenError>>,
     loaded: SyncSender<BytesMut>,
 ) -> Result<(State, u64), OpenError> {
-    let mut loader = ImageLoader::with_hash(unforeseeable_hash());
+    let mut loader = CheckpointLoader::with_hash(unforeseeable_hash());
     let mut offset = MAGIC.len() as u64;
     for block in blocks {
         let block = block?;
@@ -259,13 +258,13 @@ fn load_blocks(
 }
 
 /// Sums the records up beside the making of the index.
-fn finish(loader: ImageLoader) -> Result<State, ImageError> {
-    let newer = loader.newer();
+fn finish(loader: CheckpointLoader) -> Result<State, CheckpointError> {
+    let newer = loader.recent_records();
     thread::scope(|scope| {
         let summing = thread::Builder::new().name("digest".to_owned());
-        let summing = summing.spawn_scoped(scope, || newer.sum());
+        let summing = summing.spawn_scoped(scope, || newer.hash());
         let joined = || summing.ok().and_then(|summing| summing.join().ok());
-        loader.finish_with(|| joined().unwrap_or_else(|| newer.sum()))
+        loader.finish_with(|| joined().unwrap_or_else(|| newer.hash()))
     })
 }
 
@@ -305,9 +304,11 @@ fn unreadable(path: &Path, offset: u64, error: &io::Error) -> OpenError {
     OpenError::Checkpoint(format!("cannot read {} at byte {offset}: {error}", path.display()))
 }
 
-fn unusable(path: &Path, offset: u64, error: &ImageError) -> OpenError {
+fn unusable(path: &Path, offset: u64, error: &CheckpointError) -> OpenError {
     match error {
-        ImageError::Block(error @ DecodeError::Newer { .. }) => newer(path, &error.to_string()),
+        CheckpointError::Block(error @ DecodeError::Newer { .. }) => {
+            newer(path, &error.to_string())
+        }
         error => damaged(path, offset, &error.to_string()),
     }
 }
@@ -341,7 +342,7 @@ mod tests {
 
         // It cannot have its name.
         fs::create_dir(dir.path().join(format!("{:020}{SUFFIX}", 8))).expect("made");
-        let image = State::new().image();
+        let image = State::new().checkpoint();
         let mut file = Unfinished::begin(dir.path(), Position(8)).expect("begun");
         image.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
         assert!(file.finish().is_err());

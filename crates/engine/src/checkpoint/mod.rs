@@ -5,7 +5,7 @@
 
 mod applied;
 mod at_once;
-mod checkpoint;
+mod file;
 mod shared;
 
 use std::path::{Path, PathBuf};
@@ -14,16 +14,16 @@ use std::time::{Duration, Instant};
 
 use journal::remote::Mark;
 use journal::{Journal, Objects, Slot};
-use state::{Image, Position, State, Timestamp};
+use state::{Checkpoint, Position, State, Timestamp};
 use tokio::sync::oneshot;
 
 pub(crate) use applied::read as read_applied;
 pub(crate) use at_once::{AtOnce, write_at_once};
-pub(crate) use checkpoint::{list, newest, position_of, read, read_to_end, unforeseeable_hash};
+pub(crate) use file::{list, newest, position_of, read, read_to_end, unforeseeable_hash};
 pub(crate) use shared::{fetch, replace, unreachable};
 
 use self::applied::AppliedFile;
-use crate::errands::Errands;
+use crate::spawner::Spawner;
 
 /// After a failure the next attempt waits so long.
 const RETRY: Duration = Duration::from_secs(30);
@@ -47,12 +47,12 @@ pub(crate) struct Written {
 }
 
 /// See the module.
-pub(crate) struct Archivist {
+pub(crate) struct Checkpointer {
     folder: Option<PathBuf>,
     journal: Arc<dyn Journal>,
     /// Where replicas share checkpoints; without, the journal is ours alone.
     objects: Option<Arc<dyn Objects>>,
-    errands: Arc<dyn Errands>,
+    spawner: Arc<dyn Spawner>,
     /// Journal bytes after which a checkpoint is due, at the least.
     after: u64,
     /// Journal bytes since the newest checkpoint, or the one under way.
@@ -70,12 +70,12 @@ pub(crate) struct Archivist {
     kept: Duration,
 }
 
-impl Archivist {
+impl Checkpointer {
     pub(crate) fn new(
         folder: Option<PathBuf>,
         journal: Arc<dyn Journal>,
         objects: Option<Arc<dyn Objects>>,
-        errands: Arc<dyn Errands>,
+        spawner: Arc<dyn Spawner>,
         after: u64,
         last: Written,
         since_last: u64,
@@ -87,7 +87,7 @@ impl Archivist {
             folder,
             journal,
             objects,
-            errands,
+            spawner,
             after,
             since_last,
             before_job: 0,
@@ -111,7 +111,7 @@ impl Archivist {
         }
         self.kept = now;
         let applied = Arc::clone(applied);
-        if let Err(error) = self.errands.run("applied", Box::new(move || applied.write(last))) {
+        if let Err(error) = self.spawner.run("applied", Box::new(move || applied.write(last))) {
             tracing::warn!(%error, "cannot start a thread to keep which entry was applied last");
         }
     }
@@ -131,7 +131,7 @@ impl Archivist {
         };
         let (position, revision, folder_name) =
             (state.position(), state.revision(), folder.display());
-        match checkpoint::write(&folder, &state.image()) {
+        match file::write(&folder, &state.checkpoint()) {
             Ok(_) => {
                 tracing::warn!(folder = %folder_name, %position, %revision, "kept this member's state")
             }
@@ -161,14 +161,14 @@ impl Archivist {
     fn begin(&mut self, state: &State, is_writer: bool) {
         let Some(folder) = self.folder.clone() else { return };
         let (done, job) = oneshot::channel();
-        let image = state.image();
+        let image = state.checkpoint();
         let journal = Arc::clone(&self.journal);
         self.before_job = std::mem::take(&mut self.since_last);
         self.job = Some(job);
         let keep = Keep::of(self.objects.clone(), is_writer);
         let work = move || drop(done.send(checkpoint_and_trim(&folder, &image, &*journal, keep)));
         // If it cannot be begun, `done` goes with `work`, and the job has failed.
-        if let Err(error) = self.errands.run("checkpoint", Box::new(work)) {
+        if let Err(error) = self.spawner.run("checkpoint", Box::new(work)) {
             tracing::error!(%error, "nobody writes the checkpoint");
         }
     }
@@ -226,13 +226,13 @@ impl Keep {
 
 fn checkpoint_and_trim(
     folder: &Path,
-    image: &Image,
+    image: &Checkpoint,
     journal: &dyn Journal,
     keep: Keep,
 ) -> Result<Written, String> {
     let position = image.position();
     let begun = Instant::now();
-    let (bytes, sync) = checkpoint::write(folder, image).map_err(|error| error.to_string())?;
+    let (bytes, sync) = file::write(folder, image).map_err(|error| error.to_string())?;
     let took = begun.elapsed();
     // What cannot be removed now is removed after the next checkpoint.
     match keep {
@@ -247,7 +247,7 @@ fn checkpoint_and_trim(
         }
         Keep::Local => {}
     }
-    if let Err(error) = checkpoint::forget_before(folder, position) {
+    if let Err(error) = file::forget_before(folder, position) {
         tracing::warn!(%error, "cannot remove older checkpoints");
     }
     Ok(Written { position, bytes, took, sync, at: None })
