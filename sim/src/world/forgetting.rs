@@ -37,7 +37,7 @@ impl World {
             self.findings.push(format!("{site} {what}, though the journal has lost entries"));
         }
         for member in self.members.iter().filter(|member| !member.is_removed()) {
-            if member.engine().is_some_and(|engine| engine.status().ending.is_none()) {
+            if member.engine().is_some_and(|engine| engine.status().stop_reason.is_none()) {
                 let site = member.site;
                 self.findings.push(format!("{site} goes on, though the journal has lost entries"));
             }

@@ -142,7 +142,7 @@ impl Spec {
         if let Some(single) = &self.single {
             let (journal, hand) = single.open()?;
             outside.lock().hand = Some(hand);
-            (parts.journal, parts.replicas, parts.member) = (journal, None, MemberId(1));
+            (parts.journal, parts.cluster, parts.member) = (journal, None, MemberId(1));
         }
         let opened = Engine::open(parts).await.map_err(|error| error.to_string());
         let (engine, tasks) = opened.inspect_err(|why| {

@@ -15,7 +15,7 @@ async fn questions_do_not_hold_up_writes() {
     let node = Node::start(memory(), Options::default()).await;
     let asked = node.engine.clone();
     let mut questions: Vec<_> =
-        (0..9_000).map(|_| asked.ask(|state| state.position()).boxed()).collect();
+        (0..9_000).map(|_| asked.inspect(|state| state.position()).boxed()).collect();
     for question in &mut questions {
         assert!(question.as_mut().now_or_never().is_none());
     }

@@ -96,7 +96,7 @@ impl Store {
     }
 
     /// Until the hub has handed out everything published.
-    pub(super) async fn append_until_known(&self) {
+    pub(super) async fn settle(&self) {
         while self.hub.seen() < self.sender.borrow().revision() {
             tokio::task::yield_now().await;
         }

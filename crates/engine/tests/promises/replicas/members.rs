@@ -184,7 +184,7 @@ async fn a_member_joins_and_changes_while_the_writer_leaves_no_slot_free() {
 async fn a_learner_follows_and_never_takes_over() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let first = {
-        let cluster = Cluster { founders: 1, ..Cluster::new(Arc::clone(&cluster.journal)) };
+        let cluster = Cluster { initial_members: 1, ..Cluster::new(Arc::clone(&cluster.journal)) };
         let cluster = Cluster { network: Arc::clone(&cluster.network), ..cluster };
         let first = cluster.start(1).await;
         let peer_urls = vec!["http://replica2:2380".to_owned()];
