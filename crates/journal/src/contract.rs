@@ -1,11 +1,12 @@
-//! The contract every engine fulfils: what is durable when, and what a caller may assume.
+//! The contract that every journal backend implements: when an entry is durable, and what a caller
+//! may assume.
 
 use std::fmt;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-/// The number of a slot. The first slot of a chain is 1, so that 0 can mean "nothing yet".
+/// The number of a slot. The first slot of a log is 1, so that 0 can mean "none".
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u64);
 
@@ -23,77 +24,80 @@ impl fmt::Display for Slot {
     }
 }
 
-/// Tells one offer from another: an append that finds its own nonce in the slot has won.
-/// Drawn at random by the sender, never used twice.
+/// Identifies an append across retries: an append that finds its own nonce in the slot is
+/// committed. The caller chooses it at random and never reuses it for another entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Nonce(pub u128);
 
-/// What a slot holds. Opaque to the journal.
+/// The content of a slot. Opaque to the journal.
 pub type Body = Bytes;
 
-/// One occupied slot, as read.
+/// An entry as read from the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Where it stands.
+    /// The slot that holds the entry.
     pub slot: Slot,
-    /// Who offered it.
+    /// The nonce of the append that wrote it.
     pub nonce: Nonce,
-    /// The bytes as they were offered.
+    /// The bytes that were appended.
     pub body: Body,
 }
 
-/// How an append ended. Three outcomes, and a caller must treat them as three.
+/// The outcome of an append. A caller must not treat an unknown outcome as a failure.
 #[derive(Debug)]
 pub enum Append {
-    /// Our body is in the slot, durable, for ever.
+    /// The entry is durable in the slot and will never change.
     Committed,
-    /// Somebody else's body is in the slot. Read it, apply it, try the next slot.
+    /// The slot holds another entry. Read and apply it, then try the next slot.
     Lost,
-    /// It may be there, may land later, or never. Offer the *same* body under the *same* nonce to
-    /// the *same* slot again until it is Won or Lost; an absent slot proves nothing.
+    /// The entry may have been written, may be written later, or never. Retry with the *same* slot,
+    /// nonce and body until it is committed or lost; an empty slot proves nothing.
     Unknown(JournalError),
-    /// Nothing was written and nothing of it can land later, for a reason the engine knows for
-    /// certain (no room left, the journal is sealed). The slot is as free as before.
+    /// The backend knows that the entry was not written and cannot be written later, for example
+    /// because the disk is full or the journal is sealed. The slot is unchanged.
     Refused(JournalError),
 }
 
-/// Where the log goes on after [`Journal::seal`]: the next engine's address, in its own notation.
+/// The address of the journal that continues the log after [`Journal::seal`], in the notation of
+/// that journal's backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Successor(pub String);
 
-/// Why a journal could not do what was asked. Split where the caller acts differently.
+/// The error of a journal operation. There is one variant for each way in which callers react.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JournalError {
-    /// There is no room for the body. Nothing was written; reads go on.
+    /// There is no space for the entry. Nothing was written, and reads still work.
     Full(String),
-    /// The log was ended; it goes on at the successor.
+    /// The log is sealed and continues at the successor.
     Sealed(Successor),
-    /// The slot lies before what [`Journal::trim`] has removed.
+    /// [`Journal::trim`] has removed the slot.
     Trimmed {
         /// The first slot that can still be read.
         first: Slot,
     },
-    /// What is stored is damaged. Names the place and what to do; never repaired silently.
+    /// Stored data is corrupt; it is never repaired silently. The text has the location and the
+    /// remedy.
     Damaged(String),
-    /// The journal does not hold an entry that it has acknowledged or shown to this client: its database lost it, or
-    /// another one took its place. Final for this client, which must not serve what it knows any more.
+    /// The database has lost or replaced an entry that it had acknowledged or returned to this
+    /// client. The error is permanent for this client, whose member must stop serving.
     Diverged(String),
-    /// Somebody else has the journal, or it is not ours to open. Says who and the way out.
+    /// The journal is locked by another process, or belongs to another cluster or version. The text
+    /// has the owner and the remedy.
     Occupied(String),
-    /// The engine did not answer as expected; the text is for the log.
+    /// Any other failure of the backend. The text is meant for the log.
     Unavailable(String),
 }
 
 impl fmt::Display for JournalError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Full(what) => write!(f, "journal full: {what}"),
-            Self::Sealed(to) => write!(f, "journal sealed, goes on at {}", to.0),
+            Self::Full(reason) => write!(f, "journal full: {reason}"),
+            Self::Sealed(to) => write!(f, "journal sealed, continues at {}", to.0),
             Self::Trimmed { first } => write!(f, "journal trimmed, begins at slot {first}"),
-            Self::Damaged(what) => write!(f, "journal damaged: {what}"),
-            Self::Diverged(what) => write!(f, "the journal has lost entries: {what}"),
-            Self::Occupied(what) => write!(f, "journal occupied: {what}"),
-            Self::Unavailable(what) => write!(f, "journal unavailable: {what}"),
+            Self::Damaged(reason) => write!(f, "journal damaged: {reason}"),
+            Self::Diverged(reason) => write!(f, "the journal has lost entries: {reason}"),
+            Self::Occupied(reason) => write!(f, "journal occupied: {reason}"),
+            Self::Unavailable(reason) => write!(f, "journal unavailable: {reason}"),
         }
     }
 }
@@ -102,46 +106,48 @@ impl std::error::Error for JournalError {}
 
 /// Write-once slots of opaque bytes, in one gap-free sequence from slot 1.
 ///
-/// Dropping a future of [`append`](Journal::append) does not withdraw the offer: its outcome is
-/// then Unknown. All methods may be called from any thread, and appends may overlap: slot n+1 may
-/// be offered while n is on its way, and no reader is ever shown n+1 before n.
+/// Dropping the future of an [`append`](Journal::append) does not cancel it: its outcome is then
+/// unknown. All methods may be called from any thread. Appends may overlap: slot n+1 may be
+/// appended while n is in flight, and no reader sees n+1 before n.
 pub trait Journal: Send + Sync + 'static {
     /// Creates `slot` with `body` if it is absent.
     ///
-    /// [`Append::Committed`] is said only when the body, and every slot before it, is durable. An offer
-    /// of the same nonce to a slot that holds it already is Won, not Lost. An offer beyond the
-    /// first free slot waits for its predecessor, as long as that takes; when that one is Refused,
-    /// those that wait behind it may be as well, or go on waiting. To a slot that was trimmed, an
-    /// offer whose fate is forgotten is Unknown with [`JournalError::Trimmed`], for ever.
+    /// The append is committed only when this slot and all earlier ones are durable. A retry that
+    /// finds its own nonce in the slot is committed, not lost.
+    ///
+    /// An append beyond the first free slot waits for its predecessor without a time limit. If the
+    /// predecessor is refused, it is refused too or keeps waiting. An append to a trimmed slot
+    /// whose nonce is no longer known always returns [`Append::Unknown`] with
+    /// [`JournalError::Trimmed`].
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append>;
 
-    /// The occupied slots from `from` on, contiguous, in order, at most about `limit` bytes of
-    /// bodies (but at least one record if `from` is occupied). Empty when `from` is free. May lag
-    /// behind [`tail`](Journal::tail): a slot never changes, so a late answer is never wrong.
+    /// Reads consecutive entries starting at `from`, up to about `limit` bytes of bodies. Returns
+    /// at least one if `from` is occupied and none if it is free. May lag behind
+    /// [`tail`](Journal::tail), which is safe because a slot never changes.
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>>;
 
-    /// Tells the client of an entry that its member has applied and learnt of elsewhere: from another member, or at
-    /// an earlier start. `None` where the nonce was not told.
+    /// Records an entry that the member has applied without this client: one received from another
+    /// member, or applied before a restart. `nonce` is `None` if it is not known.
     ///
-    /// From then on the client treats it like an entry that it has read or appended itself: every other method fails
-    /// with [`JournalError::Diverged`] once the journal is found not to hold it any more, and an append never follows
-    /// another entry than one that the client knows.
+    /// The client then treats the entry as if it had read or appended it: the other methods fail
+    /// with [`JournalError::Diverged`] once they find that the journal has lost it, and an append
+    /// only ever follows an entry that the client knows.
     fn remember(&self, slot: Slot, nonce: Option<Nonce>);
 
-    /// The first free slot. Linearizable: nothing acknowledged before the call lies at or beyond
-    /// it.
+    /// Returns the first free slot. Linearizable: every append acknowledged before the call has a
+    /// lower slot.
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>>;
 
-    /// Forgets the slots before `before`. Called only below a durable checkpoint; a backend may
-    /// keep more than asked, also after an error, which only delays the room that is won. Never
-    /// moves the tail. Reading a forgotten slot is [`JournalError::Trimmed`].
+    /// Removes the slots below `before`, which a durable checkpoint must cover. A backend may keep
+    /// more than requested, and an error only delays freeing the space. Never moves the tail.
+    /// Reading a removed slot fails with [`JournalError::Trimmed`].
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>>;
 
-    /// Ends the log at its tail, which it answers, and records where it goes on. Durable when it
-    /// returns. Idempotent for the same successor; for another one it is [`JournalError::Sealed`].
-    /// Offers beyond the end are then Refused with [`JournalError::Sealed`]; reads go on.
+    /// Durably ends the log, records its successor and returns the tail. Idempotent for the same
+    /// successor; fails with [`JournalError::Sealed`] for another. Later appends beyond the end are
+    /// refused with [`JournalError::Sealed`]; reads still work.
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>>;
 
-    /// Where the log goes on, if it was sealed.
+    /// Returns the successor if the log is sealed.
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>>;
 }

@@ -1,7 +1,8 @@
-//! A journal that fails as real engines do: what happened × what was reported.
+//! Fault injection for any journal. A fault has two parts: its effect on the backend, and the
+//! outcome that the caller sees.
 //!
-//! It wraps another one and never lies: Won, Lost and Refused stay true, Unknown may mean anything,
-//! a read may lag. Whatever runs correctly over a `Faulty` treats the three outcomes as three.
+//! The wrapper stays within the contract: *committed*, *lost* and *refused* are always true,
+//! *unknown* can hide any effect, and a read may lag. Code that confuses the outcomes fails on it.
 
 use std::collections::{HashSet, VecDeque};
 use std::pin::Pin;
@@ -13,66 +14,65 @@ use parking_lot::Mutex;
 
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
-/// What became of an offer.
+/// The effect of an append on the backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Happens {
-    /// It reached the engine.
+pub enum Effect {
+    /// The append reaches the backend.
     Written,
-    /// It never did.
+    /// The append is dropped.
     NotWritten,
-    /// It reaches the engine after so many more calls, as a packet that was held up.
+    /// The append reaches the backend later, like a delayed packet.
     WrittenLater {
-        /// Calls of any method of this journal.
+        /// The delay, in calls to any method of this journal.
         after: u32,
     },
 }
 
-/// What the caller was told.
+/// The outcome that the caller sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reported {
-    /// What the engine said; only with [`Happens::Written`].
-    Truth,
-    /// Unknown.
+    /// The backend's own outcome. Requires [`Effect::Written`].
+    Actual,
+    /// [`Append::Unknown`].
     Unknown,
-    /// Refused, for want of room; only with [`Happens::NotWritten`].
+    /// Refused for lack of space. Requires [`Effect::NotWritten`].
     Refused,
 }
 
-/// What is to happen to one append.
+/// The fault injected into one append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fate {
-    /// What became of the offer.
-    pub happens: Happens,
-    /// What the caller is told.
+pub struct AppendFault {
+    /// The effect on the backend.
+    pub effect: Effect,
+    /// The outcome that the caller sees.
     pub reported: Reported,
-    /// How often the future is pending before it says anything.
+    /// How many times the future returns `Pending` first.
     pub stall: u32,
 }
 
-impl Fate {
-    /// Nothing out of the ordinary.
-    pub const HONEST: Self =
-        Self { happens: Happens::Written, reported: Reported::Truth, stall: 0 };
+impl AppendFault {
+    /// A normal append.
+    pub const NONE: Self = Self { effect: Effect::Written, reported: Reported::Actual, stall: 0 };
 
-    /// Whether the report would be true.
+    /// Returns true if the contract allows this outcome for this effect.
     #[must_use]
-    pub const fn is_true(&self) -> bool {
+    pub const fn is_valid(&self) -> bool {
         match self.reported {
             Reported::Unknown => true,
-            Reported::Truth => matches!(self.happens, Happens::Written),
-            Reported::Refused => matches!(self.happens, Happens::NotWritten),
+            Reported::Actual => matches!(self.effect, Effect::Written),
+            Reported::Refused => matches!(self.effect, Effect::NotWritten),
         }
     }
 }
 
-/// How many of a thousand calls go wrong in a seeded [`Faulty`].
+/// The fault rates of a seeded [`Faulty`].
 #[derive(Clone, Copy, Debug)]
 pub struct Odds {
-    /// Appends that do not simply succeed.
+    /// Faults per thousand appends.
     pub append: u32,
-    /// Reads that fail or lag, and other calls that fail.
+    /// Faults per thousand other calls. A faulty read fails or lags; any other call fails.
     pub other: u32,
-    /// The most a future stalls.
+    /// The maximum number of times that a future returns `Pending`.
     pub stall: u32,
 }
 
@@ -82,25 +82,25 @@ impl Default for Odds {
     }
 }
 
-/// The most offers that are remembered; after that no more are refused.
-const MAX_OFFERED: usize = 1 << 16;
+/// The maximum size of `Plan::submitted`. Once it is reached, no more refusals are injected.
+const MAX_SUBMITTED: usize = 1 << 16;
 
-/// A journal with faults. See the module's words.
+/// A journal that injects scripted or random faults into the calls to another journal.
 pub struct Faulty<J> {
     inner: J,
     plan: Mutex<Plan>,
 }
 
 struct Plan {
-    script: VecDeque<Fate>,
+    script: VecDeque<AppendFault>,
     odds: Option<Odds>,
     random: Random,
-    late: Vec<Late>,
-    /// Offers that may have got through, which therefore cannot be refused any more.
-    offered: HashSet<(Slot, Nonce)>,
+    delayed: Vec<DelayedAppend>,
+    /// Appends that may have reached the backend. A retry of one must not be reported as refused.
+    submitted: HashSet<(Slot, Nonce)>,
 }
 
-struct Late {
+struct DelayedAppend {
     calls: u32,
     slot: Slot,
     nonce: Nonce,
@@ -114,55 +114,58 @@ impl<J: std::fmt::Debug> std::fmt::Debug for Faulty<J> {
 }
 
 impl<J: Journal> Faulty<J> {
-    /// Faults drawn from a seed: the same calls in the same order meet the same faults.
+    /// Injects random faults. The same seed and sequence of calls give the same faults.
     pub fn seeded(inner: J, seed: u64, odds: Odds) -> Self {
         Self::new(inner, VecDeque::new(), Some(odds), seed)
     }
 
-    /// The appends meet these fates in turn; after the last one nothing goes wrong any more.
+    /// Injects one fault of `script` into each append, and none after the script ends.
     ///
     /// # Panics
-    /// If a fate would make the journal lie.
-    pub fn scripted(inner: J, script: impl IntoIterator<Item = Fate>) -> Self {
+    /// If a fault would violate the journal contract.
+    pub fn scripted(inner: J, script: impl IntoIterator<Item = AppendFault>) -> Self {
         let script: VecDeque<_> = script.into_iter().collect();
-        assert!(script.iter().all(Fate::is_true), "a journal never lies");
+        assert!(script.iter().all(AppendFault::is_valid), "a fault violates the journal contract");
         Self::new(inner, script, None, 0)
     }
 
-    fn new(inner: J, script: VecDeque<Fate>, odds: Option<Odds>, seed: u64) -> Self {
+    fn new(inner: J, script: VecDeque<AppendFault>, odds: Option<Odds>, seed: u64) -> Self {
         let random = Random(seed);
-        let plan = Plan { script, odds, random, late: Vec::new(), offered: HashSet::new() };
+        let plan = Plan { script, odds, random, delayed: Vec::new(), submitted: HashSet::new() };
         Self { inner, plan: Mutex::new(plan) }
     }
 
-    /// The journal behind the faults.
+    /// The wrapped journal.
     pub fn inner(&self) -> &J {
         &self.inner
     }
 
-    /// From now on nothing goes wrong; what was held up is delivered with the next call.
+    /// Stops injecting faults. The next call delivers all delayed appends.
     pub fn heal(&self) {
         let mut plan = self.plan.lock();
         plan.script.clear();
         plan.odds = None;
-        plan.late.iter_mut().for_each(|late| late.calls = 0);
+        plan.delayed.iter_mut().for_each(|delayed| delayed.calls = 0);
     }
 
-    /// Counts a call, and delivers what was held up until now.
-    fn call(&self) {
+    /// Counts a call and delivers the delayed appends that are due.
+    fn tick(&self) {
         let due: Vec<_> = {
             let mut plan = self.plan.lock();
-            plan.late.iter_mut().for_each(|late| late.calls = late.calls.saturating_sub(1));
-            plan.late.extract_if(.., |late| late.calls == 0).collect()
+            plan.delayed
+                .iter_mut()
+                .for_each(|delayed| delayed.calls = delayed.calls.saturating_sub(1));
+            plan.delayed.extract_if(.., |delayed| delayed.calls == 0).collect()
         };
-        for late in due {
-            // Nobody waits for the answer any more.
-            drop(self.inner.append(late.slot, late.nonce, late.body).now_or_never());
+        for delayed in due {
+            // The caller already has its outcome.
+            drop(self.inner.append(delayed.slot, delayed.nonce, delayed.body).now_or_never());
         }
     }
 
-    /// Whether a call other than an append fails: before it does anything, or after.
-    fn misfortune(&self) -> (Option<When>, u32) {
+    /// Decides if a call other than an append fails, before or after taking effect, and how long it
+    /// stalls.
+    fn draw_failure(&self) -> (Option<When>, u32) {
         let mut plan = self.plan.lock();
         let Some(odds) = plan.odds else { return (None, 0) };
         let stall = plan.random.below(odds.stall + 1);
@@ -177,14 +180,14 @@ impl<J: Journal> Faulty<J> {
         &self,
         run: impl Future<Output = Result<T, JournalError>> + Send,
     ) -> Result<T, JournalError> {
-        self.call();
-        let (fails, stall) = self.misfortune();
+        self.tick();
+        let (fails, stall) = self.draw_failure();
         Stall(stall).await;
         if fails == Some(When::Before) {
             return Err(injected());
         }
-        let answer = run.await;
-        if fails == Some(When::After) { Err(injected()) } else { answer }
+        let result = run.await;
+        if fails == Some(When::After) { Err(injected()) } else { result }
     }
 }
 
@@ -195,52 +198,52 @@ enum When {
 }
 
 impl Plan {
-    fn fate(&mut self, slot: Slot, nonce: Nonce) -> Fate {
-        let mut fate = self.script.pop_front().unwrap_or_else(|| self.draw());
-        if fate.reported == Reported::Refused
-            && (self.offered.contains(&(slot, nonce)) || self.offered.len() >= MAX_OFFERED)
+    fn next_fault(&mut self, slot: Slot, nonce: Nonce) -> AppendFault {
+        let mut fault = self.script.pop_front().unwrap_or_else(|| self.draw());
+        if fault.reported == Reported::Refused
+            && (self.submitted.contains(&(slot, nonce)) || self.submitted.len() >= MAX_SUBMITTED)
         {
-            fate.reported = Reported::Unknown;
+            fault.reported = Reported::Unknown;
         }
-        if fate.reported != Reported::Refused && self.offered.len() < MAX_OFFERED {
-            self.offered.insert((slot, nonce));
+        if fault.reported != Reported::Refused && self.submitted.len() < MAX_SUBMITTED {
+            self.submitted.insert((slot, nonce));
         }
-        fate
+        fault
     }
 
-    fn draw(&mut self) -> Fate {
-        let Some(odds) = self.odds else { return Fate::HONEST };
+    fn draw(&mut self) -> AppendFault {
+        let Some(odds) = self.odds else { return AppendFault::NONE };
         let stall = self.random.below(odds.stall + 1);
         if self.random.below(1000) >= odds.append {
-            return Fate { stall, ..Fate::HONEST };
+            return AppendFault { stall, ..AppendFault::NONE };
         }
-        let (happens, reported) = match self.random.below(4) {
-            0 => (Happens::Written, Reported::Unknown),
-            1 => (Happens::NotWritten, Reported::Unknown),
-            2 => (Happens::NotWritten, Reported::Refused),
-            _ => (Happens::WrittenLater { after: 1 + self.random.below(10) }, Reported::Unknown),
+        let (effect, reported) = match self.random.below(4) {
+            0 => (Effect::Written, Reported::Unknown),
+            1 => (Effect::NotWritten, Reported::Unknown),
+            2 => (Effect::NotWritten, Reported::Refused),
+            _ => (Effect::WrittenLater { after: 1 + self.random.below(10) }, Reported::Unknown),
         };
-        Fate { happens, reported, stall }
+        AppendFault { effect, reported, stall }
     }
 }
 
 impl<J: Journal> Journal for Faulty<J> {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        self.call();
-        let fate = self.plan.lock().fate(slot, nonce);
-        let answer = match fate.happens {
-            Happens::Written => self.inner.append(slot, nonce, body),
-            Happens::NotWritten => ready(Append::Unknown(injected())).boxed(),
-            Happens::WrittenLater { after } => {
-                let late = Late { calls: after, slot, nonce, body };
-                self.plan.lock().late.push(late);
+        self.tick();
+        let fault = self.plan.lock().next_fault(slot, nonce);
+        let result = match fault.effect {
+            Effect::Written => self.inner.append(slot, nonce, body),
+            Effect::NotWritten => ready(Append::Unknown(injected())).boxed(),
+            Effect::WrittenLater { after } => {
+                let delayed = DelayedAppend { calls: after, slot, nonce, body };
+                self.plan.lock().delayed.push(delayed);
                 ready(Append::Unknown(injected())).boxed()
             }
         };
         async move {
-            Stall(fate.stall).await;
-            match fate.reported {
-                Reported::Truth => answer.await,
+            Stall(fault.stall).await;
+            match fault.reported {
+                Reported::Actual => result.await,
                 Reported::Refused => Append::Refused(JournalError::Full("injected".into())),
                 Reported::Unknown => Append::Unknown(injected()),
             }
@@ -250,15 +253,15 @@ impl<J: Journal> Journal for Faulty<J> {
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
         async move {
-            self.call();
-            let (fails, stall) = self.misfortune();
+            self.tick();
+            let (fails, stall) = self.draw_failure();
             Stall(stall).await;
             if fails == Some(When::Before) {
                 return Err(injected());
             }
             let mut records = self.inner.read(from, limit).await?;
             if fails == Some(When::After) {
-                // An answer from a little while ago.
+                // Simulate a lagging read.
                 let kept = self.plan.lock().random.below(records.len() as u32 + 1);
                 records.truncate(kept as usize);
             }
@@ -272,19 +275,19 @@ impl<J: Journal> Journal for Faulty<J> {
     }
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        self.other(async move { self.inner.tail().await }).boxed()
+        self.with_faults(async move { self.inner.tail().await }).boxed()
     }
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
-        self.other(async move { self.inner.trim(before).await }).boxed()
+        self.with_faults(async move { self.inner.trim(before).await }).boxed()
     }
 
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        self.other(async move { self.inner.seal(successor).await }).boxed()
+        self.with_faults(async move { self.inner.seal(successor).await }).boxed()
     }
 
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
-        self.other(async move { self.inner.successor().await }).boxed()
+        self.with_faults(async move { self.inner.successor().await }).boxed()
     }
 }
 
@@ -292,7 +295,7 @@ fn injected() -> JournalError {
     JournalError::Unavailable("injected".into())
 }
 
-/// Pending so often, then ready.
+/// A future that returns `Pending` the given number of times.
 struct Stall(u32);
 
 impl Future for Stall {
@@ -308,7 +311,7 @@ impl Future for Stall {
     }
 }
 
-/// A small generator (splitmix64); good enough to choose faults.
+/// The splitmix64 generator.
 struct Random(u64);
 
 impl Random {

@@ -1,13 +1,13 @@
-//! How long what a journal asks of its engine takes, counted for `/metrics`.
+//! A histogram of the latency of backend requests, for `/metrics`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Upper bounds of the buckets: a half of a millisecond, doubled.
+/// The number of buckets. Their upper bounds start at 0.5 ms and double.
 pub const BUCKETS: usize = 16;
 const FIRST: Duration = Duration::from_micros(500);
 
-/// How long something took, counted by buckets.
+/// A lock-free histogram of durations.
 #[derive(Debug, Default)]
 pub struct Latency {
     buckets: [AtomicU64; BUCKETS],
@@ -16,7 +16,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Counts one.
+    /// Adds an observation.
     pub fn record(&self, took: Duration) {
         let mut bound = FIRST;
         for bucket in &self.buckets {
@@ -31,26 +31,26 @@ impl Latency {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Upper bounds, each with how many took at most so long.
+    /// Returns the upper bound and cumulative count of each bucket.
     #[must_use]
     pub fn buckets(&self) -> [(Duration, u64); BUCKETS] {
-        let mut so_far = 0;
+        let mut cumulative = 0;
         let mut bound = FIRST;
         self.buckets.each_ref().map(|bucket| {
-            so_far += bucket.load(Ordering::Relaxed);
-            let found = (bound, so_far);
+            cumulative += bucket.load(Ordering::Relaxed);
+            let found = (bound, cumulative);
             bound *= 2;
             found
         })
     }
 
-    /// All of it together.
+    /// The sum of all observations.
     #[must_use]
     pub fn sum(&self) -> Duration {
         Duration::from_nanos(self.nanos.load(Ordering::Relaxed))
     }
 
-    /// How many there were.
+    /// The number of observations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)

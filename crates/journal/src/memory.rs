@@ -1,4 +1,4 @@
-//! A log in memory, for tests and for trying things out. Nothing of it survives the process.
+//! An in-memory journal, for tests and experiments. It does not survive the process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::remote::{Found, Known};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
-/// Offers that may wait for an earlier slot.
+/// The limit on appends that wait for an earlier slot.
 const MAX_WAITING: usize = 8192;
 
 /// One client of a log in memory. A clone is another client of the same log, as another member would be.
@@ -40,13 +40,13 @@ struct Log {
     trimmed: u64,
     records: std::collections::VecDeque<Record>,
     sealed: Option<Successor>,
-    waiting: BTreeMap<Slot, Vec<Offer>>,
+    waiting: BTreeMap<Slot, Vec<AppendRequest>>,
     waiters: usize,
 }
 
-struct Offer {
+struct AppendRequest {
     record: Record,
-    /// Of the client that made it.
+    /// The entries known to the appending client.
     known: Arc<Known>,
     reply: oneshot::Sender<Append>,
 }
@@ -65,27 +65,27 @@ impl Log {
         self.records.get(usize::try_from(back).ok()?)
     }
 
-    /// Whether the log still holds what a client knows.
+    /// Checks that the log still holds the last entry that a client knows.
     fn check(&self, known: &Known) -> Result<(), JournalError> {
         known.check()?;
         let mark = known.last();
         let nonce = self.at(mark.slot).map(|record| record.nonce);
         let found = Found { first: self.first(), tail: self.tail(), nonce };
-        known.compare(mark, found).inspect_err(|why| known.conclude(why))
+        known.compare(mark, found).inspect_err(|error| known.conclude(error))
     }
 
-    fn offer(&mut self, offer: Offer) {
-        let Offer { record, known, reply } = offer;
+    fn append(&mut self, request: AppendRequest) {
+        let AppendRequest { record, known, reply } = request;
         let (slot, nonce) = (record.slot, record.nonce);
-        let outcome = if let Err(why) = self.check(&known) {
-            Append::Unknown(why)
+        let outcome = if let Err(error) = self.check(&known) {
+            Append::Unknown(error)
         } else if slot == Slot(0) {
             Append::Refused(JournalError::Unavailable("there is no slot 0".into()))
         } else if slot < self.first() {
             Append::Unknown(JournalError::Trimmed { first: self.first() })
-        } else if let Some(held) = self.at(slot) {
-            known.note(slot, Some(held.nonce));
-            if held.nonce == nonce { Append::Committed } else { Append::Lost }
+        } else if let Some(stored) = self.at(slot) {
+            known.note(slot, Some(stored.nonce));
+            if stored.nonce == nonce { Append::Committed } else { Append::Lost }
         } else if let Some(successor) = &self.sealed {
             Append::Refused(JournalError::Sealed(successor.clone()))
         } else if slot == self.tail() {
@@ -94,21 +94,21 @@ impl Log {
             Append::Committed
         } else if self.waiters < MAX_WAITING {
             self.waiters += 1;
-            self.waiting.entry(slot).or_default().push(Offer { record, known, reply });
+            self.waiting.entry(slot).or_default().push(AppendRequest { record, known, reply });
             return;
         } else {
             Append::Refused(JournalError::Unavailable("too many appends are waiting".into()))
         };
-        // Whoever asked may have gone away: a dropped future withdraws nothing.
+        // The receiver may be gone: dropping the future does not cancel an append.
         drop(reply.send(outcome));
     }
 
-    /// Judges again what waited for the slot before.
-    fn settle(&mut self) {
-        while let Some(offers) = self.waiting.remove(&self.tail()) {
-            self.waiters -= offers.len();
-            for offer in offers {
-                self.offer(offer);
+    /// Processes the waiting appends whose predecessor now exists.
+    fn resume_waiting(&mut self) {
+        while let Some(requests) = self.waiting.remove(&self.tail()) {
+            self.waiters -= requests.len();
+            for request in requests {
+                self.append(request);
             }
         }
     }
@@ -125,19 +125,19 @@ impl MemoryJournal {
 
 impl Journal for MemoryJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, result) = oneshot::channel();
         let mut log = self.log.lock();
         let known = Arc::clone(&self.known);
-        log.offer(Offer { record: Record { slot, nonce, body }, known, reply });
-        log.settle();
+        log.append(AppendRequest { record: Record { slot, nonce, body }, known, reply });
+        log.resume_waiting();
         let stopped = || JournalError::Unavailable("the journal has stopped".into());
-        answer.map(move |answer| answer.unwrap_or_else(|_| Append::Unknown(stopped()))).boxed()
+        result.map(move |result| result.unwrap_or_else(|_| Append::Unknown(stopped()))).boxed()
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
         let log = self.log.lock();
-        if let Err(why) = log.check(&self.known) {
-            return ready(Err(why)).boxed();
+        if let Err(error) = log.check(&self.known) {
+            return ready(Err(error)).boxed();
         }
         if from < log.first() {
             return ready(Err(JournalError::Trimmed { first: log.first() })).boxed();
@@ -174,20 +174,20 @@ impl Journal for MemoryJournal {
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         let mut log = self.log.lock();
-        if let Err(why) = log.check(&self.known) {
-            return ready(Err(why)).boxed();
+        if let Err(error) = log.check(&self.known) {
+            return ready(Err(error)).boxed();
         }
-        let gone = before.0.saturating_sub(log.trimmed + 1).min(log.records.len() as u64);
-        log.records.drain(..gone as usize);
-        log.trimmed += gone;
+        let removed = before.0.saturating_sub(log.trimmed + 1).min(log.records.len() as u64);
+        log.records.drain(..removed as usize);
+        log.trimmed += removed;
         ready(Ok(())).boxed()
     }
 
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
         let mut log = self.log.lock();
         let known = log.sealed.get_or_insert_with(|| successor.clone()).clone();
-        for offer in std::mem::take(&mut log.waiting).into_values().flatten() {
-            log.offer(offer);
+        for request in std::mem::take(&mut log.waiting).into_values().flatten() {
+            log.append(request);
         }
         log.waiters = 0;
         let sealed =

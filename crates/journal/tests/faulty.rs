@@ -1,16 +1,16 @@
-//! The faulty wrapper does what its script says, and never lies.
+//! The faulty wrapper does what its script says, and violates the journal contract.
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::executor::block_on;
-use journal::faulty::{Fate, Faulty, Happens, Odds, Reported};
+use journal::faulty::{AppendFault, Effect, Faulty, Odds, Reported};
 use journal::{Append, Journal, JournalError, MemoryJournal, Nonce, Slot};
 
 const ONE: Slot = Slot(1);
 const OURS: Nonce = Nonce(1);
 
-fn faulty(happens: Happens, reported: Reported) -> Faulty<MemoryJournal> {
-    Faulty::scripted(MemoryJournal::default(), [Fate { happens, reported, stall: 2 }])
+fn faulty(effect: Effect, reported: Reported) -> Faulty<MemoryJournal> {
+    Faulty::scripted(MemoryJournal::default(), [AppendFault { effect, reported, stall: 2 }])
 }
 
 fn offer(journal: &impl Journal) -> Append {
@@ -23,33 +23,33 @@ fn holds(journal: &Faulty<MemoryJournal>) -> bool {
 
 #[test]
 fn written_and_told() {
-    let journal = faulty(Happens::Written, Reported::Truth);
+    let journal = faulty(Effect::Written, Reported::Actual);
     assert!(matches!(offer(&journal), Append::Committed) && holds(&journal));
 }
 
 #[test]
 fn written_and_unknown() {
-    let journal = faulty(Happens::Written, Reported::Unknown);
+    let journal = faulty(Effect::Written, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)) && holds(&journal));
     assert!(matches!(offer(&journal), Append::Committed), "the same nonce settles it");
 }
 
 #[test]
 fn not_written_and_unknown() {
-    let journal = faulty(Happens::NotWritten, Reported::Unknown);
+    let journal = faulty(Effect::NotWritten, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)) && !holds(&journal));
     assert!(matches!(offer(&journal), Append::Committed) && holds(&journal));
 }
 
 #[test]
 fn not_written_and_refused() {
-    let journal = faulty(Happens::NotWritten, Reported::Refused);
+    let journal = faulty(Effect::NotWritten, Reported::Refused);
     assert!(matches!(offer(&journal), Append::Refused(JournalError::Full(_))) && !holds(&journal));
 }
 
 #[test]
 fn it_lands_after_a_reader_saw_nothing() {
-    let journal = faulty(Happens::WrittenLater { after: 3 }, Reported::Unknown);
+    let journal = faulty(Effect::WrittenLater { after: 3 }, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)));
     assert_eq!(block_on(journal.tail()), Ok(ONE));
     assert_eq!(block_on(journal.read(ONE, 100)), Ok(vec![]), "absence proves nothing");
@@ -60,7 +60,7 @@ fn it_lands_after_a_reader_saw_nothing() {
 
 #[test]
 fn an_offer_held_up_loses_to_a_rival() {
-    let journal = faulty(Happens::WrittenLater { after: 2 }, Reported::Unknown);
+    let journal = faulty(Effect::WrittenLater { after: 2 }, Reported::Unknown);
     assert!(matches!(offer(&journal), Append::Unknown(_)));
     let rival = block_on(journal.append(ONE, Nonce(2), Bytes::new()));
     assert!(matches!(rival, Append::Committed));
@@ -70,22 +70,22 @@ fn an_offer_held_up_loses_to_a_rival() {
 
 #[test]
 fn what_may_have_got_through_is_never_refused() {
-    let unknown = Fate { happens: Happens::Written, reported: Reported::Unknown, stall: 0 };
-    let refused = Fate { happens: Happens::NotWritten, reported: Reported::Refused, stall: 0 };
+    let unknown = AppendFault { effect: Effect::Written, reported: Reported::Unknown, stall: 0 };
+    let refused = AppendFault { effect: Effect::NotWritten, reported: Reported::Refused, stall: 0 };
     let journal = Faulty::scripted(MemoryJournal::default(), [unknown, refused]);
     assert!(matches!(offer(&journal), Append::Unknown(_)));
     assert!(matches!(offer(&journal), Append::Unknown(_)), "a refusal would be a lie");
 }
 
 #[test]
-#[should_panic(expected = "never lies")]
+#[should_panic(expected = "violates the journal contract")]
 fn a_lie_is_not_accepted() {
-    drop(faulty(Happens::NotWritten, Reported::Truth));
+    drop(faulty(Effect::NotWritten, Reported::Actual));
 }
 
 #[test]
 fn a_stalled_future_is_pending_and_the_offer_made() {
-    let journal = faulty(Happens::Written, Reported::Truth);
+    let journal = faulty(Effect::Written, Reported::Actual);
     let append = journal.append(ONE, OURS, Bytes::new());
     assert!(append.now_or_never().is_none(), "it stalls");
     assert!(holds(&journal), "and the dropped future withdrew nothing");

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::JoinHandle;
 
-use journal::file::ByHand;
+use journal::file::ManualDriver;
 
 use super::trace::Trace;
 use super::{Nanos, SECOND, Site, entropy, listen};
@@ -75,7 +75,12 @@ pub(crate) struct Hand {
 }
 
 impl Hand {
-    pub(crate) fn new(site: Site, by_hand: ByHand, due: Arc<AtomicBool>, trace: Trace) -> Self {
+    pub(crate) fn new(
+        site: Site,
+        by_hand: ManualDriver,
+        due: Arc<AtomicBool>,
+        trace: Trace,
+    ) -> Self {
         let (go, went) = mpsc::sync_channel(1);
         let (say, said) = mpsc::sync_channel(1);
         let work = move || {
@@ -145,7 +150,7 @@ impl Drop for Hand {
     }
 }
 
-fn work(mut by_hand: ByHand, went: Receiver<Go>, say: SyncSender<Said>) {
+fn work(mut by_hand: ManualDriver, went: Receiver<Go>, say: SyncSender<Said>) {
     BATON.set(Some(Baton { go: went, said: say.clone(), hurries: false, is_gone: false }));
     loop {
         let order = BATON.with_borrow(|baton| baton.as_ref().and_then(|it| it.go.recv().ok()));
@@ -164,7 +169,7 @@ fn work(mut by_hand: ByHand, went: Receiver<Go>, say: SyncSender<Said>) {
 }
 
 /// Whether there may be more to do.
-fn carry_out(by_hand: &mut ByHand, order: &Go) -> bool {
+fn carry_out(by_hand: &mut ManualDriver, order: &Go) -> bool {
     let more = match order {
         Go::Step(_) => by_hand.step(),
         Go::Mark(_) => {

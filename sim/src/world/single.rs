@@ -130,7 +130,7 @@ impl Single {
             ..FileOptions::default()
         };
         let disk = Arc::new(self.disk.clone());
-        let opened = FileJournal::open_by_hand(disk, &PathBuf::from(FOLDER), options);
+        let opened = journal::file::ManualDriver::open(disk, &PathBuf::from(FOLDER), options);
         let (journal, by_hand, opening) = opened.map_err(|error| {
             if matches!(error, JournalError::Damaged(_) | JournalError::Occupied(_)) {
                 self.refuse(&error.to_string());

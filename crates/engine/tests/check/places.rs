@@ -60,7 +60,7 @@ async fn foreign_files_mean_nothing_unless_they_are_named_like_ours() {
     assert_eq!(start(&dir).await.expect("starts").digest.keys, left.served.digest.keys);
     fs::write(dir.join("old.journal"), "hello").expect("written");
     let report = look(&dir).await.expect("looked at");
-    found(&report, Weight::Damage, &["old.journal", "no such name"]);
+    found(&report, Weight::Damage, &["old.journal", "invalid name"]);
     assert!(start(&dir).await.expect_err("refused").contains("old.journal"));
 }
 

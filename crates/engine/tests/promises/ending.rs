@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::{EngineError, Options};
 use futures::FutureExt;
-use journal::faulty::{Fate, Happens, Reported};
+use journal::faulty::{AppendFault, Effect, Reported};
 use journal::{Faulty, Journal, MemoryJournal};
 use state::LeaseId;
 
@@ -40,8 +40,8 @@ async fn a_stop_answers_everything_accepted() {
 /// The entry may still become durable: the next start finds out.
 #[tokio::test(start_paused = true)]
 async fn a_stop_does_not_wait_for_a_journal_that_does_not_answer() {
-    let never = Fate { happens: Happens::NotWritten, reported: Reported::Unknown, stall: 0 };
-    let script = std::iter::once(Fate::HONEST).chain(std::iter::repeat_n(never, 10_000));
+    let never = AppendFault { effect: Effect::NotWritten, reported: Reported::Unknown, stall: 0 };
+    let script = std::iter::once(AppendFault::NONE).chain(std::iter::repeat_n(never, 10_000));
     let silent = Arc::new(Gauge::memory());
     let lost = Arc::new(Faulty::scripted(MemoryJournal::default(), script));
     for journal in [Arc::<Gauge>::clone(&silent) as Arc<dyn Journal>, lost] {

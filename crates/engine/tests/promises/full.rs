@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engine::{EngineError, Options};
 use futures::FutureExt;
-use journal::faulty::{Fate, Happens, Reported};
+use journal::faulty::{AppendFault, Effect, Reported};
 use journal::{Faulty, Journal, MemoryJournal, Successor};
 use state::LeaseId;
 
@@ -52,8 +52,8 @@ async fn a_pipeline_that_is_refused_starts_again_at_its_first_slot() {
 /// The first batch is refused and those behind it wait for its slot: an empty entry lets them through.
 #[tokio::test(start_paused = true)]
 async fn a_gap_is_filled() {
-    let refused = Fate { happens: Happens::NotWritten, reported: Reported::Refused, stall: 0 };
-    let script = [Fate::HONEST, refused, Fate::HONEST, Fate::HONEST, Fate::HONEST, refused];
+    let refused = AppendFault { effect: Effect::NotWritten, reported: Reported::Refused, stall: 0 };
+    let script = [AppendFault::NONE, refused, AppendFault::NONE, AppendFault::NONE, AppendFault::NONE, refused];
     let journal = Arc::new(Faulty::scripted(MemoryJournal::default(), script));
     let options = Options { max_batch_bytes: 256 << 10, ..Options::default() };
     let node = Node::start(Arc::<Faulty<MemoryJournal>>::clone(&journal), options).await;

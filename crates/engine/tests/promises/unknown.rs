@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::{EngineError, Options};
-use journal::faulty::{Fate, Happens, Odds, Reported};
+use journal::faulty::{AppendFault, Effect, Odds, Reported};
 use journal::{Faulty, MemoryJournal};
 use state::Reply;
 
@@ -57,14 +57,14 @@ async fn an_unknown_append_takes_effect_once() {
 /// Written, but the answer got lost; then written only long after it was given up for lost.
 #[tokio::test(start_paused = true)]
 async fn an_append_that_lands_late_is_not_repeated() {
-    let unknown = |happens| Fate { happens, reported: Reported::Unknown, stall: 0 };
+    let unknown = |effect| AppendFault { effect, reported: Reported::Unknown, stall: 0 };
     let script = [
-        Fate::HONEST,
-        unknown(Happens::Written),
-        Fate::HONEST,
-        unknown(Happens::WrittenLater { after: 3 }),
-        unknown(Happens::NotWritten),
-        unknown(Happens::NotWritten),
+        AppendFault::NONE,
+        unknown(Effect::Written),
+        AppendFault::NONE,
+        unknown(Effect::WrittenLater { after: 3 }),
+        unknown(Effect::NotWritten),
+        unknown(Effect::NotWritten),
     ];
     let journal = Arc::new(Faulty::scripted(MemoryJournal::default(), script));
     let node = Node::start(journal, Options::default()).await;

@@ -1,16 +1,16 @@
-//! The few things the file journal asks of an operating system.
+//! The file system interface of the file journal.
 //!
-//! Everything the journal does to a disk goes through [`Disk`] and [`DiskFile`], so that a test can
-//! stand in for the disk: record what was written and synced, crash it anywhere, fill it up.
+//! All I/O goes through [`Disk`] and [`DiskFile`], so that a test can record writes and syncs,
+//! crash at any point, or run out of space.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// What the writer writes at a time, at the least: whole blocks, at multiples of their size.
+/// The unit of size and alignment for the writer thread's writes.
 pub(crate) const BLOCK: u64 = 4096;
 
-/// A file system, as far as a journal needs one.
+/// The file system operations that the journal needs.
 pub trait Disk: Send + Sync + 'static {
     /// Creates `dir` and its parents, durably. It may exist already.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
@@ -18,20 +18,19 @@ pub trait Disk: Send + Sync + 'static {
     /// The names in `dir`, in any order.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Whether anything stands at `path`.
+    /// Returns true if `path` exists.
     fn exists(&self, path: &Path) -> bool;
 
-    /// Takes the lock file at `path` for this process, or says who has it.
+    /// Locks the file at `path` for this process, or reports the holder.
     fn lock(&self, path: &Path) -> io::Result<Lock>;
 
-    /// Creates an empty file, or empties the one that is there. Its name is durable only after
-    /// [`sync_dir`](Disk::sync_dir).
+    /// Creates or truncates a file. Its name is durable only after [`sync_dir`](Disk::sync_dir).
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
 
     /// Opens a file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
 
-    /// Gives a file another name. Durable only after [`sync_dir`](Disk::sync_dir).
+    /// Renames a file. Durable only after [`sync_dir`](Disk::sync_dir).
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a name. Durable only after [`sync_dir`](Disk::sync_dir).
@@ -56,15 +55,15 @@ pub trait DiskFile: Send + Sync {
     fn size(&self) -> io::Result<u64>;
 }
 
-/// The answer to [`Disk::lock`].
+/// The result of [`Disk::lock`].
 pub enum Lock {
-    /// The lock is ours until the guard is dropped.
+    /// This process holds the lock until the guard is dropped.
     Ours(Box<dyn Send + Sync>),
-    /// Somebody else has it; the text names them as well as can be known.
+    /// Another process holds the lock. The text identifies it as far as possible.
     Theirs(String),
 }
 
-/// Whether the error says that there is no room left, by capacity or by quota.
+/// Returns true if the disk is full or a quota is exceeded.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -1,4 +1,4 @@
-//! What one write and its sync came to, for whoever measures the disk.
+//! Statistics of one write and sync, for metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use crate::Slot;
 pub struct Flush {
     /// Everything up to this slot is durable.
     pub durable: Slot,
-    /// How many records it holds.
+    /// The number of records written.
     pub records: usize,
-    /// The bytes of the log that are new, their frames included.
+    /// The bytes added to the log, including frame headers.
     pub bytes: u64,
-    /// What the write took.
+    /// The duration of the write.
     pub write: Duration,
-    /// What the sync took.
+    /// The duration of the sync.
     pub sync: Duration,
 }
 
-/// What is called with each [`Flush`].
+/// A callback that receives each [`Flush`].
 pub type OnFlush = Arc<dyn Fn(&Flush) + Send + Sync>;

@@ -1,27 +1,50 @@
-//! One frame of a journal file: its bytes, its checksum, and how one is found again.
+//! Encodes and reads the frames of a segment. Each frame records up to which slot the log was
+//! durable when it was written; recovery uses that to tell a torn tail from damage.
 //!
-//! `docs/format.md` draws the bytes. A frame carries the number up to which the log was known to be
-//! durable when it was written; recovery tells a torn tail from damage by it.
+//! # Format
+//!
+//! Numbers are little-endian.
+//!
+//! ```text
+//! byte   size
+//! 0      4      CRC-32C of: the log id (16 bytes), then this frame from byte 4 to its end, padding included
+//! 4      4      length of the body, at most 64 MiB
+//! 8      8      slot
+//! 16     8      durable: every slot up to this one had been synced when the frame was written
+//! 24     16     nonce of the append; 0 in a seal and in a mark
+//! 40     4      kind: 1 record, 2 seal, 3 mark
+//! 44     4      zero
+//! 48     …      body
+//!        …      zeros up to a multiple of 8
+//! ```
+//!
+//! A frame begins at a multiple of 8 and lies in one segment.
+//!
+//! * **record**: the body of the slot.
+//! * **seal**: the end of the log. The body is the successor's address (UTF-8, at most 4,096
+//!   bytes). It has the slot number of the tail, which stays free for ever. Only marks may follow.
+//! * **mark**: no body; its slot is the next free number and is not taken. Written and synced when
+//!   the journal was idle for a second and when it is closed, for the sake of `durable`. Every
+//!   frame leaves room for a mark behind it.
 
 use std::io;
 
 use super::disk::DiskFile;
 use crate::{Nonce, Slot};
 
-/// The bytes before the body.
-pub(crate) const HEAD: usize = 48;
+/// The length of a frame header.
+pub(crate) const HEADER_BYTES: usize = 48;
 
 /// The longest body a frame may carry.
 pub(crate) const MAX_BODY: usize = 64 << 20;
 
-/// What a frame is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A slot's record.
+    /// The entry of a slot.
     Record,
     /// The end of the log; the body is the successor. It takes a frame number of its own.
     Seal,
-    /// Nothing but its `durable`: written when the journal is idle or closes.
+    /// Carries only `durable`. Written when the journal is idle or closes.
     Mark,
 }
 
@@ -44,11 +67,10 @@ impl Kind {
     }
 }
 
-/// A frame without its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct FrameHeader {
     pub(crate) kind: Kind,
-    /// The slot it stands in; for a mark, the next free one.
+    /// For a mark, the next free slot.
     pub(crate) slot: Slot,
     /// Everything up to here had been synced when this frame was written.
     pub(crate) durable: Slot,
@@ -57,8 +79,8 @@ pub(crate) struct Head {
     pub(crate) length: usize,
 }
 
-impl Head {
-    /// The bytes the whole frame takes in the file.
+impl FrameHeader {
+    /// The size of the whole frame, including padding.
     pub(crate) const fn frame_bytes(&self) -> u64 {
         frame_bytes(self.length)
     }
@@ -79,71 +101,70 @@ impl Head {
     }
 }
 
-/// The bytes a frame with a body of `length` takes in the file.
+/// The size of a frame whose body has `length` bytes, including padding.
 pub(crate) const fn frame_bytes(length: usize) -> u64 {
-    (HEAD + length).next_multiple_of(8) as u64
+    (HEADER_BYTES + length).next_multiple_of(8) as u64
 }
 
-/// What every checksum of a log begins with, so that no frame of another log is ever taken for
-/// ours.
+/// The initial checksum value for a log, so that frames of another log never verify.
 pub(crate) fn seed(log: u128) -> u32 {
     crc32c::crc32c(&log.to_le_bytes())
 }
 
 /// Appends the frame to `into`. The caller keeps `body` within [`MAX_BODY`].
-pub(crate) fn put(into: &mut Vec<u8>, seed: u32, head: &Head, body: &[u8]) {
-    assert!(body.len() == head.length && head.length <= MAX_BODY, "frame length");
+pub(crate) fn encode(into: &mut Vec<u8>, seed: u32, header: &FrameHeader, body: &[u8]) {
+    assert!(body.len() == header.length && header.length <= MAX_BODY, "frame length");
     let start = into.len();
     into.extend_from_slice(&[0; 4]);
-    into.extend_from_slice(&(head.length as u32).to_le_bytes());
-    into.extend_from_slice(&head.slot.0.to_le_bytes());
-    into.extend_from_slice(&head.durable.0.to_le_bytes());
-    into.extend_from_slice(&head.nonce.0.to_le_bytes());
-    into.extend_from_slice(&head.kind.number().to_le_bytes());
+    into.extend_from_slice(&(header.length as u32).to_le_bytes());
+    into.extend_from_slice(&header.slot.0.to_le_bytes());
+    into.extend_from_slice(&header.durable.0.to_le_bytes());
+    into.extend_from_slice(&header.nonce.0.to_le_bytes());
+    into.extend_from_slice(&header.kind.number().to_le_bytes());
     into.extend_from_slice(&[0; 4]);
     into.extend_from_slice(body);
-    into.resize(start + head.frame_bytes() as usize, 0);
+    into.resize(start + header.frame_bytes() as usize, 0);
     let crc = crc32c::crc32c_append(seed, &into[start + 4..]);
     into[start..start + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// What stands at an offset.
+/// The content of a file at some offset.
 #[derive(Debug)]
 pub(crate) enum Found {
-    /// A frame whose checksum holds.
-    Frame(Head),
-    /// Zeros, or too little room for a frame: the log has not come this far.
-    Nothing,
+    /// A frame with a valid checksum.
+    Frame(FrameHeader),
+    /// Zeros or the end of the file: the log ends before this offset.
+    Empty,
     /// Bytes that are not a frame.
-    Broken,
+    Invalid,
 }
 
-/// A part of a file, read in large pieces.
-pub(crate) struct Window<'a> {
+/// A buffered reader of the frames in a file.
+pub(crate) struct FrameReader<'a> {
     file: &'a dyn DiskFile,
     seed: u32,
     end: u64,
-    piece: usize,
+    chunk: usize,
     start: u64,
     bytes: Vec<u8>,
 }
 
-impl<'a> Window<'a> {
-    /// Looks at `file` up to `end`, reading at least `piece` bytes at a time.
-    pub(crate) fn new(file: &'a dyn DiskFile, seed: u32, end: u64, piece: usize) -> Self {
-        Self { file, seed, end, piece, start: 0, bytes: Vec::new() }
+impl<'a> FrameReader<'a> {
+    /// Reads `file` up to `end`, at least `chunk` bytes at a time.
+    pub(crate) fn new(file: &'a dyn DiskFile, seed: u32, end: u64, chunk: usize) -> Self {
+        Self { file, seed, end, chunk, start: 0, bytes: Vec::new() }
     }
 
-    /// The bytes `offset..offset + length`, or what there is of them before the end.
+    /// Returns the bytes `offset..offset + length`, truncated at the end.
     pub(crate) fn get(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
         let length = length.min(self.end.saturating_sub(offset) as usize);
-        let held = self.start + self.bytes.len() as u64;
-        if offset < self.start || offset + length as u64 > held {
-            let piece = length.max(self.piece).min(self.end.saturating_sub(offset) as usize);
-            self.bytes.resize(piece, 0);
+        let buffered_end = self.start + self.bytes.len() as u64;
+        if offset < self.start || offset + length as u64 > buffered_end {
+            let chunk = length.max(self.chunk).min(self.end.saturating_sub(offset) as usize);
+            self.bytes.resize(chunk, 0);
             self.start = offset;
             let read = self.file.read_at(offset, &mut self.bytes)?;
-            if read < piece {
+            if read < chunk {
                 self.bytes.truncate(read);
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -152,40 +173,41 @@ impl<'a> Window<'a> {
         Ok(&self.bytes[from..from + length])
     }
 
-    /// What stands at `offset`. A frame's checksum has been verified.
+    /// Parses the frame at `offset` and verifies its checksum.
     pub(crate) fn frame(&mut self, offset: u64) -> io::Result<Found> {
         let (seed, end) = (self.seed, self.end);
-        let head = self.get(offset, HEAD)?;
-        if head.iter().all(|byte| *byte == 0) {
-            return Ok(Found::Nothing);
+        let header = self.get(offset, HEADER_BYTES)?;
+        if header.iter().all(|byte| *byte == 0) {
+            return Ok(Found::Empty);
         }
-        if head.len() < HEAD {
-            return Ok(Found::Broken);
+        if header.len() < HEADER_BYTES {
+            return Ok(Found::Invalid);
         }
-        let Some(parsed) = Head::parse(head) else { return Ok(Found::Broken) };
+        let Some(parsed) = FrameHeader::parse(header) else { return Ok(Found::Invalid) };
         if offset + parsed.frame_bytes() > end {
-            return Ok(Found::Broken);
+            return Ok(Found::Invalid);
         }
         let frame = self.get(offset, parsed.frame_bytes() as usize)?;
-        let holds = u32_at(frame, 0) == crc32c::crc32c_append(seed, &frame[4..]);
-        Ok(if holds { Found::Frame(parsed) } else { Found::Broken })
+        let is_valid = u32_at(frame, 0) == crc32c::crc32c_append(seed, &frame[4..]);
+        Ok(if is_valid { Found::Frame(parsed) } else { Found::Invalid })
     }
 
     /// The body of the frame at `offset`.
-    pub(crate) fn body(&mut self, offset: u64, head: &Head) -> io::Result<&[u8]> {
-        self.get(offset + HEAD as u64, head.length)
+    pub(crate) fn body(&mut self, offset: u64, header: &FrameHeader) -> io::Result<&[u8]> {
+        self.get(offset + HEADER_BYTES as u64, header.length)
     }
 
-    /// Cheap: whether the bytes at `offset` could begin a frame of a slot within `slots`.
+    /// Returns true if the bytes at `offset` look like the header of a frame within `slots`. Cheap,
+    /// because it skips the checksum.
     pub(crate) fn plausible(
         &mut self,
         offset: u64,
         slots: &std::ops::RangeInclusive<u64>,
     ) -> io::Result<bool> {
-        let head = self.get(offset, HEAD)?;
-        Ok(head.len() == HEAD
-            && slots.contains(&u64_at(head, 8))
-            && Head::parse(head).is_some_and(|head| head.durable < head.slot))
+        let header = self.get(offset, HEADER_BYTES)?;
+        Ok(header.len() == HEADER_BYTES
+            && slots.contains(&u64_at(header, 8))
+            && FrameHeader::parse(header).is_some_and(|header| header.durable < header.slot))
     }
 }
 

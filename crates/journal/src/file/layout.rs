@@ -1,4 +1,4 @@
-//! What readers see: the durable part of the log, and nothing beyond it.
+//! The durable part of the log, which is all that readers see.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use super::disk::DiskFile;
-use super::frame::{Found, Kind, Window};
+use super::frame::{Found, FrameReader, Kind};
 use super::segment::Segment;
 use crate::{JournalError, Record, Slot, Successor};
 
 /// How much a reader fetches at a time; larger frames are fetched whole.
-const READ_PIECE: usize = 64 << 10;
+const READ_CHUNK: usize = 64 << 10;
 
 /// The segments and how far they are durable.
 pub(crate) struct Layout {
@@ -23,14 +23,14 @@ pub(crate) struct Layout {
     pub(crate) segments: VecDeque<Segment>,
     /// The first free slot.
     pub(crate) tail: Slot,
-    /// Where the log goes on, once it was sealed.
+    /// Set once the log is sealed.
     pub(crate) sealed: Option<Successor>,
-    /// Why nothing can be said about the tail any more.
-    pub(crate) broken: Option<String>,
+    /// The I/O error that stopped the journal. The tail is unknown after it.
+    pub(crate) failure: Option<String>,
 }
 
-/// A stretch of one segment to read from.
-struct Stretch {
+/// A byte range of one segment.
+struct SegmentRange {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     offset: u64,
@@ -43,14 +43,14 @@ impl Layout {
         self.segments[0].first
     }
 
-    /// Where to look for `slot`, which must lie before the tail.
-    fn stretch(&self, slot: Slot) -> Result<Stretch, JournalError> {
+    /// Returns the range that contains `slot`, which must be below the tail.
+    fn locate(&self, slot: Slot) -> Result<SegmentRange, JournalError> {
         let after = self.segments.partition_point(|segment| segment.first <= slot);
         let Some(at) = after.checked_sub(1) else {
             return Err(JournalError::Trimmed { first: self.first() });
         };
         let segment = &self.segments[at];
-        Ok(Stretch {
+        Ok(SegmentRange {
             file: Arc::clone(&segment.file),
             path: segment.path.clone(),
             offset: segment.seek(slot),
@@ -58,13 +58,14 @@ impl Layout {
         })
     }
 
-    /// Takes out the segments that hold only slots before `before`; the last one always stays.
+    /// Drops the segments that hold only slots below `before` and returns their paths. Always keeps
+    /// the last segment.
     pub(crate) fn trim(&mut self, before: Slot) -> Vec<PathBuf> {
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         while self.segments.len() > 1 && self.segments[1].first <= before {
-            gone.extend(self.segments.pop_front().map(|segment| segment.path));
+            removed.extend(self.segments.pop_front().map(|segment| segment.path));
         }
-        gone
+        removed
     }
 }
 
@@ -75,73 +76,73 @@ pub(crate) fn read(
     from: Slot,
     limit: usize,
 ) -> Result<Vec<Record>, JournalError> {
-    let mut reading = Reading { seed, next: from, limit, taken: 0, records: Vec::new() };
+    let mut collector = RecordCollector { seed, next: from, limit, bytes: 0, records: Vec::new() };
     loop {
-        let stretch = {
+        let range = {
             let layout = layout.read();
-            if reading.next < layout.first() {
-                // What was read before a trim overtook us is still right.
+            if collector.next < layout.first() {
+                // Records read before a concurrent trim are still valid.
                 let first = layout.first();
-                let found = std::mem::take(&mut reading.records);
+                let found = std::mem::take(&mut collector.records);
                 return if found.is_empty() {
                     Err(JournalError::Trimmed { first })
                 } else {
                     Ok(found)
                 };
             }
-            if reading.next >= layout.tail {
-                return Ok(reading.records);
+            if collector.next >= layout.tail {
+                return Ok(collector.records);
             }
-            layout.stretch(reading.next)?
+            layout.locate(collector.next)?
         };
-        if !reading.walk(&stretch)? {
-            return Ok(reading.records);
+        if !collector.collect(&range)? {
+            return Ok(collector.records);
         }
     }
 }
 
-struct Reading {
+struct RecordCollector {
     seed: u32,
     next: Slot,
     limit: usize,
-    taken: usize,
+    bytes: usize,
     records: Vec<Record>,
 }
 
-impl Reading {
-    /// Takes what the stretch holds from `next` on; false when there is enough.
-    fn walk(&mut self, stretch: &Stretch) -> Result<bool, JournalError> {
+impl RecordCollector {
+    /// Collects the records of the range from `next` on. Returns false once the limit is reached.
+    fn collect(&mut self, range: &SegmentRange) -> Result<bool, JournalError> {
         let before = self.next;
-        let mut window = Window::new(&*stretch.file, self.seed, stretch.end, READ_PIECE);
-        let mut offset = stretch.offset;
-        while offset < stretch.end {
-            let head = match window.frame(offset).map_err(|error| stretch.failed(offset, &error))? {
-                Found::Frame(head) => head,
-                Found::Nothing | Found::Broken => return Err(stretch.damaged(offset)),
+        let mut reader = FrameReader::new(&*range.file, self.seed, range.end, READ_CHUNK);
+        let mut offset = range.offset;
+        while offset < range.end {
+            let header = match reader.frame(offset).map_err(|error| range.failed(offset, &error))? {
+                Found::Frame(header) => header,
+                Found::Empty | Found::Invalid => return Err(range.damaged(offset)),
             };
-            if head.kind == Kind::Record && head.slot >= self.next {
-                if head.slot != self.next {
-                    return Err(stretch.damaged(offset));
+            if header.kind == Kind::Record && header.slot >= self.next {
+                if header.slot != self.next {
+                    return Err(range.damaged(offset));
                 }
-                if !self.records.is_empty() && self.taken + head.length > self.limit {
+                if !self.records.is_empty() && self.bytes + header.length > self.limit {
                     return Ok(false);
                 }
-                let body = window.body(offset, &head);
-                let body = body.map_err(|error| stretch.failed(offset, &error))?;
+                let body = reader.body(offset, &header);
+                let body = body.map_err(|error| range.failed(offset, &error))?;
                 let body = Bytes::copy_from_slice(body);
-                self.records.push(Record { slot: head.slot, nonce: head.nonce, body });
-                self.taken += head.length;
+                self.records.push(Record { slot: header.slot, nonce: header.nonce, body });
+                self.bytes += header.length;
                 self.next = self.next.next();
             }
-            offset += head.frame_bytes();
+            offset += header.frame_bytes();
         }
-        if self.next == before { Err(stretch.damaged(offset)) } else { Ok(true) }
+        if self.next == before { Err(range.damaged(offset)) } else { Ok(true) }
     }
 }
 
-impl Stretch {
+impl SegmentRange {
     fn damaged(&self, offset: u64) -> JournalError {
-        damaged(&self.path, offset, "the record that was written here no longer reads back").into()
+        damaged(&self.path, offset, "the record at this offset is no longer readable").into()
     }
 
     fn failed(&self, offset: u64, error: &io::Error) -> JournalError {
@@ -150,14 +151,14 @@ impl Stretch {
     }
 }
 
-/// What is wrong at a place of a file.
+/// Corrupt data in a journal file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// The file.
+    /// The damaged file.
     pub file: PathBuf,
-    /// The byte at which it no longer fits.
+    /// The byte offset of the damage.
     pub offset: u64,
-    /// What is wrong there.
+    /// A description of the damage.
     pub what: String,
 }
 
@@ -167,17 +168,16 @@ impl fmt::Display for Damage {
     }
 }
 
-/// Damage at a place.
 pub(crate) fn damaged(path: &Path, offset: u64, what: &str) -> Damage {
     Damage { file: path.to_path_buf(), offset, what: what.to_owned() }
 }
 
 impl From<Damage> for JournalError {
-    /// What is wrong, and what to do about it.
+    /// Adds the remedy to the description.
     fn from(damage: Damage) -> Self {
         Self::Damaged(format!(
-            "{damage}. Nothing was changed. Keep the directory as it is, look at it with `meridian check`, \
-             check the disk, and bring the files back from a backup"
+            "{damage}. Nothing was changed. Keep the directory as it is, inspect it with \
+             `meridian check`, check the disk, and restore the files from a backup"
         ))
     }
 }

@@ -1,20 +1,20 @@
-//! The embedded default: the log in files of one directory.
+//! The default backend: a log of segment files in one directory.
 //!
-//! Segments are allocated and zeroed ahead; one thread writes, with one sync for all that waits.
-//! What was synced is whole or refused; a tail torn by a crash is cut and reported. The bytes are
-//! drawn in `docs/format.md`. Reads fetch from the file on the calling thread.
+//! Segments are preallocated and zeroed. One thread writes, with one sync per batch. On open,
+//! damage to synced data is an error, while a tail torn by a crash is truncated and reported. Reads
+//! run on the calling thread. `segment` and `frame` describe the format.
 
-mod answers;
-mod by_hand;
 mod disk;
 mod flush;
 mod frame;
 mod layout;
+mod manual;
 mod queue;
 mod read_only;
 mod real;
 mod recent;
 mod recovery;
+mod replies;
 mod segment;
 mod spare;
 mod survey;
@@ -34,48 +34,48 @@ use futures::channel::oneshot;
 use futures::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 
-pub use by_hand::ByHand;
 pub use disk::{Disk, DiskFile, Lock};
 pub use flush::{Flush, OnFlush};
 pub use layout::Damage;
+pub use manual::ManualDriver;
 pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
-pub use recovery::Cut;
+pub use recovery::TornTail;
 pub use survey::{Readable, Survey, Surveyed};
 pub use unsynced::UnsyncedDisk;
 
 use layout::Layout;
-use queue::{Offer, Queue, Request, Turned};
+use queue::{AppendRequest, PushError, Queue, Request};
 use recovery::Recovered;
 use segment::{HEADER, Header};
-use spare::{Christening, Pace, Remover, Spares};
-use writer::{Start, Writer};
+use spare::{ActivateSegmentError, FillMode, Remover, Spares};
+use writer::{Writer, WriterParts};
 
 use crate::remote::{Found, Known};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
-/// The smallest segment: the header and a little.
+/// The smallest segment: the header and one page of frames.
 const MIN_SEGMENT: u64 = 2 * HEADER;
 
-/// What is called when the disk has failed and nothing more can be promised.
+/// A callback for a failed write or sync, after which durability cannot be guaranteed.
 pub type OnFault = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// How a [`FileJournal`] goes about its work.
+/// The settings of a [`FileJournal`].
 #[derive(Clone)]
 pub struct FileOptions {
     /// The size of one file; a body that does not fit gets a larger one of its own.
     pub segment_bytes: u64,
-    /// How long after the last append its durability is noted in the log itself. Damage to a record
-    /// that is noted so is never mistaken for a torn tail.
+    /// The idle time after which a mark records that the last batch is durable. From then on,
+    /// damage to that batch cannot be mistaken for a torn tail.
     pub mark_after: Duration,
     /// How long appends are refused after the disk was found full, before it is tried again.
     pub retry_full: Duration,
-    /// Called when a write or a sync failed, on the journal's own thread. A failed sync is never
-    /// tried again, for the system may have dropped what it could not write. The default says so on
-    /// stderr and aborts the process; where one returns, the journal answers Unknown from then on.
+    /// Called on the writer thread when a write or sync fails. A failed sync is never retried,
+    /// because the kernel may have dropped the dirty pages. The default prints the error and aborts
+    /// the process. If the callback returns, all later appends have an unknown outcome.
     pub on_fault: OnFault,
-    /// Called after every write that was synced, on the journal's own thread and before anybody is
-    /// answered: it must be quick. The default does nothing.
+    /// Called on the writer thread after each sync and before the replies are sent, so it must be
+    /// fast. The default does nothing.
     pub on_flush: OnFlush,
 }
 
@@ -85,8 +85,8 @@ impl Default for FileOptions {
             segment_bytes: 16 << 20,
             mark_after: Duration::from_secs(1),
             retry_full: Duration::from_millis(500),
-            on_fault: Arc::new(|what| {
-                eprintln!("the journal's disk failed, stopping so that nothing is lost: {what}");
+            on_fault: Arc::new(|message| {
+                eprintln!("the journal's disk failed, stopping so that nothing is lost: {message}");
                 std::process::abort();
             }),
             on_flush: Arc::new(|_| {}),
@@ -104,30 +104,30 @@ impl fmt::Debug for FileOptions {
     }
 }
 
-/// What was found on open; for the log, and for the person who reads it.
+/// The state of the log when it was opened, for logging.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opening {
-    /// The log's own number, drawn when it was created.
+    /// The log id, chosen at random when the log was created.
     pub log: u128,
-    /// Whether there was no log and one was begun.
+    /// True if the directory had no log and a new one was created.
     pub created: bool,
     /// The first slot that can be read.
     pub first: Slot,
     /// The first free slot.
     pub tail: Slot,
-    /// Where the log goes on, if it was sealed.
+    /// The successor, if the log is sealed.
     pub sealed: Option<Successor>,
     /// The number of files.
     pub segments: usize,
-    /// The torn tail that was cut, if there was one.
-    pub cut: Option<Cut>,
+    /// The torn tail that was truncated, if any.
+    pub cut: Option<TornTail>,
 }
 
 /// A journal in the files of one directory.
 ///
-/// An offer is made when [`append`](Journal::append) is called, before its future is first polled.
-/// One to a slot whose predecessor is free waits for that. Dropping the journal finishes what was
-/// offered and blocks until it is on the disk.
+/// [`append`](Journal::append) queues the request before its future is first polled. An append
+/// beyond the tail waits for its predecessor. Dropping the journal blocks until queued appends are
+/// durable.
 pub struct FileJournal {
     layout: Arc<RwLock<Layout>>,
     queue: Arc<Queue>,
@@ -138,43 +138,43 @@ pub struct FileJournal {
     _lock: Box<dyn Send + Sync>,
 }
 
-/// A log that was opened, before anybody writes to it.
-struct Ready {
+/// A locked and recovered log whose writer has not started.
+struct OpenedLog {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     options: FileOptions,
-    found: Recovered,
+    recovered: Recovered,
     lock: Box<dyn Send + Sync>,
 }
 
-impl Ready {
-    /// The journal with its threads.
+impl OpenedLog {
+    /// Starts the writer and segment threads.
     fn start(self) -> std::io::Result<FileJournal> {
         let (spares, remover, spare_thread) = spare::start(Arc::clone(&self.disk), &self.dir)?;
-        let (mut journal, writer) = self.made_of(spares, remover)?;
+        let (mut journal, writer) = self.assemble(spares, remover)?;
         let thread = std::thread::Builder::new().name("journal".into());
         let writer_thread = thread.spawn(move || writer.run())?;
         journal.threads = vec![writer_thread, spare_thread];
         Ok(journal)
     }
 
-    fn made_of(self, spares: Spares, remover: Remover) -> std::io::Result<(FileJournal, Writer)> {
-        let Self { disk, dir, options, found, lock } = self;
-        let layout = Arc::new(RwLock::new(found.layout));
+    fn assemble(self, spares: Spares, remover: Remover) -> std::io::Result<(FileJournal, Writer)> {
+        let Self { disk, dir, options, recovered, lock } = self;
+        let layout = Arc::new(RwLock::new(recovered.layout));
         let queue = Arc::new(Queue::default());
-        let writer = Writer::new(Start {
+        let writer = Writer::new(WriterParts {
             disk,
             dir,
             options,
-            log: found.log,
-            next: found.next,
-            declared: found.declared,
-            recent: found.recent,
+            log: recovered.log,
+            next: recovered.next,
+            declared: recovered.declared,
+            recent: recovered.recent,
             layout: Arc::clone(&layout),
             queue: Arc::clone(&queue),
             spares,
         })?;
-        let seed = frame::seed(found.log);
+        let seed = frame::seed(recovered.log);
         let (remover, threads) = (Some(remover), Vec::new());
         let known = Known::default();
         Ok((FileJournal { layout, queue, seed, remover, threads, known, _lock: lock }, writer))
@@ -192,60 +192,61 @@ impl fmt::Debug for FileJournal {
 }
 
 impl FileJournal {
-    /// Opens the log in `dir`, or begins one there.
+    /// Opens the log in `dir`, or creates one.
     ///
     /// # Errors
-    /// [`JournalError::Occupied`] when another process has it, or the directory is a real etcd's;
-    /// [`JournalError::Damaged`] when anything but a torn tail is wrong with what was stored.
+    /// [`JournalError::Occupied`] if another process holds the lock or the directory belongs to
+    /// etcd; [`JournalError::Damaged`] for any corruption other than a torn tail.
     pub fn open(dir: &Path, options: FileOptions) -> Result<(Self, Opening), JournalError> {
         Self::open_on(Arc::new(RealDisk), dir, options)
     }
 
-    /// As [`open`](Self::open), on another disk.
+    /// Like [`open`](Self::open), on the given disk.
     ///
     /// # Errors
-    /// As [`open`](Self::open).
+    /// See [`open`](Self::open).
     pub fn open_on(
         disk: Arc<dyn Disk>,
         dir: &Path,
         options: FileOptions,
     ) -> Result<(Self, Opening), JournalError> {
-        let (found, opening) = Self::find(disk, dir, options)?;
-        let journal = found.start().map_err(|error| unavailable(dir, &error))?;
+        let (recovered, opening) = Self::recover(disk, dir, options)?;
+        let journal = recovered.start().map_err(|error| unavailable(dir, &error))?;
         Ok((journal, opening))
     }
 
-    /// Opens the log, and leaves it to the caller who writes.
-    fn find(
+    /// Locks and recovers the log without starting a writer.
+    fn recover(
         disk: Arc<dyn Disk>,
         dir: &Path,
         mut options: FileOptions,
-    ) -> Result<(Ready, Opening), JournalError> {
+    ) -> Result<(OpenedLog, Opening), JournalError> {
         if options.segment_bytes < MIN_SEGMENT {
-            let what = format!("a segment takes at least {MIN_SEGMENT} bytes");
-            return Err(JournalError::Unavailable(what));
+            let message = format!("the segment size must be at least {MIN_SEGMENT} bytes");
+            return Err(JournalError::Unavailable(message));
         }
         options.segment_bytes = options.segment_bytes.next_multiple_of(HEADER);
         refuse_etcd(&*disk, dir)?;
         let failed = |error| unavailable(dir, &error);
         disk.create_dir(dir).map_err(failed)?;
         let lock = lock(&*disk, dir)?;
-        let found = recovery::recover(&*disk, dir)?;
-        let created = found.is_none();
-        let found = found.map_or_else(|| begin(&*disk, dir, options.segment_bytes), Ok)?;
+        let recovered = recovery::recover(&*disk, dir)?;
+        let created = recovered.is_none();
+        let recovered =
+            recovered.map_or_else(|| create_log(&*disk, dir, options.segment_bytes), Ok)?;
         let opening = Opening {
-            log: found.log,
+            log: recovered.log,
             created,
-            first: found.layout.first(),
-            tail: found.layout.tail,
-            sealed: found.layout.sealed.clone(),
-            segments: found.layout.segments.len(),
-            cut: found.cut.clone(),
+            first: recovered.layout.first(),
+            tail: recovered.layout.tail,
+            sealed: recovered.layout.sealed.clone(),
+            segments: recovered.layout.segments.len(),
+            cut: recovered.cut.clone(),
         };
-        Ok((Ready { disk, dir: dir.to_path_buf(), options, found, lock }, opening))
+        Ok((OpenedLog { disk, dir: dir.to_path_buf(), options, recovered, lock }, opening))
     }
 
-    fn removed(&self, before: Slot) -> Vec<std::path::PathBuf> {
+    fn detach_segments(&self, before: Slot) -> Vec<std::path::PathBuf> {
         self.layout.write().trim(before)
     }
 }
@@ -255,7 +256,7 @@ impl Drop for FileJournal {
         self.queue.close();
         self.remover = None;
         for thread in self.threads.drain(..) {
-            // A thread that panicked has said so; there is nobody here to tell.
+            // The panic hook has already reported a panic of the thread.
             drop(thread.join());
         }
     }
@@ -263,16 +264,16 @@ impl Drop for FileJournal {
 
 impl Journal for FileJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        if let Err(why) = self.known.check() {
-            return ready(Append::Unknown(why)).boxed();
+        if let Err(reason) = self.known.check() {
+            return ready(Append::Unknown(reason)).boxed();
         }
-        let (reply, answer) = oneshot::channel();
-        match self.queue.put(Request::Append(Offer { slot, nonce, body, reply })) {
+        let (reply, result) = oneshot::channel();
+        match self.queue.push(Request::Append(AppendRequest { slot, nonce, body, reply })) {
             Ok(()) => {}
-            Err(Turned::Full) => return ready(Append::Refused(overrun())).boxed(),
-            Err(Turned::Closed) => return ready(Append::Unknown(stopped())).boxed(),
+            Err(PushError::Full) => return ready(Append::Refused(queue_full())).boxed(),
+            Err(PushError::Closed) => return ready(Append::Unknown(stopped())).boxed(),
         }
-        answer.map(|answer| answer.unwrap_or_else(|_| Append::Unknown(stopped()))).boxed()
+        result.map(|result| result.unwrap_or_else(|_| Append::Unknown(stopped()))).boxed()
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
@@ -283,7 +284,7 @@ impl Journal for FileJournal {
         .boxed()
     }
 
-    /// Compares at once: nobody else writes to the files, so an entry that is there now stays.
+    /// Checks the entry immediately. No other process writes the files, so one check is enough.
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
         self.known.note(slot, nonce);
         let mark = self.known.last();
@@ -291,11 +292,11 @@ impl Journal for FileJournal {
             let layout = self.layout.read();
             (layout.first(), layout.tail)
         };
-        // What cannot be read is told to whoever reads it.
+        // A later read reports the error.
         let Ok(records) = layout::read(&self.layout, self.seed, mark.slot, 1) else { return };
-        let held = records.first().map(|record| record.nonce);
-        if let Err(why) = self.known.compare(mark, Found { first, tail, nonce: held }) {
-            self.known.conclude(&why);
+        let stored = records.first().map(|record| record.nonce);
+        if let Err(reason) = self.known.compare(mark, Found { first, tail, nonce: stored }) {
+            self.known.conclude(&reason);
         }
     }
 
@@ -303,9 +304,9 @@ impl Journal for FileJournal {
         async move {
             self.known.check()?;
             let layout = self.layout.read();
-            match &layout.broken {
+            match &layout.failure {
                 None => Ok(layout.tail),
-                Some(why) => Err(JournalError::Unavailable(why.clone())),
+                Some(reason) => Err(JournalError::Unavailable(reason.clone())),
             }
         }
         .boxed()
@@ -313,7 +314,7 @@ impl Journal for FileJournal {
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         async move {
-            let paths = self.removed(before);
+            let paths = self.detach_segments(before);
             match &self.remover {
                 Some(remover) if !paths.is_empty() => remover.remove(paths).await,
                 _ => Ok(()),
@@ -323,13 +324,13 @@ impl Journal for FileJournal {
     }
 
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        let (reply, answer) = oneshot::channel();
-        match self.queue.put(Request::Seal(successor, reply)) {
+        let (reply, result) = oneshot::channel();
+        match self.queue.push(Request::Seal(successor, reply)) {
             Ok(()) => {}
-            Err(Turned::Full) => return ready(Err(overrun())).boxed(),
-            Err(Turned::Closed) => return ready(Err(stopped())).boxed(),
+            Err(PushError::Full) => return ready(Err(queue_full())).boxed(),
+            Err(PushError::Closed) => return ready(Err(stopped())).boxed(),
         }
-        answer.map(|answer| answer.unwrap_or_else(|_| Err(stopped()))).boxed()
+        result.map(|result| result.unwrap_or_else(|_| Err(stopped()))).boxed()
     }
 
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
@@ -341,15 +342,15 @@ fn stopped() -> JournalError {
     JournalError::Unavailable("the journal has stopped".into())
 }
 
-fn overrun() -> JournalError {
-    JournalError::Unavailable("too many requests are on their way".into())
+fn queue_full() -> JournalError {
+    JournalError::Unavailable("too many requests are in flight".into())
 }
 
 fn unavailable(dir: &Path, error: &std::io::Error) -> JournalError {
     JournalError::Unavailable(format!("opening {}: {error}", dir.display()))
 }
 
-/// Refuses a directory that belongs to a real etcd, and says how to go on.
+/// Refuses an etcd data directory, with a message that explains how to migrate it.
 ///
 /// # Errors
 /// [`JournalError::Occupied`].
@@ -359,9 +360,9 @@ pub fn refuse_etcd(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
         return Ok(());
     }
     Err(JournalError::Occupied(format!(
-        "{} is the data directory of an etcd; it was left untouched. To bring the data along, stop that \
-         etcd and run `meridian restore {} --data-dir DIR`, and start this server with --data-dir \
-         DIR",
+        "{} is the data directory of an etcd; it was left untouched. To migrate the data, stop \
+         that etcd, run `meridian restore {} --data-dir DIR`, and start this server with \
+         --data-dir DIR",
         dir.display(),
         dir.display()
     )))
@@ -372,28 +373,28 @@ fn lock(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Sync>, JournalErro
     match disk.lock(&path).map_err(|error| unavailable(&path, &error))? {
         Lock::Ours(guard) => Ok(guard),
         Lock::Theirs(holder) => Err(JournalError::Occupied(format!(
-            "{} is in use by {holder}. Stop that one first, or choose another --data-dir",
+            "{} is in use by {holder}. Stop that process first, or choose another --data-dir",
             dir.display()
         ))),
     }
 }
 
-/// Begins a log with an empty first segment.
-fn begin(disk: &dyn Disk, dir: &Path, size: u64) -> Result<Recovered, JournalError> {
-    let draw = || u128::from(RandomState::new().hash_one(std::process::id()));
-    let header = Header { log: draw() << 64 | draw(), first: Slot(1), size };
-    let spare = spare::prepare(disk, dir, size, Pace::AtOnce)?;
-    let segment = spare::christen(disk, dir, spare, &header).map_err(|error| match error {
-        Christening::Refused(error) => error,
-        Christening::Unclear(what) => JournalError::Unavailable(what),
+/// Creates a log with one empty segment.
+fn create_log(disk: &dyn Disk, dir: &Path, size: u64) -> Result<Recovered, JournalError> {
+    let random = || u128::from(RandomState::new().hash_one(std::process::id()));
+    let header = Header { log: random() << 64 | random(), first: Slot(1), size };
+    let spare = spare::prepare(disk, dir, size, FillMode::Foreground)?;
+    let segment = spare::activate(disk, dir, spare, &header).map_err(|error| match error {
+        ActivateSegmentError::Refused(error) => error,
+        ActivateSegmentError::Unknown(message) => JournalError::Unavailable(message),
     })?;
     let segments = VecDeque::from([segment]);
     Ok(Recovered {
         log: header.log,
-        layout: Layout { segments, tail: Slot(1), sealed: None, broken: None },
+        layout: Layout { segments, tail: Slot(1), sealed: None, failure: None },
         next: Slot(1),
         declared: Slot(0),
-        recent: recent::Recent::default(),
+        recent: recent::RecentNonces::default(),
         cut: None,
     })
 }

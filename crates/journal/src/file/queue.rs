@@ -1,4 +1,4 @@
-//! The line before the writer's door: bounded, taken in batches.
+//! The bounded queue from which the writer thread takes batches of requests.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,71 +8,69 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::{Append, Body, JournalError, Nonce, Slot, Successor};
 
-/// Requests not answered yet, those that wait for an earlier slot included.
-const MAX_OFFERS: usize = 8192;
-/// Their bodies; one offer alone may be larger.
+/// The limit on unanswered requests, including those that wait for an earlier slot.
+const MAX_REQUESTS: usize = 8192;
+/// The limit on the total size of their bodies. A single request may exceed it.
 const MAX_BYTES: usize = 256 << 20;
-/// What is taken at once: one write and one sync.
-const BATCH_OFFERS: usize = 1024;
+/// The limits of a batch, which costs one write and one sync.
+const BATCH_REQUESTS: usize = 1024;
 const BATCH_BYTES: usize = 8 << 20;
 
-/// An append on its way.
-pub(crate) struct Offer {
+pub(crate) struct AppendRequest {
     pub(crate) slot: Slot,
     pub(crate) nonce: Nonce,
     pub(crate) body: Body,
     pub(crate) reply: oneshot::Sender<Append>,
 }
 
-/// Answers a seal with the log's tail.
+/// Receives the tail of the sealed log.
 pub(crate) type SealReply = oneshot::Sender<Result<Slot, JournalError>>;
 
-/// What the writer is asked to do.
 pub(crate) enum Request {
-    Append(Offer),
+    Append(AppendRequest),
     Seal(Successor, SealReply),
 }
 
 impl Request {
     fn bytes(&self) -> usize {
         match self {
-            Self::Append(offer) => offer.body.len(),
+            Self::Append(append) => append.body.len(),
             Self::Seal(..) => 0,
         }
     }
 }
 
-/// Why a request was not taken into the line.
-pub(crate) enum Turned {
-    /// There are too many; it may come again.
+/// The reason why a request was not queued.
+pub(crate) enum PushError {
+    /// The queue is at its limit; the caller may retry.
     Full,
     /// The writer has stopped.
     Closed,
 }
 
-/// What [`Queue::take`] found.
+/// The result of [`Queue::take`].
 pub(crate) enum Taken {
     Batch(Vec<Request>),
-    /// Nothing came for a while.
+    /// The timeout expired.
     Idle,
-    /// Nothing will come any more.
+    /// The queue is closed and empty.
     Closed,
 }
 
 #[derive(Default)]
-struct Line {
+struct QueueState {
     requests: VecDeque<Request>,
-    /// Those not answered yet, in the line or with the writer.
-    requests_open: usize,
+    /// Unanswered requests, whether queued or already taken by the writer.
+    in_flight: usize,
     bytes: usize,
     closed: bool,
 }
 
-impl Line {
+impl QueueState {
     fn batch(&mut self) -> Vec<Request> {
         let mut batch = Vec::new();
         let mut bytes = 0;
-        while batch.len() < BATCH_OFFERS && bytes < BATCH_BYTES {
+        while batch.len() < BATCH_REQUESTS && bytes < BATCH_BYTES {
             let Some(request) = self.requests.pop_front() else { break };
             bytes += request.bytes();
             batch.push(request);
@@ -84,73 +82,73 @@ impl Line {
 /// The requests that wait for the writer.
 #[derive(Default)]
 pub(crate) struct Queue {
-    line: Mutex<Line>,
+    state: Mutex<QueueState>,
     arrived: Condvar,
 }
 
 impl Queue {
-    /// Puts a request in the line.
-    pub(crate) fn put(&self, request: Request) -> Result<(), Turned> {
-        let mut line = self.line.lock();
-        let bytes = line.bytes + request.bytes();
-        if line.closed {
-            return Err(Turned::Closed);
+    pub(crate) fn push(&self, request: Request) -> Result<(), PushError> {
+        let mut state = self.state.lock();
+        let bytes = state.bytes + request.bytes();
+        if state.closed {
+            return Err(PushError::Closed);
         }
-        if line.requests_open >= MAX_OFFERS || (bytes > MAX_BYTES && line.requests_open > 0) {
-            return Err(Turned::Full);
+        if state.in_flight >= MAX_REQUESTS || (bytes > MAX_BYTES && state.in_flight > 0) {
+            return Err(PushError::Full);
         }
-        line.bytes = bytes;
-        line.requests_open += 1;
-        line.requests.push_back(request);
+        state.bytes = bytes;
+        state.in_flight += 1;
+        state.requests.push_back(request);
         self.arrived.notify_one();
         Ok(())
     }
 
-    /// Says that so many requests, with so many bytes of bodies, were answered.
-    pub(crate) fn answered(&self, requests: usize, bytes: usize) {
-        let mut line = self.line.lock();
-        assert!(line.requests_open >= requests && line.bytes >= bytes, "more answers than offers");
-        line.requests_open -= requests;
-        line.bytes -= bytes;
+    /// Releases the capacity held by answered requests.
+    pub(crate) fn release(&self, requests: usize, bytes: usize) {
+        let mut state = self.state.lock();
+        assert!(state.in_flight >= requests && state.bytes >= bytes, "more replies than requests");
+        state.in_flight -= requests;
+        state.bytes -= bytes;
     }
 
-    /// Nothing more is taken in; the writer finishes what is there.
+    /// Rejects further requests. The writer still processes the queued ones.
     pub(crate) fn close(&self) {
-        self.line.lock().closed = true;
+        self.state.lock().closed = true;
         self.arrived.notify_one();
     }
 
-    /// The writer is gone: what is there is dropped, and its askers learn that by it.
+    /// Closes the queue and drops the queued requests, which wakes their callers. Used when the
+    /// writer is gone.
     pub(crate) fn abandon(&self) {
-        let mut line = self.line.lock();
-        line.closed = true;
-        line.requests.clear();
+        let mut state = self.state.lock();
+        state.closed = true;
+        state.requests.clear();
     }
 
-    /// The next batch; waits for one, at most `patience` when that is given.
-    pub(crate) fn take(&self, patience: Option<Duration>) -> Taken {
-        let mut line = self.line.lock();
-        while line.requests.is_empty() {
-            if line.closed {
+    /// Waits for the next batch, for at most `timeout` if given.
+    pub(crate) fn take(&self, timeout: Option<Duration>) -> Taken {
+        let mut state = self.state.lock();
+        while state.requests.is_empty() {
+            if state.closed {
                 return Taken::Closed;
             }
-            match patience {
-                None => self.arrived.wait(&mut line),
-                Some(patience) => {
-                    if self.arrived.wait_for(&mut line, patience).timed_out()
-                        && line.requests.is_empty()
-                        && !line.closed
+            match timeout {
+                None => self.arrived.wait(&mut state),
+                Some(timeout) => {
+                    if self.arrived.wait_for(&mut state, timeout).timed_out()
+                        && state.requests.is_empty()
+                        && !state.closed
                     {
                         return Taken::Idle;
                     }
                 }
             }
         }
-        Taken::Batch(line.batch())
+        Taken::Batch(state.batch())
     }
 
     /// The next batch, if there is one.
-    pub(crate) fn take_now(&self) -> Option<Vec<Request>> {
-        Some(self.line.lock().batch()).filter(|batch| !batch.is_empty())
+    pub(crate) fn try_take(&self) -> Option<Vec<Request>> {
+        Some(self.state.lock().batch()).filter(|batch| !batch.is_empty())
     }
 }

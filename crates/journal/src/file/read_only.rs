@@ -1,4 +1,4 @@
-//! A disk for who only looks: the operating system's files, as they are.
+//! Read-only access to the file system, for offline checks.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::disk::{Disk, DiskFile, Lock};
 use super::real::{RealDisk, read_at};
 
-/// The operating system's files, none of which can be changed through this.
+/// A [`Disk`] on real files that refuses every modification.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReadOnlyDisk;
 
@@ -29,7 +29,7 @@ impl Disk for ReadOnlyDisk {
         path.exists()
     }
 
-    /// A lock file that is not there is not made: a process that has the journal would have made it.
+    /// Does not create a missing lock file: a process that uses the journal would have created it.
     fn lock(&self, path: &Path) -> io::Result<Lock> {
         let mut file = match File::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -54,7 +54,7 @@ impl Disk for ReadOnlyDisk {
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         if !fs::metadata(path)?.is_file() {
-            return Err(io::Error::other("this is no file"));
+            return Err(io::Error::other("not a regular file"));
         }
         Ok(Arc::new(ReadOnlyFile(File::open(path)?)))
     }

@@ -1,8 +1,8 @@
-//! The operating system's own disk.
+//! The production [`Disk`].
 //!
-//! Whole blocks are written past the page cache: the cache of a file that was filled or read in
-//! large pieces has large folios, and a small write would make a whole one dirty. Reads go through
-//! the cache; the kernel drops from it what a direct write has overtaken, before that returns.
+//! Whole blocks are written with `O_DIRECT`: the page cache of a file that was filled or read in
+//! large chunks has large folios, and a small write would dirty a whole one. Reads use the cache;
+//! the kernel invalidates the affected pages before a direct write returns.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
@@ -16,7 +16,7 @@ use rustix::fs::{Advice, OFlags, fadvise};
 use super::disk::{BLOCK, Disk, DiskFile, Lock};
 
 /// How much is copied for one direct write.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// [`Disk`] on the operating system's files.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,7 +49,7 @@ impl Disk for RealDisk {
         let mut file = private().create(true).truncate(false).open(path)?;
         match file.try_lock() {
             Ok(()) => {
-                // For people only; a full disk must not keep a journal from being opened.
+                // The pid is only informational, and a full disk must not prevent opening.
                 drop(file.set_len(0).and_then(|()| write!(file, "{}", std::process::id())));
                 Ok(Lock::Ours(Box::new(file)))
             }
@@ -83,8 +83,7 @@ impl Disk for RealDisk {
     }
 }
 
-/// What is stored is nobody else's to read.
-/// Options for a file of which only its owner may know.
+/// Options that create a file accessible only to its owner.
 pub(super) fn private() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).mode(0o600);
@@ -93,9 +92,9 @@ pub(super) fn private() -> OpenOptions {
 
 struct RealFile {
     file: File,
-    /// The same file past the page cache, where the file system has such a thing.
+    /// The same file opened with `O_DIRECT`, if the file system supports it.
     direct: Option<File>,
-    /// Set when the file system took a direct descriptor and then refused a direct write.
+    /// Set if the file system accepted `O_DIRECT` on open but refused a direct write.
     refused: AtomicBool,
 }
 
@@ -132,26 +131,26 @@ fn refuses_direct(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported)
 }
 
-/// Writes whole blocks from memory that is aligned as they are.
+/// Writes whole blocks through a block-aligned buffer.
 fn write_direct(file: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let block = BLOCK as usize;
-    let mut memory = vec![0; bytes.len().min(PIECE) + block];
+    let mut memory = vec![0; bytes.len().min(CHUNK_BYTES) + block];
     let skip = memory.as_ptr().align_offset(block);
     let mut at = offset;
-    for piece in bytes.chunks(PIECE) {
-        let aligned = &mut memory[skip..skip + piece.len()];
-        aligned.copy_from_slice(piece);
+    for chunk in bytes.chunks(CHUNK_BYTES) {
+        let aligned = &mut memory[skip..skip + chunk.len()];
+        aligned.copy_from_slice(chunk);
         file.write_all_at(aligned, at)?;
-        at += piece.len() as u64;
+        at += chunk.len() as u64;
     }
     Ok(())
 }
 
 impl DiskFile for RealFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let whole = offset.is_multiple_of(BLOCK) && (bytes.len() as u64).is_multiple_of(BLOCK);
+        let is_aligned = offset.is_multiple_of(BLOCK) && (bytes.len() as u64).is_multiple_of(BLOCK);
         if let Some(direct) = self.direct()
-            && whole
+            && is_aligned
         {
             match write_direct(direct, offset, bytes) {
                 Err(error) if refuses_direct(&error) => self.refused.store(true, Ordering::Relaxed),
@@ -168,7 +167,7 @@ impl DiskFile for RealFile {
     fn sync(&self) -> io::Result<()> {
         self.file.sync_data()?;
         if self.direct().is_none() {
-            // Only advice: without it more is made dirty than was written.
+            // Best effort: large cached folios make later writes dirty more than they change.
             fadvise(&self.file, 0, None, Advice::DontNeed).ok();
         }
         Ok(())
@@ -189,18 +188,18 @@ mod tests {
         bytes
     }
 
-    /// Blocks, pieces and odd bytes over one another: a read sees the last of them.
-    fn holds_what_was_written(file: &RealFile) {
-        let mut expected = vec![0; 3 * PIECE];
+    /// Overlaps aligned and unaligned writes and checks that reads see the latest.
+    fn assert_reads_match_writes(file: &RealFile) {
+        let mut expected = vec![0; 3 * CHUNK_BYTES];
         let block = BLOCK as usize;
         let writes = [
-            (0, 3 * PIECE),
+            (0, 3 * CHUNK_BYTES),
             (block, block),
             (block + 5, 100),
             (block, block),
-            (7, PIECE + 2 * block),
-            (block, PIECE + block),
-            (2 * PIECE - 1, 2),
+            (7, CHUNK_BYTES + 2 * block),
+            (block, CHUNK_BYTES + block),
+            (2 * CHUNK_BYTES - 1, 2),
         ];
         for (at, (offset, length)) in writes.into_iter().enumerate() {
             let bytes = vec![at as u8 + 1; length];
@@ -217,21 +216,21 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("file");
         let plain = private().create(true).truncate(true).open(&path).expect("create");
-        holds_what_was_written(&RealFile::new(plain, &path).expect("open"));
+        assert_reads_match_writes(&RealFile::new(plain, &path).expect("open"));
     }
 
     #[test]
-    fn a_file_system_without_direct_writes_will_do() {
+    fn falls_back_to_buffered_writes_without_direct_io() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("file");
         let plain = || private().create(true).truncate(true).open(&path).expect("create");
         let refused = AtomicBool::new(false);
-        holds_what_was_written(&RealFile { file: plain(), direct: None, refused });
-        // This one answers EINVAL to anything that is no number.
+        assert_reads_match_writes(&RealFile { file: plain(), direct: None, refused });
+        // This file returns EINVAL for any write that is not a number.
         let direct = private().open("/proc/self/oom_score_adj").expect("open");
         let refused = AtomicBool::new(false);
         let file = RealFile { file: plain(), direct: Some(direct), refused };
-        holds_what_was_written(&file);
-        assert!(file.direct().is_none(), "it was refused");
+        assert_reads_match_writes(&file);
+        assert!(file.direct().is_none(), "direct I/O is still enabled");
     }
 }

@@ -1,24 +1,23 @@
-//! The nonces of the newest slots, so that a second offer of one is judged without a read.
+//! A cache of the nonces of the newest slots, so that a retried append needs no read.
 
 use std::collections::VecDeque;
 
 use crate::{Nonce, Slot};
 
-/// More than one batch holds, so that what is not durable yet is always here.
-const KEPT: usize = 2048;
+/// Larger than a batch, so that slots that are not durable yet are always cached.
+const CAPACITY: usize = 2048;
 
-/// The newest slots' nonces.
 #[derive(Default)]
-pub(crate) struct Recent {
+pub(crate) struct RecentNonces {
     newest: Slot,
     nonces: VecDeque<Nonce>,
 }
 
-impl Recent {
-    /// Notes the nonce of the slot after the newest.
+impl RecentNonces {
+    /// Adds a nonce. Slots must be consecutive.
     pub(crate) fn push(&mut self, slot: Slot, nonce: Nonce) {
         assert!(self.nonces.is_empty() || slot == self.newest.next(), "slots in order");
-        if self.nonces.len() == KEPT {
+        if self.nonces.len() == CAPACITY {
             self.nonces.pop_front();
         }
         self.newest = slot;

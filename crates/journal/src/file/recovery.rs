@@ -1,8 +1,25 @@
-//! What is found on open: segments in order, their frames, and where the log ends.
+//! Scans the segments on open and finds the end of the log. A torn tail is truncated and reported;
+//! damage to synced data is an error.
 //!
-//! A crash can leave the frames that were written after the last sync in any state, in any order.
-//! Such a torn tail is cut and reported. Whatever had been synced must be whole: damage there is
-//! refused. The `durable` of the frames behind tells one from the other; see `docs/format.md`.
+//! One thread writes a batch, syncs, then writes the next. After a crash, any sectors of the last
+//! batch may be present, in any order; everything before it is. `durable` tells an incomplete last
+//! write from damage:
+//!
+//! 1. Frames are taken in order while they are whole and numbered without gaps. Let *s* be the
+//!    first missing slot.
+//! 2. In a segment that is not the last, *s* must be the next segment's first slot; otherwise it is
+//!    damage.
+//! 3. In the last segment, if only zeros follow, the log ends here.
+//! 4. Otherwise every multiple of 8 behind is examined. A whole frame with `durable` ≥ *s* means
+//!    that slot *s* had been synced and is gone: **damage**, refused with file and offset, nothing
+//!    changed.
+//! 5. If there is none, the rest is an **incomplete last write**. It is overwritten with zeros to
+//!    its last byte, synced, and reported with file, offset and length.
+//!
+//! Frames that no later frame declares durable are written again and synced before they are shown,
+//! because a killed process or a failed sync can leave pages that are readable but not on the disk.
+//! Damage to the very last batch looks like an incomplete write until the next frame or mark is
+//! written. Every later read verifies the checksum again.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,96 +27,95 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::disk::{Disk, DiskFile};
-use super::frame::{Found, Head, Kind, Window, seed};
+use super::frame::{Found, FrameHeader, FrameReader, Kind, seed};
 use super::layout::{Damage, Layout, damaged};
-use super::recent::Recent;
-use super::segment::{self, HEADER, Header, Segment, Unread};
+use super::recent::RecentNonces;
+use super::segment::{self, HEADER, Header, HeaderError, Segment};
 use super::spare;
 use crate::{JournalError, Slot, Successor};
 
-const SCAN_PIECE: usize = 1 << 20;
-/// No log gets this far: a name with a greater number is no name of ours.
-const MOST_SLOTS: u64 = 1 << 62;
+const SCAN_CHUNK: usize = 1 << 20;
+/// No log reaches this slot, so a file name with a greater number is invalid.
+const MAX_SLOTS: u64 = 1 << 62;
 
-/// A torn tail that was cut on open: none of it had been acknowledged.
+/// A torn tail that is truncated on open. None of it had been acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cut {
-    /// The file it stood in.
+pub struct TornTail {
+    /// The segment file.
     pub file: PathBuf,
-    /// The byte the log was cut at.
+    /// The byte offset at which the log now ends.
     pub offset: u64,
-    /// How many bytes, up to the last one that was not zero.
+    /// The length of the tail up to its last non-zero byte.
     pub bytes: u64,
 }
 
-/// The log as it was found.
+/// The state of the log after recovery.
 pub(crate) struct Recovered {
     pub(crate) log: u128,
     pub(crate) layout: Layout,
     /// The number of the next frame: the tail, or one more when the log is sealed.
     pub(crate) next: Slot,
-    /// What the frames themselves declare durable.
+    /// The highest slot that a frame declares durable.
     pub(crate) declared: Slot,
-    pub(crate) recent: Recent,
-    pub(crate) cut: Option<Cut>,
+    pub(crate) recent: RecentNonces,
+    pub(crate) cut: Option<TornTail>,
 }
 
-/// Why a file cannot be gone on with.
 #[derive(Debug)]
-pub(crate) enum Trouble {
-    /// What it holds is wrong.
+pub(crate) enum ScanError {
+    /// The file is corrupt.
     Damage(Damage),
-    /// The disk did not do what was asked, or a newer version wrote it.
+    /// An I/O error, or the file was written by a newer version.
     Disk(JournalError),
 }
 
-impl From<Damage> for Trouble {
+impl From<Damage> for ScanError {
     fn from(damage: Damage) -> Self {
         Self::Damage(damage)
     }
 }
 
-impl From<JournalError> for Trouble {
+impl From<JournalError> for ScanError {
     fn from(error: JournalError) -> Self {
         Self::Disk(error)
     }
 }
 
-impl From<Trouble> for JournalError {
-    fn from(trouble: Trouble) -> Self {
-        match trouble {
-            Trouble::Damage(damage) => damage.into(),
-            Trouble::Disk(error) => error,
+impl From<ScanError> for JournalError {
+    fn from(error: ScanError) -> Self {
+        match error {
+            ScanError::Damage(damage) => damage.into(),
+            ScanError::Disk(error) => error,
         }
     }
 }
 
-/// Walks the segments in order. Changes nothing on the disk but in [`Walk::keep`].
-pub(super) struct Walk {
+/// Scans the segments in order. Only [`Scanner::repair_tail`] writes to the disk.
+pub(super) struct Scanner {
     pub(super) log: u128,
     pub(super) next: Slot,
     declared: Slot,
     pub(super) sealed: Option<(Slot, Successor)>,
-    recent: Recent,
+    recent: RecentNonces,
     /// The frames of the segment that no later frame declares durable yet.
     undeclared: VecDeque<(Slot, u64)>,
 }
 
-/// Finds the log in `dir`; `None` when there is none.
+/// Recovers the log in `dir`. Returns `None` if there is none.
 pub(crate) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Option<Recovered>, JournalError> {
-    let firsts = firsts(disk, dir)?;
-    let Some(first) = firsts.first().copied() else { return Ok(None) };
-    let mut walk = Walk::new(first);
+    let first_slots = first_slots(disk, dir)?;
+    let Some(first) = first_slots.first().copied() else { return Ok(None) };
+    let mut scanner = Scanner::new(first);
     let mut segments = VecDeque::new();
     let mut cut = None;
-    for (at, first) in firsts.iter().enumerate() {
-        let mut segment = walk.open(disk, dir, *first, at == 0)?;
-        let stop = walk.scan(&mut segment)?;
-        if let Some(following) = firsts.get(at + 1) {
-            walk.whole(&segment, *following)?;
+    for (at, first) in first_slots.iter().enumerate() {
+        let mut segment = scanner.open(disk, dir, *first, at == 0)?;
+        let ends_in_zeros = scanner.scan(&mut segment)?;
+        if let Some(following) = first_slots.get(at + 1) {
+            scanner.check_complete(&segment, *following)?;
         } else {
-            cut = walk.torn(&segment, stop)?;
-            walk.keep(&segment, cut.as_ref())?;
+            cut = scanner.find_torn_tail(&segment, ends_in_zeros)?;
+            scanner.repair_tail(&segment, cut.as_ref())?;
         }
         segments.push_back(segment);
     }
@@ -108,49 +124,52 @@ pub(crate) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Option<Recovered>, 
         disk.remove(&spare).map_err(|error| failed("removing", &spare, &error))?;
     }
     disk.sync_dir(dir).map_err(|error| failed("syncing", dir, &error))?;
-    let tail = walk.sealed.as_ref().map_or(walk.next, |(slot, _)| *slot);
-    let sealed = walk.sealed.map(|(_, successor)| successor);
+    let tail = scanner.sealed.as_ref().map_or(scanner.next, |(slot, _)| *slot);
+    let sealed = scanner.sealed.map(|(_, successor)| successor);
     Ok(Some(Recovered {
-        log: walk.log,
-        layout: Layout { segments, tail, sealed, broken: None },
-        next: walk.next,
-        declared: walk.declared,
-        recent: walk.recent,
+        log: scanner.log,
+        layout: Layout { segments, tail, sealed, failure: None },
+        next: scanner.next,
+        declared: scanner.declared,
+        recent: scanner.recent,
         cut,
     }))
 }
 
-/// The first slots of the segments there are, in order.
-fn firsts(disk: &dyn Disk, dir: &Path) -> Result<Vec<Slot>, JournalError> {
-    let (firsts, strange) = names(disk, dir)?;
-    strange.into_iter().next().map_or(Ok(firsts), |damage| Err(damage.into()))
+/// Returns the first slot of each segment, in order. Fails on an invalid segment name.
+fn first_slots(disk: &dyn Disk, dir: &Path) -> Result<Vec<Slot>, JournalError> {
+    let (first_slots, strange) = list_segments(disk, dir)?;
+    strange.into_iter().next().map_or(Ok(first_slots), |damage| Err(damage.into()))
 }
 
-/// The first slots of the segments there are, in order, and the files that only call themselves so.
-pub(super) fn names(disk: &dyn Disk, dir: &Path) -> Result<(Vec<Slot>, Vec<Damage>), JournalError> {
+/// Returns the first slot of each segment, in order, and the `.journal` files with invalid names.
+pub(super) fn list_segments(
+    disk: &dyn Disk,
+    dir: &Path,
+) -> Result<(Vec<Slot>, Vec<Damage>), JournalError> {
     let mut names = disk.list(dir).map_err(|error| failed("listing", dir, &error))?;
     names.sort_unstable();
-    let (mut firsts, mut strange) = (Vec::new(), Vec::new());
+    let (mut first_slots, mut strange) = (Vec::new(), Vec::new());
     for name in names {
         match segment::slot_of(&name) {
             None => {}
-            Some(Some(first)) if (1..MOST_SLOTS).contains(&first.0) => firsts.push(first),
+            Some(Some(first)) if (1..MAX_SLOTS).contains(&first.0) => first_slots.push(first),
             Some(_) => {
-                strange.push(damaged(&dir.join(name), 0, "a journal file has no such name"));
+                strange.push(damaged(&dir.join(name), 0, "invalid name for a journal file"));
             }
         }
     }
-    Ok((firsts, strange))
+    Ok((first_slots, strange))
 }
 
-impl Walk {
+impl Scanner {
     pub(super) fn new(first: Slot) -> Self {
         Self {
             log: 0,
             next: first,
             declared: Slot(first.0 - 1),
             sealed: None,
-            recent: Recent::default(),
+            recent: RecentNonces::default(),
             undeclared: VecDeque::new(),
         }
     }
@@ -162,13 +181,14 @@ impl Walk {
         dir: &Path,
         first: Slot,
         is_oldest: bool,
-    ) -> Result<Segment, Trouble> {
+    ) -> Result<Segment, ScanError> {
         let path = segment::path(dir, first);
         let file = disk.open(&path).map_err(|error| failed("opening", &path, &error))?;
         let size = file.size().map_err(|error| failed("opening", &path, &error))?;
         let mut page = vec![0; HEADER as usize];
         let read = file.read_at(0, &mut page).map_err(|error| failed("reading", &path, &error))?;
-        let header = Header::decode(&page[..read]).map_err(|why| unread(&path, &why))?;
+        let header =
+            Header::decode(&page[..read]).map_err(|reason| header_error(&path, &reason))?;
         if header.first != first {
             let what = format!("the header says slot {}, the name says {first}", header.first);
             return Err(damaged(&path, 32, &what).into());
@@ -185,88 +205,101 @@ impl Walk {
         Ok(Segment::new(first, path, file, size))
     }
 
-    /// Takes the frames of a segment as far as they are whole and in order. Returns whether they
-    /// end in zeros.
-    pub(super) fn scan(&mut self, segment: &mut Segment) -> Result<bool, Trouble> {
+    /// Reads frames while they are valid and consecutive. Returns true if zeros follow the last
+    /// one.
+    pub(super) fn scan(&mut self, segment: &mut Segment) -> Result<bool, ScanError> {
         // A segment gets its name only after everything before it was synced.
         self.declared = Slot(segment.first.0 - 1);
         self.undeclared.clear();
         let file = Arc::clone(&segment.file);
-        let mut window = Window::new(&*file, seed(self.log), segment.size, SCAN_PIECE);
+        let mut reader = FrameReader::new(&*file, seed(self.log), segment.size, SCAN_CHUNK);
         loop {
             let offset = segment.end;
-            let found = window.frame(offset).map_err(|error| at(segment, offset, &error))?;
-            let head = match found {
-                Found::Frame(head) => head,
-                Found::Nothing => return Ok(true),
-                Found::Broken => return Ok(false),
+            let found =
+                reader.frame(offset).map_err(|error| read_error(segment, offset, &error))?;
+            let header = match found {
+                Found::Frame(header) => header,
+                Found::Empty => return Ok(true),
+                Found::Invalid => return Ok(false),
             };
-            if head.slot != self.next || head.durable >= head.slot {
+            if header.slot != self.next || header.durable >= header.slot {
                 return Ok(false);
             }
-            let body = window.body(offset, &head).map_err(|error| at(segment, offset, &error))?;
-            self.take(segment, offset, &head, body)?;
-            segment.end += head.frame_bytes();
+            let body = reader
+                .body(offset, &header)
+                .map_err(|error| read_error(segment, offset, &error))?;
+            self.accept_frame(segment, offset, &header, body)?;
+            segment.end += header.frame_bytes();
         }
     }
 
-    fn take(
+    fn accept_frame(
         &mut self,
         segment: &mut Segment,
         offset: u64,
-        head: &Head,
+        header: &FrameHeader,
         body: &[u8],
-    ) -> Result<(), Trouble> {
-        self.declared = self.declared.max(head.durable);
+    ) -> Result<(), ScanError> {
+        self.declared = self.declared.max(header.durable);
         while self.undeclared.front().is_some_and(|(slot, _)| *slot <= self.declared) {
             self.undeclared.pop_front();
         }
-        if head.kind == Kind::Mark {
+        if header.kind == Kind::Mark {
             return Ok(());
         }
         if self.sealed.is_some() {
-            return Err(damaged(&segment.path, offset, "a record stands behind the seal").into());
+            return Err(damaged(&segment.path, offset, "a record follows the seal").into());
         }
-        if head.kind == Kind::Seal {
+        if header.kind == Kind::Seal {
             let successor = Successor(String::from_utf8_lossy(body).into_owned());
-            self.sealed = Some((head.slot, successor));
+            self.sealed = Some((header.slot, successor));
         } else {
-            segment.note(head.slot, offset);
-            self.recent.push(head.slot, head.nonce);
+            segment.index_record(header.slot, offset);
+            self.recent.push(header.slot, header.nonce);
         }
-        self.undeclared.push_back((head.slot, offset));
+        self.undeclared.push_back((header.slot, offset));
         self.next = self.next.next();
         Ok(())
     }
 
-    /// A segment that is not the last must reach to the next one.
-    pub(super) fn whole(&self, segment: &Segment, following: Slot) -> Result<(), Trouble> {
+    /// Checks that a segment other than the last ends where the next one begins.
+    pub(super) fn check_complete(
+        &self,
+        segment: &Segment,
+        following: Slot,
+    ) -> Result<(), ScanError> {
         if self.next == following {
             return Ok(());
         }
         let what = format!(
-            "slot {} should stand here and does not, but the log goes on at slot {following}; the \
-             frame is damaged or a file between the two is missing",
+            "slot {} is missing here, but the log continues at slot {following}; the frame is \
+             damaged or a file between the two is missing",
             self.next
         );
         Err(damaged(&segment.path, segment.end, &what).into())
     }
 
-    /// Looks at what stands behind the last segment's frames: a torn tail, if anything.
-    pub(super) fn torn(&self, segment: &Segment, in_zeros: bool) -> Result<Option<Cut>, Trouble> {
-        let rest = last_byte(segment).map_err(|error| at(segment, segment.end, &error))?;
-        if rest.is_some() || !in_zeros {
+    /// Examines the bytes after the last frame of the last segment and returns the torn tail, if
+    /// any.
+    pub(super) fn find_torn_tail(
+        &self,
+        segment: &Segment,
+        ends_in_zeros: bool,
+    ) -> Result<Option<TornTail>, ScanError> {
+        let rest =
+            last_nonzero_byte(segment).map_err(|error| read_error(segment, segment.end, &error))?;
+        if rest.is_some() || !ends_in_zeros {
             self.refuse_damage(segment)?;
         }
-        Ok(rest.map(|last| Cut {
+        Ok(rest.map(|last| TornTail {
             file: segment.path.clone(),
             offset: segment.end,
             bytes: last + 1 - segment.end,
         }))
     }
 
-    /// Cuts what is torn, and makes durable what is kept.
-    fn keep(&self, segment: &Segment, cut: Option<&Cut>) -> Result<(), Trouble> {
+    /// Zeroes the torn tail and makes the frames before it durable.
+    fn repair_tail(&self, segment: &Segment, cut: Option<&TornTail>) -> Result<(), ScanError> {
         let kept = self.undeclared.front().map_or(segment.end, |(_, offset)| *offset);
         rewrite(&*segment.file, kept, segment.end)
             .and_then(|()| cut.map_or(Ok(()), |cut| zero(&*segment.file, cut)))
@@ -274,21 +307,21 @@ impl Walk {
             .map_err(|error| failed("making durable", &segment.path, &error).into())
     }
 
-    /// Looks behind the place where the frames end for one that proves that more had been synced.
-    fn refuse_damage(&self, segment: &Segment) -> Result<(), Trouble> {
-        let mut window = Window::new(&*segment.file, seed(self.log), segment.size, SCAN_PIECE);
+    /// Fails if a later frame proves that the first missing slot had been synced.
+    fn refuse_damage(&self, segment: &Segment) -> Result<(), ScanError> {
+        let mut reader = FrameReader::new(&*segment.file, seed(self.log), segment.size, SCAN_CHUNK);
         let slots = self.next.0..=self.next.0 + (segment.size - segment.end) / 8;
         let mut offset = segment.end;
         while offset < segment.size {
-            let plausible = window.plausible(offset, &slots);
-            if plausible.map_err(|error| at(segment, offset, &error))?
-                && let Found::Frame(head) =
-                    window.frame(offset).map_err(|error| at(segment, offset, &error))?
-                && head.durable >= self.next
+            let plausible = reader.plausible(offset, &slots);
+            if plausible.map_err(|error| read_error(segment, offset, &error))?
+                && let Found::Frame(header) =
+                    reader.frame(offset).map_err(|error| read_error(segment, offset, &error))?
+                && header.durable >= self.next
             {
                 let what = format!(
-                    "slot {} should stand here and does not, and the frame at byte {offset} \
-                     proves that it had been written",
+                    "slot {} is missing here, and the frame at byte {offset} proves that it had \
+                     been written",
                     self.next
                 );
                 return Err(damaged(&segment.path, segment.end, &what).into());
@@ -299,13 +332,13 @@ impl Walk {
     }
 }
 
-/// The last byte behind the log that is not zero.
-pub(super) fn last_byte(segment: &Segment) -> io::Result<Option<u64>> {
-    let mut window = Window::new(&*segment.file, 0, segment.size, SCAN_PIECE);
+/// Returns the offset of the last non-zero byte after the segment's frames.
+pub(super) fn last_nonzero_byte(segment: &Segment) -> io::Result<Option<u64>> {
+    let mut reader = FrameReader::new(&*segment.file, 0, segment.size, SCAN_CHUNK);
     let mut offset = segment.end;
     let mut last = None;
     while offset < segment.size {
-        let bytes = window.get(offset, SCAN_PIECE)?;
+        let bytes = reader.get(offset, SCAN_CHUNK)?;
         if let Some(at) = bytes.iter().rposition(|byte| *byte != 0) {
             last = Some(offset + at as u64);
         }
@@ -314,48 +347,50 @@ pub(super) fn last_byte(segment: &Segment) -> io::Result<Option<u64>> {
     Ok(last)
 }
 
-/// Writes the last frames once more. A process that was killed, or stopped by a failed sync, can
-/// leave pages that read well and are not on the disk, and that a sync alone would not write again.
+/// Writes the last frames again. A killed process or a failed sync can leave pages that are
+/// readable but not on the disk, and that another sync would not write.
 fn rewrite(file: &dyn DiskFile, from: u64, to: u64) -> io::Result<()> {
     let mut at = from;
-    let mut piece = Vec::new();
+    let mut chunk = Vec::new();
     while at < to {
-        piece.resize((to - at).min(SCAN_PIECE as u64) as usize, 0);
-        file.read_at(at, &mut piece)?;
-        file.write_at(at, &piece)?;
-        at += piece.len() as u64;
+        chunk.resize((to - at).min(SCAN_CHUNK as u64) as usize, 0);
+        file.read_at(at, &mut chunk)?;
+        file.write_at(at, &chunk)?;
+        at += chunk.len() as u64;
     }
     Ok(())
 }
 
-fn zero(file: &dyn DiskFile, cut: &Cut) -> io::Result<()> {
-    let zeros = vec![0; SCAN_PIECE.min(cut.bytes as usize)];
+fn zero(file: &dyn DiskFile, cut: &TornTail) -> io::Result<()> {
+    let zeros = vec![0; SCAN_CHUNK.min(cut.bytes as usize)];
     let mut done = 0;
     while done < cut.bytes {
-        let piece = (cut.bytes - done).min(zeros.len() as u64);
-        file.write_at(cut.offset + done, &zeros[..piece as usize])?;
-        done += piece;
+        let chunk = (cut.bytes - done).min(zeros.len() as u64);
+        file.write_at(cut.offset + done, &zeros[..chunk as usize])?;
+        done += chunk;
     }
     Ok(())
 }
 
-fn at(segment: &Segment, offset: u64, error: &io::Error) -> JournalError {
+fn read_error(segment: &Segment, offset: u64, error: &io::Error) -> JournalError {
     let path = segment.path.display();
     JournalError::Unavailable(format!("reading {path} at byte {offset}: {error}"))
 }
 
-fn failed(doing: &str, path: &Path, error: &io::Error) -> JournalError {
-    JournalError::Unavailable(format!("{doing} {}: {error}", path.display()))
+fn failed(action: &str, path: &Path, error: &io::Error) -> JournalError {
+    JournalError::Unavailable(format!("{action} {}: {error}", path.display()))
 }
 
-/// What a newer version wrote is not damaged, and nothing is to be brought back.
-fn unread(path: &Path, why: &Unread) -> Trouble {
-    match why {
-        Unread::Damaged(what) => damaged(path, 0, what).into(),
-        Unread::Newer { found, understood } => Trouble::Disk(JournalError::Occupied(format!(
-            "{} was written by a newer version (its format is {found}, ours {understood}). Nothing was \
+/// A file of a newer version is not damaged, so its error must not advise a restore.
+fn header_error(path: &Path, reason: &HeaderError) -> ScanError {
+    match reason {
+        HeaderError::Damaged(what) => damaged(path, 0, what).into(),
+        HeaderError::Newer { found, supported } => {
+            ScanError::Disk(JournalError::Occupied(format!(
+                "{} was written by a newer version (its format is {found}, ours {supported}). Nothing was \
              changed. Start the version that wrote it, or a later one",
-            path.display()
-        ))),
+                path.display()
+            )))
+        }
     }
 }

@@ -1,4 +1,25 @@
-//! One file of the log: its name, its header, where its records stand.
+//! A segment is one file of the log: its name, its header and a sparse index of its records.
+//!
+//! # Format
+//!
+//! Numbers are little-endian. A segment has its full size from the start (16 MiB; more if one body
+//! needs it), filled with synced zeros.
+//!
+//! ```text
+//! byte   size
+//! 0      8      "MERIDJNL"
+//! 8      4      format version: 1
+//! 12     4      CRC-32C of this page (bytes 0..4096) with these four bytes zero
+//! 16     16     log id: random, the same in all segments of a log
+//! 32     8      first slot, as in the name
+//! 40     8      size of the file
+//! 48     4048   zeros
+//! 4096          frames without gaps, then zeros
+//! ```
+//!
+//! It is written and synced as `spare.tmp`, then renamed, then the directory is synced. The segment
+//! before it was synced earlier. So a named segment has a whole header, and a segment that is not
+//! the last is whole. A file of another size than its header says is refused.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,17 +28,16 @@ use super::disk::DiskFile;
 use super::frame::{u32_at, u64_at};
 use crate::Slot;
 
-/// Where the first frame stands; the header owns the page before it and is never rewritten.
+/// The size of the header page, which is never rewritten, and the offset of the first frame.
 pub(crate) const HEADER: u64 = 4096;
 
 const MAGIC: &[u8; 8] = b"MERIDJNL";
 const VERSION: u32 = 1;
 const SUFFIX: &str = ".journal";
 
-/// A segment gets an index point about every so many bytes.
+/// The approximate distance in bytes between index entries.
 const INDEX_STEP: u64 = 64 << 10;
 
-/// What a segment's header says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) log: u128,
@@ -26,16 +46,12 @@ pub(crate) struct Header {
     pub(crate) size: u64,
 }
 
-/// Why a header could not be read.
-pub(crate) enum Unread {
-    /// Nobody wrote this.
+pub(crate) enum HeaderError {
     Damaged(&'static str),
-    /// Sound, but of a version that knows more.
+    /// A valid header with a newer format version.
     Newer {
-        /// Its version.
         found: u32,
-        /// Ours.
-        understood: u32,
+        supported: u32,
     },
 }
 
@@ -52,22 +68,21 @@ impl Header {
         page
     }
 
-    /// Reads a header page, or says what is wrong with it.
-    pub(crate) fn decode(page: &[u8]) -> Result<Self, Unread> {
+    pub(crate) fn decode(page: &[u8]) -> Result<Self, HeaderError> {
         if page.len() < HEADER as usize || &page[..8] != MAGIC {
-            return Err(Unread::Damaged("this is not the header of a journal file"));
+            return Err(HeaderError::Damaged("this is not the header of a journal file"));
         }
-        let mut unsigned = page[..HEADER as usize].to_vec();
-        unsigned[12..16].fill(0);
-        if crc32c::crc32c(&unsigned) != u32_at(page, 12) {
-            return Err(Unread::Damaged("the checksum of the header does not hold"));
+        let mut without_crc = page[..HEADER as usize].to_vec();
+        without_crc[12..16].fill(0);
+        if crc32c::crc32c(&without_crc) != u32_at(page, 12) {
+            return Err(HeaderError::Damaged("the header checksum does not match"));
         }
         let version = u32_at(page, 8);
         if version > VERSION {
-            return Err(Unread::Newer { found: version, understood: VERSION });
+            return Err(HeaderError::Newer { found: version, supported: VERSION });
         }
         if version < VERSION {
-            return Err(Unread::Damaged("a format version that never was"));
+            return Err(HeaderError::Damaged("invalid format version"));
         }
         let log = u128::from(u64_at(page, 16)) | u128::from(u64_at(page, 24)) << 64;
         Ok(Self { log, first: Slot(u64_at(page, 32)), size: u64_at(page, 40) })
@@ -79,8 +94,8 @@ pub(crate) fn path(dir: &Path, first: Slot) -> PathBuf {
     dir.join(format!("{:020}{SUFFIX}", first.0))
 }
 
-/// The first slot that a file's name gives: `None` for a file that is no segment, `Some(None)` for
-/// one that calls itself a segment and has no number.
+/// Parses the first slot from a file name. Returns `None` without the segment suffix, and
+/// `Some(None)` for the suffix with an invalid number.
 pub(crate) fn slot_of(name: &str) -> Option<Option<Slot>> {
     let number = name.strip_suffix(SUFFIX)?;
     if number.len() != 20 || !number.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -89,7 +104,7 @@ pub(crate) fn slot_of(name: &str) -> Option<Option<Slot>> {
     Some(number.parse().ok().map(Slot))
 }
 
-/// A segment with its records located.
+/// An open segment file and the index of its records.
 #[derive(Clone)]
 pub(crate) struct Segment {
     pub(crate) first: Slot,
@@ -106,8 +121,8 @@ impl Segment {
         Self { first, path, file, size, end: HEADER, index: Vec::new() }
     }
 
-    /// Notes where a record stands. Called in slot order; only some are kept.
-    pub(crate) fn note(&mut self, slot: Slot, offset: u64) {
+    /// Adds a record to the sparse index if it is far enough from the last. Call in slot order.
+    pub(crate) fn index_record(&mut self, slot: Slot, offset: u64) {
         if self.index.last().is_none_or(|(_, last)| offset >= last + INDEX_STEP) {
             self.index.push((slot, offset));
         }

@@ -1,7 +1,7 @@
-//! Spare segments, prepared beside the traffic, and the removal of trimmed ones.
+//! Background work on segment files: prepares spares and removes trimmed segments.
 //!
-//! A spare is allocated and filled with zeros before anybody needs it, so that a commit overwrites
-//! blocks that exist: one sync, no new metadata, and no room that could run out under it.
+//! A spare is allocated and zeroed in advance, so that a commit overwrites existing blocks: it
+//! needs one sync, changes no metadata and cannot run out of space.
 
 use std::collections::VecDeque;
 use std::io;
@@ -25,15 +25,15 @@ const FILL: usize = 256 << 10;
 
 /// How a file is filled.
 #[derive(Clone, Copy)]
-pub(crate) enum Pace<'a> {
-    /// Somebody waits for it.
-    AtOnce,
-    /// Beside the traffic: each portion is synced, so that a commit never queues behind many.
-    /// Given up when the flag is set.
-    Gently(&'a AtomicBool),
+pub(crate) enum FillMode<'a> {
+    /// At full speed, because a caller is waiting.
+    Foreground,
+    /// With a sync after each chunk, so that a commit never queues behind many. Cancelled when the
+    /// flag is set.
+    Background(&'a AtomicBool),
 }
 
-/// A file of zeros, durable but for its name.
+/// A synced file of zeros whose name is not durable yet.
 pub(crate) struct Spare {
     pub(crate) file: Arc<dyn DiskFile>,
     pub(crate) path: PathBuf,
@@ -45,69 +45,69 @@ enum Job {
     Remove(Vec<PathBuf>, oneshot::Sender<Result<(), JournalError>>),
 }
 
-/// The writer's end: where spares come from.
+/// The writer's handle for requesting spares.
 pub(crate) struct Spares {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     jobs: mpsc::Sender<Job>,
     done: mpsc::Receiver<Result<Spare, JournalError>>,
-    asked: bool,
-    /// Who does the jobs, where no thread does.
-    by_hand: Option<Arc<Labourer>>,
+    requested: bool,
+    /// Set if there is no worker thread and jobs run on the caller's.
+    manual: Option<Arc<SegmentWorker>>,
 }
 
-/// Removes the files of trimmed segments beside the traffic.
+/// The journal's handle for removing trimmed segments in the background.
 pub(crate) struct Remover {
     jobs: mpsc::Sender<Job>,
     stop: Arc<AtomicBool>,
-    by_hand: Option<Arc<Labourer>>,
+    manual: Option<Arc<SegmentWorker>>,
 }
 
 impl Drop for Remover {
     fn drop(&mut self) {
-        // Whoever closes waits for the thread, and a half-filled spare is of no use to them.
+        // Closing joins the worker thread, and should not wait for a spare that is not needed.
         self.stop.store(true, Ordering::Relaxed);
     }
 }
 
-/// Does the jobs of both ends, one after the other.
-pub(crate) struct Labourer {
+/// Runs the jobs of [`Spares`] and [`Remover`] in order.
+pub(crate) struct SegmentWorker {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     stop: Arc<AtomicBool>,
-    todo: Mutex<mpsc::Receiver<Job>>,
-    /// Files to be removed, the oldest first; those that could not be stay in front.
-    doomed: Mutex<VecDeque<PathBuf>>,
+    queue: Mutex<mpsc::Receiver<Job>>,
+    /// Files to remove, oldest first. A file whose removal failed stays at the front.
+    to_remove: Mutex<VecDeque<PathBuf>>,
     ready: mpsc::Sender<Result<Spare, JournalError>>,
 }
 
-/// Both ends, and the thread behind them. It ends when both are dropped.
+/// Starts the worker thread, which exits when both handles are dropped.
 pub(crate) fn start(
     disk: Arc<dyn Disk>,
     dir: &Path,
 ) -> io::Result<(Spares, Remover, JoinHandle<()>)> {
-    let (spares, remover, labourer) = ends(disk, dir);
+    let (spares, remover, worker) = handles(disk, dir);
     let work = move || {
-        let todo = labourer.todo.lock();
-        while let Ok(job) = todo.recv() {
-            labourer.carry_out(job);
+        let queue = worker.queue.lock();
+        while let Ok(job) = queue.recv() {
+            worker.run(job);
         }
     };
     let thread = std::thread::Builder::new().name("journal-spare".into()).spawn(work)?;
     Ok((spares, remover, thread))
 }
 
-/// Both ends, with nobody behind them but who asks.
-pub(crate) fn by_hand(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, Arc<Labourer>) {
-    let (mut spares, mut remover, labourer) = ends(disk, dir);
-    let labourer = Arc::new(labourer);
-    spares.by_hand = Some(Arc::clone(&labourer));
-    remover.by_hand = Some(Arc::clone(&labourer));
-    (spares, remover, labourer)
+/// Like [`start`], but the caller drives the worker.
+pub(crate) fn manual(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, Arc<SegmentWorker>) {
+    let (mut spares, mut remover, worker) = handles(disk, dir);
+    let worker = Arc::new(worker);
+    spares.manual = Some(Arc::clone(&worker));
+    remover.manual = Some(Arc::clone(&worker));
+    (spares, remover, worker)
 }
 
-fn ends(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, Labourer) {
-    let (jobs, todo) = mpsc::channel();
+fn handles(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, SegmentWorker) {
+    let (jobs, queue) = mpsc::channel();
     let (ready, done) = mpsc::channel();
     let (stop, dir) = (Arc::new(AtomicBool::new(false)), dir.to_path_buf());
     let spares = Spares {
@@ -115,31 +115,31 @@ fn ends(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, Labourer) {
         dir: dir.clone(),
         jobs: jobs.clone(),
         done,
-        asked: false,
-        by_hand: None,
+        requested: false,
+        manual: None,
     };
-    let remover = Remover { jobs, stop: Arc::clone(&stop), by_hand: None };
-    let (todo, doomed) = (Mutex::new(todo), Mutex::default());
-    (spares, remover, Labourer { disk, dir, stop, todo, doomed, ready })
+    let remover = Remover { jobs, stop: Arc::clone(&stop), manual: None };
+    let (queue, to_remove) = (Mutex::new(queue), Mutex::default());
+    (spares, remover, SegmentWorker { disk, dir, stop, queue, to_remove, ready })
 }
 
-impl Labourer {
-    fn carry_out(&self, job: Job) {
+impl SegmentWorker {
+    fn run(&self, job: Job) {
         let (disk, dir) = (&*self.disk, &self.dir);
         match job {
-            // Whoever asked may be gone; then the file is swept at the next open.
+            // If the receiver is gone, the next open removes the file.
             Job::Prepare(size) => {
-                drop(self.ready.send(prepare(disk, dir, size, Pace::Gently(&self.stop))));
+                drop(self.ready.send(prepare(disk, dir, size, FillMode::Background(&self.stop))));
             }
             Job::Remove(paths, reply) => drop(reply.send(self.remove(paths))),
         }
     }
 
-    /// Removes these, and before them what could not be removed before.
+    /// Retries earlier failed removals, then removes `paths`.
     fn remove(&self, paths: Vec<PathBuf>) -> Result<(), JournalError> {
-        let mut doomed = self.doomed.lock();
-        doomed.extend(paths);
-        while let Some(path) = doomed.front() {
+        let mut to_remove = self.to_remove.lock();
+        to_remove.extend(paths);
+        while let Some(path) = to_remove.front() {
             let removed = match self.disk.remove(path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
                 removed => removed,
@@ -148,123 +148,127 @@ impl Labourer {
             removed.and_then(|()| self.disk.sync_dir(&self.dir)).map_err(|error| {
                 JournalError::Unavailable(format!("removing {}: {error}", path.display()))
             })?;
-            doomed.pop_front();
+            to_remove.pop_front();
         }
         Ok(())
     }
 
-    /// Does the next job; false if there is none.
+    /// Runs the next job. Returns false if there is none.
     pub(crate) fn step(&self) -> bool {
-        let job = self.todo.lock().try_recv();
-        job.map(|job| self.carry_out(job)).is_ok()
+        let job = self.queue.lock().try_recv();
+        job.map(|job| self.run(job)).is_ok()
     }
 }
 
 impl Spares {
-    /// Asks for a spare of `size`, unless one is on its way.
-    pub(crate) fn ask(&mut self, size: u64) {
-        if !self.asked {
-            self.asked = self.jobs.send(Job::Prepare(size)).is_ok();
+    /// Requests a spare of `size` bytes, unless one is already requested.
+    pub(crate) fn request(&mut self, size: u64) {
+        if !self.requested {
+            self.requested = self.jobs.send(Job::Prepare(size)).is_ok();
         }
     }
 
-    /// The spare that was asked for, if it is large enough, else one prepared now.
+    /// Waits for the requested spare. Prepares one now if there is none or it is too small.
     pub(crate) fn take(&mut self, size: u64) -> Result<Spare, JournalError> {
-        if let Some(labourer) = &self.by_hand {
-            while labourer.step() {}
+        if let Some(worker) = &self.manual {
+            while worker.step() {}
         }
-        if std::mem::take(&mut self.asked)
+        if std::mem::take(&mut self.requested)
             && let Ok(Ok(spare)) = self.done.recv()
             && spare.size >= size
         {
             return Ok(spare);
         }
-        prepare(&*self.disk, &self.dir, size, Pace::AtOnce)
+        prepare(&*self.disk, &self.dir, size, FillMode::Foreground)
     }
 }
 
 impl Remover {
     /// Removes the files, the oldest first.
     pub(crate) async fn remove(&self, paths: Vec<PathBuf>) -> Result<(), JournalError> {
-        if let Some(labourer) = &self.by_hand {
-            return labourer.remove(paths);
+        if let Some(worker) = &self.manual {
+            return worker.remove(paths);
         }
-        let (reply, answer) = oneshot::channel();
+        let (reply, result) = oneshot::channel();
         let sent = self.jobs.send(Job::Remove(paths, reply)).is_ok();
-        let answer = if sent { answer.await.ok() } else { None };
-        answer.unwrap_or_else(|| Err(JournalError::Unavailable("the journal is closed".into())))
+        let result = if sent { result.await.ok() } else { None };
+        result.unwrap_or_else(|| Err(JournalError::Unavailable("the journal is closed".into())))
     }
 }
 
-/// Makes a file of zeros, or leaves nothing behind.
+/// Creates a file of zeros, and removes it on failure.
 pub(crate) fn prepare(
     disk: &dyn Disk,
     dir: &Path,
     size: u64,
-    pace: Pace,
+    mode: FillMode,
 ) -> Result<Spare, JournalError> {
     let path = dir.join(SPARE);
-    match fill(disk, &path, size, pace) {
+    match fill(disk, &path, size, mode) {
         Ok(file) => Ok(Spare { file, path, size }),
         Err(error) => {
-            // Best effort: the next attempt empties it, and the next open sweeps it.
+            // Best effort: the next attempt truncates the file, and the next open removes it.
             drop(disk.remove(&path));
-            let what = format!("preparing {size} bytes at {}: {error}", path.display());
+            let message = format!("preparing {size} bytes at {}: {error}", path.display());
             Err(if is_full(&error) {
-                JournalError::Full(what)
+                JournalError::Full(message)
             } else {
-                JournalError::Unavailable(what)
+                JournalError::Unavailable(message)
             })
         }
     }
 }
 
-fn fill(disk: &dyn Disk, path: &Path, size: u64, pace: Pace<'_>) -> io::Result<Arc<dyn DiskFile>> {
+fn fill(
+    disk: &dyn Disk,
+    path: &Path,
+    size: u64,
+    mode: FillMode<'_>,
+) -> io::Result<Arc<dyn DiskFile>> {
     let file = disk.create(path)?;
     let zeros = vec![0; FILL.min(size as usize)];
     let mut at = 0;
     while at < size {
-        let piece = (size - at).min(zeros.len() as u64);
-        file.write_at(at, &zeros[..piece as usize])?;
-        at += piece;
-        match pace {
-            Pace::Gently(stop) if stop.load(Ordering::Relaxed) => {
+        let chunk = (size - at).min(zeros.len() as u64);
+        file.write_at(at, &zeros[..chunk as usize])?;
+        at += chunk;
+        match mode {
+            FillMode::Background(stop) if stop.load(Ordering::Relaxed) => {
                 return Err(io::ErrorKind::Interrupted.into());
             }
-            Pace::Gently(_) => file.sync()?,
-            Pace::AtOnce => {}
+            FillMode::Background(_) => file.sync()?,
+            FillMode::Foreground => {}
         }
     }
     file.sync()?;
     Ok(file)
 }
 
-/// Why a spare did not become a segment.
-pub(crate) enum Christening {
-    /// Nothing happened.
+pub(crate) enum ActivateSegmentError {
+    /// The segment was not created.
     Refused(JournalError),
-    /// It may have happened.
-    Unclear(String),
+    /// The segment may or may not survive a crash.
+    Unknown(String),
 }
 
-/// Gives a spare its header and its name, durably.
-pub(crate) fn christen(
+/// Durably turns a spare into a segment: writes its header and renames it.
+pub(crate) fn activate(
     disk: &dyn Disk,
     dir: &Path,
     spare: Spare,
     header: &Header,
-) -> Result<Segment, Christening> {
+) -> Result<Segment, ActivateSegmentError> {
     let path = segment::path(dir, header.first);
     let refused = |error: io::Error| {
-        let what = format!("naming {}: {error}", path.display());
-        Christening::Refused(JournalError::Unavailable(what))
+        let message = format!("creating {}: {error}", path.display());
+        ActivateSegmentError::Refused(JournalError::Unavailable(message))
     };
     let page = header.encode();
     spare.file.write_at(0, &page).and_then(|()| spare.file.sync()).map_err(refused)?;
     disk.rename(&spare.path, &path).map_err(refused)?;
     disk.sync_dir(dir).map_err(|error| {
-        Christening::Unclear(format!(
-            "syncing the directory after naming {}: {error}",
+        ActivateSegmentError::Unknown(format!(
+            "syncing the directory after creating {}: {error}",
             path.display()
         ))
     })?;

@@ -1,6 +1,6 @@
-//! A log looked at and not touched: every file, frame by frame, with the readers that opening uses.
+//! A read-only scan of every frame of a log, with the scanner that recovery uses.
 //!
-//! Where opening stops at the first damage, a survey notes it and goes on with the next file.
+//! Recovery stops at the first damage; a survey records it and continues with the next file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,19 +10,19 @@ use futures::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 
 use super::disk::Disk;
-use super::frame::{Found, Kind, Window, seed};
+use super::frame::{Found, FrameReader, Kind, seed};
 use super::layout::{self, Damage, Layout};
-use super::recovery::{self, Cut, Trouble, Walk};
+use super::recovery::{self, ScanError, Scanner, TornTail};
 use super::segment::Segment;
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
-/// How much is fetched at a time where a frame is looked for.
-const PIECE: usize = 64 << 10;
+/// The read size when searching for a frame.
+const CHUNK_BYTES: usize = 64 << 10;
 
-/// One file of the log, as it was found.
+/// The result of scanning one segment.
 #[derive(Debug)]
 pub struct Surveyed {
-    /// The file.
+    /// The segment file.
     pub file: PathBuf,
     /// The first slot, by its name.
     pub first: Slot,
@@ -34,37 +34,37 @@ pub struct Surveyed {
     pub size: u64,
     /// Why it could not be read to its end.
     pub damage: Option<Damage>,
-    /// Where the last byte stands that should be zero and is not, in a file that is whole.
+    /// The offset of the last non-zero byte after the frames of an otherwise intact file.
     pub litter: Option<u64>,
 }
 
-/// A log, as it was found. Nothing was changed.
+/// The result of scanning all segments of a log.
 pub struct Survey {
-    /// The log's own number.
+    /// The log id.
     pub log: Option<u128>,
     /// Its files, oldest first.
     pub files: Vec<Surveyed>,
-    /// Files that only call themselves segments.
+    /// `.journal` files with invalid names.
     pub strange: Vec<Damage>,
-    /// What opening will cut, if it gets that far.
-    pub torn: Option<Cut>,
-    /// Where the log goes on, if it was sealed.
+    /// The torn tail that recovery will truncate, unless it fails earlier.
+    pub torn: Option<TornTail>,
+    /// The successor, if the log is sealed.
     pub sealed: Option<Successor>,
-    /// What can be read of each file.
+    /// The readable part of each file.
     segments: Vec<Option<Segment>>,
 }
 
 impl Survey {
-    /// Reads all files of the log in `dir`; `step` hears how many bytes of how many are done.
+    /// Scans the log in `dir`. Calls `progress` with the bytes done and the estimated total.
     ///
     /// # Errors
-    /// [`JournalError::Unavailable`] if the disk does not answer. Damage is no error here.
+    /// [`JournalError::Unavailable`] on an I/O error. Damage is recorded in the result instead.
     pub fn of(
         disk: &dyn Disk,
         dir: &Path,
-        step: &mut dyn FnMut(u64, u64),
+        progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Self, JournalError> {
-        let (firsts, strange) = recovery::names(disk, dir)?;
+        let (first_slots, strange) = recovery::list_segments(disk, dir)?;
         let mut survey = Self {
             log: None,
             files: Vec::new(),
@@ -73,67 +73,68 @@ impl Survey {
             sealed: None,
             segments: Vec::new(),
         };
-        let Some(oldest) = firsts.first().copied() else { return Ok(survey) };
-        let mut walk = Walk::new(oldest);
-        for (at, first) in firsts.iter().copied().enumerate() {
-            if walk.next != first {
-                walk = Walk::new(first);
-                walk.log = survey.log.unwrap_or_default();
+        let Some(oldest) = first_slots.first().copied() else { return Ok(survey) };
+        let mut scanner = Scanner::new(oldest);
+        for (at, first) in first_slots.iter().copied().enumerate() {
+            if scanner.next != first {
+                scanner = Scanner::new(first);
+                scanner.log = survey.log.unwrap_or_default();
             }
-            survey.visit(&mut walk, disk, dir, first, firsts.get(at + 1).copied())?;
-            let left = (firsts.len() - at - 1) as u64;
+            survey.visit(&mut scanner, disk, dir, first, first_slots.get(at + 1).copied())?;
+            let left = (first_slots.len() - at - 1) as u64;
             let done: u64 = survey.files.iter().map(|file| file.size).sum();
-            step(done, done + left * survey.files[at].size);
+            progress(done, done + left * survey.files[at].size);
         }
-        survey.sealed = walk.sealed.map(|(_, successor)| successor);
+        survey.sealed = scanner.sealed.map(|(_, successor)| successor);
         Ok(survey)
     }
 
     fn visit(
         &mut self,
-        walk: &mut Walk,
+        scanner: &mut Scanner,
         disk: &dyn Disk,
         dir: &Path,
         first: Slot,
         following: Option<Slot>,
     ) -> Result<(), JournalError> {
         let file = super::segment::path(dir, first);
-        let mut seen =
+        let mut report =
             Surveyed { file, first, next: first, end: 0, size: 0, damage: None, litter: None };
-        let opened = only_damage(walk.open(disk, dir, first, self.log.is_none()))?;
+        let opened = split_damage(scanner.open(disk, dir, first, self.log.is_none()))?;
         let segment = match opened {
             Err(damage) => {
-                seen.damage = Some(damage);
+                report.damage = Some(damage);
                 None
             }
             Ok(mut segment) => {
-                self.log = Some(walk.log);
-                seen.size = segment.size;
-                seen.damage = self.frames(walk, &mut segment, following, &mut seen.litter)?;
-                seen.next = walk.sealed.as_ref().map_or(walk.next, |(slot, _)| *slot);
-                seen.end = segment.end;
+                self.log = Some(scanner.log);
+                report.size = segment.size;
+                report.damage =
+                    self.frames(scanner, &mut segment, following, &mut report.litter)?;
+                report.next = scanner.sealed.as_ref().map_or(scanner.next, |(slot, _)| *slot);
+                report.end = segment.end;
                 Some(segment)
             }
         };
-        self.files.push(seen);
+        self.files.push(report);
         self.segments.push(segment);
         Ok(())
     }
 
-    /// Walks a file's frames, and looks at what stands behind them.
+    /// Scans the frames of a file and the bytes after them.
     fn frames(
         &mut self,
-        walk: &mut Walk,
+        scanner: &mut Scanner,
         segment: &mut Segment,
         following: Option<Slot>,
         litter: &mut Option<u64>,
     ) -> Result<Option<Damage>, JournalError> {
-        let in_zeros = match only_damage(walk.scan(segment))? {
-            Ok(in_zeros) => in_zeros,
+        let ends_in_zeros = match split_damage(scanner.scan(segment))? {
+            Ok(ends_in_zeros) => ends_in_zeros,
             Err(damage) => return Ok(Some(damage)),
         };
         let Some(following) = following else {
-            return match only_damage(walk.torn(segment, in_zeros))? {
+            return match split_damage(scanner.find_torn_tail(segment, ends_in_zeros))? {
                 Ok(torn) => {
                     self.torn = torn;
                     Ok(None)
@@ -141,10 +142,11 @@ impl Survey {
                 Err(damage) => Ok(Some(damage)),
             };
         };
-        if let Err(damage) = only_damage(walk.whole(segment, following))? {
+        if let Err(damage) = split_damage(scanner.check_complete(segment, following))? {
             return Ok(Some(damage));
         }
-        *litter = recovery::last_byte(segment).map_err(|error| unreadable(segment, &error))?;
+        *litter =
+            recovery::last_nonzero_byte(segment).map_err(|error| unreadable(segment, &error))?;
         Ok(None)
     }
 
@@ -154,7 +156,7 @@ impl Survey {
         Some((self.files.first()?.first, self.files.last()?.next))
     }
 
-    /// The stretches without a gap, oldest first: the first slot of each and the one after its last.
+    /// Returns the gap-free slot ranges, oldest first. The end of each is exclusive.
     #[must_use]
     pub fn stretches(&self) -> Vec<(Slot, Slot)> {
         let mut stretches: Vec<(Slot, Slot)> = Vec::new();
@@ -167,7 +169,7 @@ impl Survey {
         stretches
     }
 
-    /// What can be read without a gap from `from` on, which need not be occupied.
+    /// Returns a journal of the records from `from`, which may be free, up to the first gap.
     #[must_use]
     pub fn readable(&self, from: Slot) -> Option<Readable> {
         let after = self.files.partition_point(|file| file.first <= from);
@@ -182,35 +184,35 @@ impl Survey {
             segments.push(segment.clone());
             tail = file.next;
         }
-        let layout = Layout { segments: segments.into(), tail, sealed: None, broken: None };
+        let layout = Layout { segments: segments.into(), tail, sealed: None, failure: None };
         Some(Readable { layout: RwLock::new(layout), seed: seed(self.log.unwrap_or_default()) })
     }
 
-    /// Where the record of `slot` stands.
+    /// Returns the file and offset of the record of `slot`.
     #[must_use]
     pub fn place(&self, slot: Slot) -> Option<(PathBuf, u64)> {
         let after = self.files.partition_point(|file| file.first <= slot);
         let segment = self.segments[after.checked_sub(1)?].as_ref()?;
         let seed = seed(self.log?);
-        let mut window = Window::new(&*segment.file, seed, segment.end, PIECE);
+        let mut reader = FrameReader::new(&*segment.file, seed, segment.end, CHUNK_BYTES);
         let mut offset = segment.seek(slot);
         while offset < segment.end {
-            let Ok(Found::Frame(head)) = window.frame(offset) else { return None };
-            if head.kind == Kind::Record && head.slot == slot {
+            let Ok(Found::Frame(header)) = reader.frame(offset) else { return None };
+            if header.kind == Kind::Record && header.slot == slot {
                 return Some((segment.path.clone(), offset));
             }
-            offset += head.frame_bytes();
+            offset += header.frame_bytes();
         }
         None
     }
 }
 
-/// Tells damage, which is noted, from a disk that does not answer, which ends the survey.
-fn only_damage<T>(found: Result<T, Trouble>) -> Result<Result<T, Damage>, JournalError> {
+/// Separates damage, which is recorded, from I/O errors, which end the survey.
+fn split_damage<T>(found: Result<T, ScanError>) -> Result<Result<T, Damage>, JournalError> {
     match found {
         Ok(found) => Ok(Ok(found)),
-        Err(Trouble::Damage(damage)) => Ok(Err(damage)),
-        Err(Trouble::Disk(error)) => Err(error),
+        Err(ScanError::Damage(damage)) => Ok(Err(damage)),
+        Err(ScanError::Disk(error)) => Err(error),
     }
 }
 
@@ -218,14 +220,14 @@ fn unreadable(segment: &Segment, error: &io::Error) -> JournalError {
     JournalError::Unavailable(format!("reading {}: {error}", segment.path.display()))
 }
 
-/// The records of a surveyed log from some slot on up to the first gap. Takes no offers.
+/// A read-only journal of the records of a surveyed log, from some slot up to the first gap.
 pub struct Readable {
     layout: RwLock<Layout>,
     seed: u32,
 }
 
 fn read_only() -> JournalError {
-    JournalError::Unavailable("this log is only looked at".into())
+    JournalError::Unavailable("the journal is open read-only".into())
 }
 
 impl Journal for Readable {

@@ -1,5 +1,4 @@
-//! A disk that is never waited for: everything stays in the system's cache until the system writes
-//! it. A process that dies loses nothing by it; a machine that does loses what it promised.
+//! A disk that skips syncs. Acknowledged writes survive a process crash, but not a machine crash.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +9,7 @@ use std::sync::Arc;
 use super::disk::{Disk, DiskFile, Lock};
 use super::real::{RealDisk, private, read_at};
 
-/// See the module. For tests alone.
+/// A [`Disk`] on real files that leaves writes in the page cache. Only for tests.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnsyncedDisk;
 

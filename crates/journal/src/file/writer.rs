@@ -1,8 +1,12 @@
-//! The one thread that writes: takes what waits, writes it, syncs once, answers all.
+//! The writer thread: takes a batch of requests, writes it, syncs once and replies.
 //!
-//! Each offer is judged against the next free slot, whatever order they came in. Nothing is
-//! answered before the sync that covers it; after a failed write or sync nothing is written any
-//! more. What is written is whole blocks; the bytes of the last one are kept for the next batch.
+//! Appends may arrive in any order; each is compared with the next free slot. No reply is sent
+//! before the sync that covers it, and nothing is written after a failed write or sync.
+//!
+//! Writes are in whole blocks of 4,096 bytes, with `O_DIRECT` where the file system allows it: a
+//! batch begins with what its first block already holds and ends with zeros. Rewriting that block
+//! is safe if the device writes a sector of at least 512 bytes whole or not at all. Readers see
+//! only synced data.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,80 +17,80 @@ use std::time::Instant;
 use parking_lot::RwLock;
 
 use super::FileOptions;
-use super::answers::Answers;
 use super::disk::{BLOCK, Disk, DiskFile};
 use super::flush::Flush;
-use super::frame::{self, Head, Kind, MAX_BODY};
+use super::frame::{self, FrameHeader, Kind, MAX_BODY};
 use super::layout::{self, Layout};
-use super::queue::{Offer, Queue, Request, SealReply, Taken};
-use super::recent::Recent;
+use super::queue::{AppendRequest, Queue, Request, SealReply, Taken};
+use super::recent::RecentNonces;
+use super::replies::Replies;
 use super::segment::{HEADER, Header};
-use super::spare::{Christening, Spares, christen};
+use super::spare::{ActivateSegmentError, Spares, activate};
 use crate::{Append, JournalError, Nonce, Slot, Successor};
 
-/// One write at most, and the nonces of as many frames must fit [`Recent`].
+/// The limits of one write. The nonces of that many frames must fit in [`RecentNonces`].
 const FLUSH_BYTES: usize = 8 << 20;
 const FLUSH_FRAMES: usize = 1024;
 
 /// How large a buffer is kept for the next batch.
 const KEEP_BYTES: usize = 1 << 20;
 
-/// The longest notation of a successor.
+/// The maximum length of a successor's address.
 const MAX_SUCCESSOR: usize = 4096;
 
 /// Room that is always left for a mark.
-const MARK_BYTES: u64 = frame::HEAD as u64;
+const MARK_BYTES: u64 = frame::HEADER_BYTES as u64;
 
-/// What the writer is started with.
-pub(crate) struct Start {
+/// The resources and recovered state that a [`Writer`] takes over.
+pub(crate) struct WriterParts {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) options: FileOptions,
     pub(crate) log: u128,
     pub(crate) next: Slot,
     pub(crate) declared: Slot,
-    pub(crate) recent: Recent,
+    pub(crate) recent: RecentNonces,
     pub(crate) layout: Arc<RwLock<Layout>>,
     pub(crate) queue: Arc<Queue>,
     pub(crate) spares: Spares,
 }
 
-/// The writer's own state; nobody else writes.
+/// The state of the writer thread, the only one that writes frames.
 pub(crate) struct Writer {
-    start: Start,
+    parts: WriterParts,
     seed: u32,
     path: PathBuf,
     file: Arc<dyn DiskFile>,
     size: u64,
     /// Where the last durable frame ends.
     end: u64,
-    /// From the beginning of the block in which `end` stands: what that holds, then new frames.
+    /// The existing bytes of the block that contains `end`, followed by new frames.
     buffer: Vec<u8>,
     /// The frames in the buffer.
-    frames: Vec<(Head, u64)>,
+    frames: Vec<(FrameHeader, u64)>,
     /// The number of the next frame.
     next: Slot,
     /// The last frame that was synced.
     durable: Slot,
     sealed: Option<(Slot, Successor)>,
-    waiting: BTreeMap<Slot, Vec<Offer>>,
-    answers: Answers,
+    waiting: BTreeMap<Slot, Vec<AppendRequest>>,
+    replies: Replies,
     full: Option<(JournalError, Instant)>,
-    broken: Option<String>,
+    failure: Option<String>,
 }
 
-/// What to do with an offer.
-enum Verdict {
-    Place,
+/// The action to take for an append.
+enum Action {
+    Write,
     Wait,
     Compare,
-    Answer(Append),
+    Reply(Append),
 }
 
 impl Writer {
-    pub(crate) fn new(start: Start) -> io::Result<Self> {
+    pub(crate) fn new(parts: WriterParts) -> io::Result<Self> {
         let (path, file, size, end, sealed) = {
-            let layout = start.layout.read();
+            let layout = parts.layout.read();
             let last = &layout.segments[layout.segments.len() - 1];
             let sealed = layout.sealed.clone().map(|successor| (layout.tail, successor));
             (last.path.clone(), Arc::clone(&last.file), last.size, last.end, sealed)
@@ -96,25 +100,25 @@ impl Writer {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         Ok(Self {
-            seed: frame::seed(start.log),
+            seed: frame::seed(parts.log),
             path,
             file,
             size,
             end,
             buffer,
             frames: Vec::new(),
-            next: start.next,
-            durable: Slot(start.next.0 - 1),
+            next: parts.next,
+            durable: Slot(parts.next.0 - 1),
             sealed,
             waiting: BTreeMap::new(),
-            answers: Answers::default(),
+            replies: Replies::default(),
             full: None,
-            broken: None,
-            start,
+            failure: None,
+            parts,
         })
     }
 
-    /// Where the buffer goes in the file.
+    /// The file offset of the buffer.
     const fn block(&self) -> u64 {
         self.end - self.end % BLOCK
     }
@@ -122,10 +126,10 @@ impl Writer {
     /// Writes until the queue is closed and empty.
     pub(crate) fn run(mut self) {
         loop {
-            let patience =
-                (self.start.declared < self.durable).then_some(self.start.options.mark_after);
-            match self.start.queue.take(patience) {
-                Taken::Batch(requests) => self.take_all(requests),
+            let timeout =
+                (self.parts.declared < self.durable).then_some(self.parts.options.mark_after);
+            match self.parts.queue.take(timeout) {
+                Taken::Batch(requests) => self.process_batch(requests),
                 Taken::Idle => self.mark(),
                 Taken::Closed => break,
             }
@@ -133,162 +137,159 @@ impl Writer {
         self.mark();
     }
 
-    fn take_all(&mut self, requests: Vec<Request>) {
+    fn process_batch(&mut self, requests: Vec<Request>) {
         for request in requests {
-            self.take(request);
+            match request {
+                Request::Append(append) => self.handle_append(append),
+                Request::Seal(successor, reply) => self.seal(successor, reply),
+            }
         }
         self.flush();
     }
 
-    /// Writes what waits; false if nothing does.
+    /// Processes one batch. Returns false if the queue is empty.
     pub(super) fn step(&mut self) -> bool {
-        let batch = self.start.queue.take_now();
-        batch.map(|requests| self.take_all(requests)).is_some()
+        let batch = self.parts.queue.try_take();
+        batch.map(|requests| self.process_batch(requests)).is_some()
     }
 
-    fn take(&mut self, request: Request) {
-        match request {
-            Request::Append(offer) => self.offer(offer),
-            Request::Seal(successor, reply) => self.seal(successor, reply),
-        }
-    }
-
-    fn offer(&mut self, offer: Offer) {
-        match self.judge(&offer) {
-            Verdict::Place => self.place(offer),
-            Verdict::Wait => self.waiting.entry(offer.slot).or_default().push(offer),
-            Verdict::Compare => {
-                let outcome = self.compare(offer.slot, offer.nonce);
-                self.answers.append(offer, outcome);
+    fn handle_append(&mut self, append: AppendRequest) {
+        match self.decide(&append) {
+            Action::Write => self.accept(append),
+            Action::Wait => self.waiting.entry(append.slot).or_default().push(append),
+            Action::Compare => {
+                let outcome = self.compare(append.slot, append.nonce);
+                self.replies.append(append, outcome);
             }
-            Verdict::Answer(outcome) => self.answers.append(offer, outcome),
+            Action::Reply(outcome) => self.replies.append(append, outcome),
         }
     }
 
-    fn judge(&self, offer: &Offer) -> Verdict {
-        let slot = offer.slot;
-        if let Some(why) = &self.broken {
-            // An earlier offer of the same may have reached the disk.
-            return Verdict::Answer(Append::Unknown(JournalError::Unavailable(why.clone())));
+    fn decide(&self, append: &AppendRequest) -> Action {
+        let slot = append.slot;
+        if let Some(reason) = &self.failure {
+            // An earlier attempt of this append may have reached the disk.
+            return Action::Reply(Append::Unknown(JournalError::Unavailable(reason.clone())));
         }
         if slot == Slot(0) {
-            let why = JournalError::Unavailable("there is no slot 0".into());
-            return Verdict::Answer(Append::Refused(why));
+            let reason = JournalError::Unavailable("there is no slot 0".into());
+            return Action::Reply(Append::Refused(reason));
         }
         if let Some((end, successor)) = &self.sealed
             && slot >= *end
         {
-            return Verdict::Answer(Append::Refused(JournalError::Sealed(successor.clone())));
+            return Action::Reply(Append::Refused(JournalError::Sealed(successor.clone())));
         }
         if slot < self.next {
-            return Verdict::Compare;
+            return Action::Compare;
         }
-        if offer.body.len() > MAX_BODY {
-            let what = format!("a body of {} bytes; the limit is {MAX_BODY}", offer.body.len());
-            return Verdict::Answer(Append::Refused(JournalError::Full(what)));
+        if append.body.len() > MAX_BODY {
+            let message = format!("a body of {} bytes; the limit is {MAX_BODY}", append.body.len());
+            return Action::Reply(Append::Refused(JournalError::Full(message)));
         }
         match &self.full {
-            Some((why, _)) if slot > self.next => Verdict::Answer(Append::Refused(why.clone())),
-            _ if slot > self.next => Verdict::Wait,
-            _ => Verdict::Place,
+            Some((reason, _)) if slot > self.next => Action::Reply(Append::Refused(reason.clone())),
+            _ if slot > self.next => Action::Wait,
+            _ => Action::Write,
         }
     }
 
-    /// Judges an offer to an occupied slot.
+    /// Decides an append to an occupied slot by comparing nonces.
     fn compare(&self, slot: Slot, nonce: Nonce) -> Append {
-        let holds = self.start.recent.get(slot).map_or_else(
+        let stored = self.parts.recent.get(slot).map_or_else(
             || {
-                let found = layout::read(&self.start.layout, self.seed, slot, 0)?;
-                let missing = || JournalError::Unavailable(format!("slot {slot} is not there"));
+                let found = layout::read(&self.parts.layout, self.seed, slot, 0)?;
+                let missing = || JournalError::Unavailable(format!("slot {slot} is missing"));
                 Ok(found.first().ok_or_else(missing)?.nonce)
             },
             Ok,
         );
-        match holds {
-            Ok(holds) if holds == nonce => Append::Committed,
+        match stored {
+            Ok(stored) if stored == nonce => Append::Committed,
             Ok(_) => Append::Lost,
             Err(error) => Append::Unknown(error),
         }
     }
 
-    /// Puts an offer into the next slot, and after it what waited for that.
-    fn place(&mut self, offer: Offer) {
-        let mut ready = vec![offer];
-        while let Some(offer) = ready.pop() {
-            match self.judge(&offer) {
-                Verdict::Place => {}
+    /// Buffers an append to the next slot, followed by the appends that waited for it.
+    fn accept(&mut self, append: AppendRequest) {
+        let mut ready = vec![append];
+        while let Some(append) = ready.pop() {
+            match self.decide(&append) {
+                Action::Write => {}
                 _ => {
-                    self.offer(offer);
+                    self.handle_append(append);
                     continue;
                 }
             }
-            if let Err(why) = self.make_room(offer.body.len()) {
-                // Nobody may wait for a slot that was refused.
-                ready.push(offer);
-                self.refuse(ready, &why);
-                self.refuse_waiting(&why);
+            if let Err(reason) = self.make_room(append.body.len()) {
+                // Appends that wait for a refused slot would wait for ever.
+                ready.push(append);
+                self.refuse(ready, &reason);
+                self.refuse_waiting(&reason);
                 return;
             }
-            if self.broken.is_some() {
-                ready.push(offer);
+            if self.failure.is_some() {
+                ready.push(append);
                 continue;
             }
             self.full = None;
-            self.put(Kind::Record, offer.nonce, &offer.body);
-            self.start.recent.push(offer.slot, offer.nonce);
-            self.answers.append(offer, Append::Committed);
-            if let Some(offers) = self.waiting.remove(&self.next) {
-                ready.extend(offers.into_iter().rev());
+            self.buffer_frame(Kind::Record, append.nonce, &append.body);
+            self.parts.recent.push(append.slot, append.nonce);
+            self.replies.append(append, Append::Committed);
+            if let Some(appends) = self.waiting.remove(&self.next) {
+                ready.extend(appends.into_iter().rev());
             }
         }
     }
 
-    fn refuse(&mut self, offers: Vec<Offer>, why: &JournalError) {
-        for offer in offers {
-            let outcome = if offer.slot < self.next {
-                self.compare(offer.slot, offer.nonce)
+    fn refuse(&mut self, appends: Vec<AppendRequest>, reason: &JournalError) {
+        for append in appends {
+            let outcome = if append.slot < self.next {
+                self.compare(append.slot, append.nonce)
             } else {
-                Append::Refused(why.clone())
+                Append::Refused(reason.clone())
             };
-            self.answers.append(offer, outcome);
+            self.replies.append(append, outcome);
         }
     }
 
-    fn put(&mut self, kind: Kind, nonce: Nonce, body: &[u8]) {
-        let head = Head { kind, slot: self.next, durable: self.durable, nonce, length: body.len() };
+    fn buffer_frame(&mut self, kind: Kind, nonce: Nonce, body: &[u8]) {
+        let header =
+            FrameHeader { kind, slot: self.next, durable: self.durable, nonce, length: body.len() };
         let offset = self.block() + self.buffer.len() as u64;
-        frame::put(&mut self.buffer, self.seed, &head, body);
-        self.frames.push((head, offset));
+        frame::encode(&mut self.buffer, self.seed, &header, body);
+        self.frames.push((header, offset));
         if kind != Kind::Mark {
             self.next = self.next.next();
         }
     }
 
-    fn refuse_waiting(&mut self, why: &JournalError) {
+    fn refuse_waiting(&mut self, reason: &JournalError) {
         let waiting = std::mem::take(&mut self.waiting);
-        self.refuse(waiting.into_values().flatten().collect(), why);
+        self.refuse(waiting.into_values().flatten().collect(), reason);
     }
 
     fn seal(&mut self, successor: Successor, reply: SealReply) {
-        let answer = match &self.sealed {
+        let result = match &self.sealed {
             Some((end, known)) if *known == successor => Ok(*end),
             Some((_, known)) => Err(JournalError::Sealed(known.clone())),
             None => self.seal_now(&successor),
         };
-        self.answers.seal(reply, answer);
+        self.replies.seal(reply, result);
     }
 
     fn seal_now(&mut self, successor: &Successor) -> Result<Slot, JournalError> {
-        if let Some(why) = &self.broken {
-            return Err(JournalError::Unavailable(why.clone()));
+        if let Some(reason) = &self.failure {
+            return Err(JournalError::Unavailable(reason.clone()));
         }
         if successor.0.len() > MAX_SUCCESSOR {
-            let what = format!("the successor's name is longer than {MAX_SUCCESSOR} bytes");
-            return Err(JournalError::Unavailable(what));
+            let message = format!("the successor's name is longer than {MAX_SUCCESSOR} bytes");
+            return Err(JournalError::Unavailable(message));
         }
         self.make_room(successor.0.len())?;
         let end = self.next;
-        self.put(Kind::Seal, Nonce(0), successor.0.as_bytes());
+        self.buffer_frame(Kind::Seal, Nonce(0), successor.0.as_bytes());
         self.sealed = Some((end, successor.clone()));
         self.refuse_waiting(&JournalError::Sealed(successor.clone()));
         Ok(end)
@@ -302,59 +303,59 @@ impl Writer {
         let need = frame::frame_bytes(length) + MARK_BYTES;
         let used = self.block() + self.buffer.len() as u64;
         if used > self.size / 2 {
-            self.start.spares.ask(self.start.options.segment_bytes);
+            self.parts.spares.request(self.parts.options.segment_bytes);
         }
         if used + need <= self.size {
             return Ok(());
         }
-        if let Some((why, when)) = &self.full
-            && when.elapsed() < self.start.options.retry_full
+        if let Some((reason, when)) = &self.full
+            && when.elapsed() < self.parts.options.retry_full
         {
-            return Err(why.clone());
+            return Err(reason.clone());
         }
-        let size = self.start.options.segment_bytes.max((HEADER + need).next_multiple_of(HEADER));
+        let size = self.parts.options.segment_bytes.max((HEADER + need).next_multiple_of(HEADER));
         let rolled = self.roll(size);
-        if let Err(why) = &rolled {
-            self.full = Some((why.clone(), Instant::now()));
+        if let Err(reason) = &rolled {
+            self.full = Some((reason.clone(), Instant::now()));
         }
         rolled
     }
 
-    /// Goes on in a new segment. Its name appears only after everything before it is durable, so
-    /// that whatever is missing in a segment that is not the last is damage.
+    /// Switches to a new segment. It gets its name only after all earlier frames are durable, so
+    /// that a missing frame in any segment but the last is damage.
     fn roll(&mut self, size: u64) -> Result<(), JournalError> {
         self.flush();
-        if self.broken.is_some() {
+        if self.failure.is_some() {
             return Ok(());
         }
-        let spare = self.start.spares.take(size)?;
+        let spare = self.parts.spares.take(size)?;
         let size = spare.size;
-        let header = Header { log: self.start.log, first: self.next, size };
-        match christen(&*self.start.disk, &self.start.dir, spare, &header) {
+        let header = Header { log: self.parts.log, first: self.next, size };
+        match activate(&*self.parts.disk, &self.parts.dir, spare, &header) {
             Ok(segment) => {
                 self.file = Arc::clone(&segment.file);
                 self.path = segment.path.clone();
                 (self.size, self.end) = (size, HEADER);
                 self.buffer.clear();
-                self.start.declared = self.durable;
-                self.start.layout.write().segments.push_back(segment);
+                self.parts.declared = self.durable;
+                self.parts.layout.write().segments.push_back(segment);
                 Ok(())
             }
-            Err(Christening::Refused(error)) => Err(error),
-            Err(Christening::Unclear(what)) => {
-                self.fail(what);
+            Err(ActivateSegmentError::Refused(error)) => Err(error),
+            Err(ActivateSegmentError::Unknown(message)) => {
+                self.fail(message);
                 Ok(())
             }
         }
     }
 
-    /// Writes and syncs what is in the buffer, shows it to readers, answers.
+    /// Writes and syncs the buffer, publishes it to readers and sends the replies.
     fn flush(&mut self) {
-        if !self.frames.is_empty() && self.broken.is_none() {
+        if !self.frames.is_empty() && self.failure.is_none() {
             match self.write() {
                 Ok(flush) => {
                     self.publish();
-                    (self.start.options.on_flush)(&flush);
+                    (self.parts.options.on_flush)(&flush);
                 }
                 Err(error) => {
                     let path = self.path.display();
@@ -364,13 +365,14 @@ impl Writer {
         }
         self.buffer.shrink_to(KEEP_BYTES);
         self.frames.clear();
-        self.answers.send(&self.start.queue, self.broken.as_deref());
+        self.replies.send(&self.parts.queue, self.failure.as_deref());
     }
 
-    /// Writes whole blocks: the first begins with what stands there, zeros fill up the last.
+    /// Writes whole blocks: the first starts with its existing bytes, the last is padded with
+    /// zeros.
     fn write(&mut self) -> io::Result<Flush> {
         let (block, used) = (self.block(), self.buffer.len());
-        let begun = Instant::now();
+        let started = Instant::now();
         let room = (self.size - block) as usize;
         self.buffer.resize(used.next_multiple_of(BLOCK as usize).min(room), 0);
         self.file.write_at(block, &self.buffer)?;
@@ -379,9 +381,9 @@ impl Writer {
         self.file.sync()?;
         Ok(Flush {
             durable: Slot(self.next.0 - 1),
-            records: self.frames.iter().filter(|(head, _)| head.kind == Kind::Record).count(),
+            records: self.frames.iter().filter(|(header, _)| header.kind == Kind::Record).count(),
             bytes: block + used as u64 - self.end,
-            write: written - begun,
+            write: written - started,
             sync: written.elapsed(),
         })
     }
@@ -391,14 +393,14 @@ impl Writer {
         self.end = block + self.buffer.len() as u64;
         self.buffer.drain(..(self.block() - block) as usize);
         assert!(self.end + MARK_BYTES <= self.size || self.frames.len() == 1, "room for a mark");
-        self.start.declared = self.durable;
+        self.parts.declared = self.durable;
         self.durable = Slot(self.next.0 - 1);
-        let mut layout = self.start.layout.write();
+        let mut layout = self.parts.layout.write();
         let last = layout.segments.len() - 1;
         let segment = &mut layout.segments[last];
-        for (head, offset) in &self.frames {
-            if head.kind == Kind::Record {
-                segment.note(head.slot, *offset);
+        for (header, offset) in &self.frames {
+            if header.kind == Kind::Record {
+                segment.index_record(header.slot, *offset);
             }
         }
         segment.end = self.end;
@@ -406,33 +408,33 @@ impl Writer {
         layout.sealed = self.sealed.as_ref().map(|(_, successor)| successor.clone());
     }
 
-    /// Declares what is durable to be so, when nothing else is there to do it.
+    /// Writes a mark if no frame declares the last batch durable yet.
     pub(super) fn mark(&mut self) {
         let room = self.end + MARK_BYTES <= self.size;
-        if self.broken.is_none() && self.start.declared < self.durable {
+        if self.failure.is_none() && self.parts.declared < self.durable {
             if room {
-                self.put(Kind::Mark, Nonce(0), &[]);
+                self.buffer_frame(Kind::Mark, Nonce(0), &[]);
                 self.flush();
             }
-            self.start.declared = self.durable;
+            self.parts.declared = self.durable;
         }
     }
 
-    /// Ends the journal's life: what the disk holds is unknown from here on.
-    fn fail(&mut self, what: String) {
-        for offer in std::mem::take(&mut self.waiting).into_values().flatten() {
-            let why = JournalError::Unavailable(what.clone());
-            self.answers.append(offer, Append::Unknown(why));
+    /// Stops the journal permanently, because the content of the disk is now unknown.
+    fn fail(&mut self, message: String) {
+        for append in std::mem::take(&mut self.waiting).into_values().flatten() {
+            let reason = JournalError::Unavailable(message.clone());
+            self.replies.append(append, Append::Unknown(reason));
         }
-        self.start.layout.write().broken = Some(what.clone());
-        (self.start.options.on_fault)(&what);
-        self.broken = Some(what);
+        self.parts.layout.write().failure = Some(message.clone());
+        (self.parts.options.on_fault)(&message);
+        self.failure = Some(message);
     }
 }
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        // Also when it panicked: whoever waits must not wait for ever.
-        self.start.queue.abandon();
+        // Wakes all waiting callers, also after a panic.
+        self.parts.queue.abandon();
     }
 }

@@ -1,4 +1,12 @@
 //! The blocks of a checkpoint: kind, length, checksum, payload.
+//!
+//! ```text
+//! byte   size
+//! 0      1      kind: 1 header, 2 leases, 3 records, 4 trailer, 5 users and roles, 16 cluster
+//! 1      4      length of the payload, little-endian, at most 1 GiB
+//! 5      4      CRC-32C of bytes 0..5 and the payload, little-endian
+//! 9      …      payload
+//! ```
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

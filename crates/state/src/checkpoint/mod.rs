@@ -1,7 +1,32 @@
-//! Checkpoints: the whole state at one position, encoded in blocks. `docs/format.md` describes them. Another thread can
+//! Checkpoints: the whole state at one position, encoded in blocks. Another thread can
 //! encode one while the next entries are applied.
 //!
 //! `load` restores a state from them. `streamed` encodes one from the records of another store without a state.
+//!
+//! # Format
+//!
+//! The blocks come in this order; numbers are as in entries.
+//!
+//! * **header** (one): `MERIDIAN`, u format version (1; 2 if there is a block *users and roles* or
+//!   *cluster*; 3 if the latter lists members; 4 if it names a level), u slot, u epoch, u clock, s
+//!   revision, s compacted revision, u count of alarms and for each: u member, byte alarm
+//! * **users and roles** (one, or none if there never were any): byte 1 if authentication is on, u
+//!   auth revision; u count of roles, by name, and for each: string name, u count, permissions by
+//!   key; u count of users, by name, and for each: string name, byte 1 if it has no password,
+//!   string bcrypt hash, u count of roles, each a string, in order; u count of tokens, by digest,
+//!   and for each: 32 bytes SHA-256, string user
+//! * **cluster** (one, or none if it is empty): u count of members with their own peer URLs and for
+//!   each: u member, u count, strings; then the downgrade in progress as in command 33, byte 0 for
+//!   none. It ends here if no members are listed; otherwise the first count is 0, and there follow:
+//!   u count of members, by id, and for each: u member, u count of peer URLs, strings, string name,
+//!   u count of client URLs, strings, byte 1 for a learner, and its version as the downgrade, byte
+//!   0 if it has not started; u count of removed members, by id, each u; u member that made the
+//!   newest claim, 0 for none; the cluster's version as the downgrade, byte 0 for none; and the
+//!   cluster's level, u, if it is 2 or more. A member's version holds its level as in command 37
+//! * **leases** (any): for each lease, by id: s id, s time to live
+//! * **records** (any): for each retained version of a key, in revision order: a record
+//! * **trailer** (one): u count of records, u count of leases, 4 bytes HashKV, 4 bytes digest of
+//!   everything else, both little-endian
 
 pub(crate) mod auth;
 pub(crate) mod block;

@@ -1,5 +1,18 @@
 //! The versions of keys in a checkpoint. The revision of each is stored as the distance from the one before in the
 //! block.
+//!
+//! A record, in the notation of entries:
+//!
+//! ```text
+//! flags           1 tombstone, 2 has a lease
+//! u               revision, as the distance from the record before it in this block (from 0 for the first)
+//! u               sub revision
+//! string          key
+//! string          value               )
+//! s               create revision     ) not for a tombstone
+//! s               version             )
+//! s               lease               if it has one
+//! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -1,4 +1,22 @@
 //! The encoding of changes of users and roles, and of the sender of a command.
+//!
+//! Command 10 continues with one of these bytes and its fields, in the notation of the parent
+//! module:
+//!
+//! * `1, 2` **enable, disable**
+//! * `3` **add user**: string name, byte 1 if it has no password, string bcrypt hash
+//! * `4` **delete user**: string name
+//! * `5` **change password**: string name, string bcrypt hash
+//! * `6, 7` **grant, revoke role**: string user, string role
+//! * `8, 9` **add, delete role**: string name
+//! * `10` **grant permission**: string role, permission
+//! * `11` **revoke permission**: string role, key range
+//! * `12` **add token**: string user, 32 bytes SHA-256 of the token, u auth revision at which the
+//!   password was verified
+//! * `13` **remove tokens**: u count, for each 32 bytes
+//!
+//! A permission is s kind (etcd's numbers: 0 read, 1 write, 2 both), key range. Names are UTF-8.
+//! Passwords and tokens are never stored.
 
 use bytes::{BufMut, BytesMut};
 

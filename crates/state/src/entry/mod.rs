@@ -1,7 +1,85 @@
-//! The encoding of a journal [`Entry`]; `docs/format.md` describes it.
+//! The encoding of a journal [`Entry`].
 //!
 //! The encoding of a released version never changes. A different one gets a new format number, and all released
 //! formats stay readable.
+//!
+//! # Format
+//!
+//! **u** is an unsigned number, seven bits a byte, lowest first, the top bit set on all but the
+//! last; at most ten bytes. **s** is signed, zigzag (0, -1, 1, -2, … become 0, 1, 2, 3, …) and then
+//! **u**. A **string** is its length as **u**, then its bytes.
+//!
+//! ```text
+//! 0xe5            an entry
+//! 0x01            format version 1
+//! u               epoch of the leader
+//! u               the leader's clock, milliseconds since 1970
+//! command …       each a tag byte, then its fields
+//! 0x00            the end
+//! u               number of commands; nothing follows
+//! ```
+//!
+//! The tags, commands and fields:
+//!
+//! * `1` **put**: flags (1 `prev_kv`, 2 `ignore_value`, 4 `ignore_lease`, 8 has a lease), string
+//!   key, string value, s lease if it has one
+//! * `2` **delete range**: flags (1 `prev_kv`), key range
+//! * `3` **txn**: u count and as many conditions; u count and operations of *success*; the same of
+//!   *failure*
+//! * `4` **compact**: s revision
+//! * `5` **lease grant**: s id, s time to live in seconds
+//! * `6` **lease revoke**: s id
+//! * `7` **alarm**: byte action (0 raise, 1 disarm), u member, byte alarm (1 NOSPACE, 2 CORRUPT)
+//! * `8` **claim**: u epoch, u member
+//! * `9` **range, in a txn only**: flags (1 `keys_only`, 2 `count_only`, 4 has bounds), key range,
+//!   s revision, s limit, byte order (0 none, 1 ascend, 2 descend), byte target (0 key, 1 version,
+//!   2 create, 3 mod, 4 value); with bounds: s least and greatest mod, s least and greatest create
+//!   revision
+//! * `10` **change of users or roles**: see `auth`
+//! * `11` **prefix: on behalf of a user**: string name, u auth revision at which it was known; the
+//!   command follows
+//! * `12` **prefix: on behalf of the server**: the command follows
+//! * `13` **prefix: forwarded by another member**: u member, u session (which start of that
+//!   member), u number the sender gave to the first command, u how many commands from this one on
+//!   were forwarded; not 0. The commands follow
+//! * `32` **member update**: u member, u count of peer URLs, a string for each
+//! * `33` **downgrade**: byte 0 (cancel), or byte 1, u major, u minor of the version to go to
+//! * `34` **member add**: u member, u count of peer URLs, a string for each; byte 1 if it is a
+//!   learner, else 0
+//! * `35` **member remove**: u member
+//! * `36` **member promote**: u member
+//! * `37` **member publish**: u member, u count of client URLs, a string for each; string name; u
+//!   major, u minor + 65,536 × (its level − 1) of the newest version it speaks
+//! * `38` **lease renew**: u count, for each s id
+//! * `39` **digest due: of the state as this command leaves it**
+//! * `40` **digest**: u slot of the entry with the 39 it answers, 4 bytes HashKV, 4 bytes digest of
+//!   everything else, both little-endian
+//! * `41` **level raise**: u level, 2 or more
+//! * `42` **learner add**: u member, u count of peer URLs, a string for each; u with how many
+//!   learners there is no room for it
+//!
+//! A command without 11 or 12 comes from an anonymous client; while authentication is off, every
+//! client is. Neither may precede itself, the other, a 13, or a claim.
+//!
+//! The commands after a 13, as many as it says, have consecutive numbers from the given one on.
+//! Such runs do not overlap, do not reach beyond the last command, and their numbers do not
+//! overflow. A 13 does not change what commands do: it tells the sender which outcomes are its own.
+//! The number of commands does not include it. Names and URLs of members are UTF-8.
+//!
+//! An operation is 1, 2, 3 or 9 with its tag; transactions nest at most 256 deep. A key range is
+//! two strings, key and range end. A condition is a key range; a byte for the operator (0 `=`, 1
+//! `>`, 2 `<`, 3 `!=`, 4 another, followed by its number as s); a byte for the target (0 version, 1
+//! create, 2 mod, 3 value, 4 lease, 5 another), followed by s, or by a string for a value.
+//!
+//! Example, put `key` = `v` on lease -1, then compact 64, by epoch 3 at clock 300:
+//!
+//! ```text
+//! e5 01 03 ac02 | 01 08 03 6b6579 01 76 01 | 04 8001 | 00 02
+//! ```
+//!
+//! A greater format version, a greater tag, one of 14 to 31, or a greater level in 41 means a newer
+//! version. Anything else that does not fit is damage, reported with its offset. The journal has
+//! the checksum.
 
 mod auth;
 mod compare;
