@@ -176,7 +176,7 @@ impl<J: Journal> Faulty<J> {
         (Some(when), stall)
     }
 
-    async fn other<T>(
+    async fn with_faults<T>(
         &self,
         run: impl Future<Output = Result<T, JournalError>> + Send,
     ) -> Result<T, JournalError> {

@@ -1,4 +1,4 @@
-//! The bucket `alarm`: `etcdserverpb.AlarmMember` → nothing.
+//! The `alarm` bucket: each key is an `etcdserverpb.AlarmMember`, and values are empty.
 
 use state::{Alarm, AlarmType, MemberId};
 
@@ -8,7 +8,7 @@ use super::protobuf::{Fields, put_number};
 const NO_SPACE: u64 = 1;
 const CORRUPT: u64 = 2;
 
-/// The key of an alarm that is on.
+/// Returns the key of an active alarm.
 pub(crate) fn encode(alarm: &Alarm) -> Vec<u8> {
     let number = match alarm.alarm {
         AlarmType::NoSpace => NO_SPACE,
@@ -20,7 +20,7 @@ pub(crate) fn encode(alarm: &Alarm) -> Vec<u8> {
     key
 }
 
-/// The alarm of a key; none for a type that is not known.
+/// Returns `None` for an unknown alarm type.
 pub(crate) fn decode(key: &[u8]) -> Result<Option<Alarm>, Malformed> {
     let (mut member, mut alarm) = (MemberId(0), None);
     for field in Fields::of(key) {

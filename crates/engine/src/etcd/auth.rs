@@ -1,5 +1,5 @@
-//! The buckets `auth`, `authUsers` and `authRoles`: whether rights are enforced and how often they were
-//! changed; name → `authpb.User`; name → `authpb.Role`.
+//! The buckets `auth` (enabled flag and auth revision), `authUsers` (name → `authpb.User`) and
+//! `authRoles` (name → `authpb.Role`).
 
 use bytes::Bytes;
 use state::{
@@ -13,14 +13,13 @@ use super::{Malformed, Pair, number};
 pub(crate) const ENABLED: &[u8] = b"authEnabled";
 pub(crate) const REVISION: &[u8] = b"authRevision";
 
-/// The entries of `auth`. etcd writes the first when rights are first enforced, and so whether it is there
-/// makes no difference.
+/// Returns the entries of `auth`. etcd omits `authEnabled` until authentication is first enabled; a
+/// missing entry and 0 mean the same.
 pub(crate) fn encode(auth: &Auth) -> [Pair; 2] {
     let revision = auth.revision().0.to_be_bytes().to_vec();
     [(ENABLED.to_vec(), vec![u8::from(auth.is_enabled())]), (REVISION.to_vec(), revision)]
 }
 
-/// A user's entry.
 pub(crate) fn encode_user(name: &str, user: &User) -> Pair {
     let mut value = Vec::new();
     put_bytes(&mut value, 1, name.as_bytes());
@@ -34,7 +33,6 @@ pub(crate) fn encode_user(name: &str, user: &User) -> Pair {
     (name.as_bytes().to_vec(), value)
 }
 
-/// A role's entry.
 pub(crate) fn encode_role(name: &str, permissions: &[Permission]) -> Pair {
     let mut value = Vec::new();
     put_bytes(&mut value, 1, name.as_bytes());
@@ -49,12 +47,12 @@ pub(crate) fn encode_role(name: &str, permissions: &[Permission]) -> Pair {
     (name.as_bytes().to_vec(), value)
 }
 
-/// Takes in what an entry of `auth` says.
+/// Decodes one entry of the `auth` bucket into `auth`.
 pub(crate) fn decode(key: &[u8], value: &[u8], auth: &mut ImportedAuth) -> Result<(), Malformed> {
     match key {
         ENABLED => auth.enabled = value == [1],
         REVISION => {
-            let revision = number(value, "the revision of users and roles is not a number")?;
+            let revision = number(value, "the auth revision is not a number")?;
             auth.revision = AuthRevision(revision);
         }
         _ => {}
@@ -67,7 +65,6 @@ fn text(bytes: &[u8]) -> Result<String, Malformed> {
     Ok(text.to_owned())
 }
 
-/// Reads a user's entry.
 pub(crate) fn decode_user(key: &[u8], value: &[u8]) -> Result<ImportedUser, Malformed> {
     let mut user = ImportedUser { name: text(key)?, ..ImportedUser::default() };
     for field in Fields::of(value) {
@@ -92,7 +89,7 @@ pub(crate) fn decode_user(key: &[u8], value: &[u8]) -> Result<ImportedUser, Malf
     Ok(user)
 }
 
-/// Reads a role's entry: its name, and what it allows.
+/// Returns the role's name and permissions.
 pub(crate) fn decode_role(
     key: &[u8],
     value: &[u8],

@@ -1,5 +1,5 @@
-//! A state as etcd's database, streamed: one pass over the records for their sizes, a second for their
-//! bytes. Nothing but a page of each level is held.
+//! Streams a checkpoint as an etcd database. A first pass over the records computes sizes and a
+//! second writes them. Memory use is one page per tree level.
 
 use std::io::{self, Write};
 
@@ -10,23 +10,24 @@ use super::key::{Message, RevisionKey};
 use super::meta::Meta;
 use super::{Member, Pair, STORAGE_VERSION, alarm, auth, bucket, lease, member};
 
-/// A pinned state, and the database it makes.
+/// A checkpoint and the page layout of its etcd database.
 pub struct Export {
-    image: Checkpoint,
+    checkpoint: Checkpoint,
     member: Member,
     plan: Plan,
 }
 
 impl Export {
-    /// Looks at every record once. `member` is the one that there is, if the image lists none.
+    /// Plans the layout in one pass over all records. `member` is exported as the only member if
+    /// the checkpoint lists none.
     ///
     /// # Errors
-    /// If something in it is larger than etcd's database could hold.
-    pub fn new(image: Checkpoint, member: Member) -> io::Result<Self> {
+    /// If the data exceeds a size limit of bbolt.
+    pub fn new(checkpoint: Checkpoint, member: Member) -> io::Result<Self> {
         let mut planner = Planner::new(PAGE_SIZE);
-        visit(&image, &member, &mut planner)?;
+        visit(&checkpoint, &member, &mut planner)?;
         let plan = planner.finish()?;
-        Ok(Self { image, member, plan })
+        Ok(Self { checkpoint, member, plan })
     }
 
     /// The size of the database.
@@ -35,28 +36,28 @@ impl Export {
         self.plan.bytes()
     }
 
-    /// The version of the database: that which a downgrade under way goes to, else [`STORAGE_VERSION`].
+    /// The storage version: the target of a downgrade in progress, otherwise [`STORAGE_VERSION`].
     #[must_use]
     pub fn version(&self) -> ClusterVersion {
-        version(&self.image)
+        version(&self.checkpoint)
     }
 
-    /// Writes the database into `sink`, page by page, and gives that back.
+    /// Writes the database page by page and returns `sink`.
     ///
     /// # Errors
-    /// Those of `sink`.
+    /// If writing to `sink` fails.
     pub fn write<W: Write>(&self, sink: W) -> io::Result<W> {
         let mut writer = Writer::new(self.plan, sink)?;
-        visit(&self.image, &self.member, &mut writer)?;
+        visit(&self.checkpoint, &self.member, &mut writer)?;
         writer.finish()
     }
 }
 
-fn version(image: &Checkpoint) -> ClusterVersion {
-    image.cluster().downgrade().unwrap_or(STORAGE_VERSION)
+fn version(checkpoint: &Checkpoint) -> ClusterVersion {
+    checkpoint.cluster().downgrade().unwrap_or(STORAGE_VERSION)
 }
 
-/// What both passes take.
+/// The common interface of the planning pass and the writing pass.
 trait Pass {
     fn bucket(&mut self, name: &[u8]) -> io::Result<()>;
     fn entry(&mut self, key: &[u8], value: &[&[u8]]) -> io::Result<()>;
@@ -91,26 +92,26 @@ impl<W: Write> Pass for Writer<W> {
     }
 }
 
-/// Shows `pass` every bucket and every entry, in their order.
-fn visit(image: &Checkpoint, member: &Member, pass: &mut impl Pass) -> io::Result<()> {
+/// Feeds all buckets and entries to `pass` in key order.
+fn visit(checkpoint: &Checkpoint, member: &Member, pass: &mut impl Pass) -> io::Result<()> {
     let mut alarms: Vec<Pair> =
-        image.alarms().iter().map(|on| (alarm::encode(on), Vec::new())).collect();
+        checkpoint.alarms().iter().map(|active| (alarm::encode(active), Vec::new())).collect();
     alarms.sort_unstable();
     pass.pairs(bucket::ALARM, alarms)?;
-    let untouched = Auth::default();
-    visit_auth(image.auth().unwrap_or(&untouched), pass)?;
-    pass.pairs(bucket::CLUSTER, member::encode_cluster(image.cluster()))?;
-    visit_keys(image, pass)?;
-    let leases = lease::in_order(image.leases());
+    let empty = Auth::default();
+    visit_auth(checkpoint.auth().unwrap_or(&empty), pass)?;
+    pass.pairs(bucket::CLUSTER, member::encode_cluster(checkpoint.cluster()))?;
+    visit_keys(checkpoint, pass)?;
+    let leases = lease::in_order(checkpoint.leases());
     pass.pairs(bucket::LEASE, leases.map(|(id, ttl)| lease::encode(id, ttl)))?;
-    let members = member::members(image.cluster(), member);
+    let members = member::members(checkpoint.cluster(), member);
     pass.pairs(bucket::MEMBERS, member::encode_members(&members))?;
-    pass.pairs(bucket::MEMBERS_REMOVED, member::encode_removed(image.cluster()))?;
-    let compacted = image.view().compact_revision();
-    // Always carried out: what compaction has yet to remove is left out.
-    let (position, epoch) = (image.position(), image.epoch());
+    pass.pairs(bucket::MEMBERS_REMOVED, member::encode_removed(checkpoint.cluster()))?;
+    let compacted = checkpoint.view().compact_revision();
+    // A compaction is always exported as finished: records that it has yet to remove are omitted.
+    let (position, epoch) = (checkpoint.position(), checkpoint.epoch());
     let meta = Meta { position, epoch, compacted, scheduled: compacted };
-    pass.pairs(bucket::META, meta.encode(&members, version(image)))
+    pass.pairs(bucket::META, meta.encode(&members, version(checkpoint)))
 }
 
 fn visit_auth(auth: &Auth, pass: &mut impl Pass) -> io::Result<()> {
@@ -121,10 +122,10 @@ fn visit_auth(auth: &Auth, pass: &mut impl Pass) -> io::Result<()> {
     pass.pairs(bucket::AUTH_USERS, users)
 }
 
-fn visit_keys(image: &Checkpoint, pass: &mut impl Pass) -> io::Result<()> {
+fn visit_keys(checkpoint: &Checkpoint, pass: &mut impl Pass) -> io::Result<()> {
     pass.bucket(bucket::KEY)?;
     let mut message = Message::default();
-    for kv in image.view().records() {
+    for kv in checkpoint.view().records() {
         message.set(&kv);
         let key = RevisionKey::of(kv.at(), kv.tombstone);
         pass.entry(key.as_slice(), &message.parts(&kv))?;

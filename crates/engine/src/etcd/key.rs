@@ -1,17 +1,17 @@
-//! The bucket `key`: revision → one version of a key (`mvccpb.KeyValue`). A deletion has a `t` behind
-//! its revision, and nothing but the key.
+//! The `key` bucket: revision → one version of a key (`mvccpb.KeyValue`). A tombstone has a `t`
+//! after its revision and stores only the key.
 
 use state::{KvRef, LeaseId, ModRevision, Revision};
 
 use super::Malformed;
 use super::protobuf::{Fields, put_length, put_number};
 
-/// Main revision, `_`, sub revision, both big-endian.
+/// The length of an encoded revision: main revision, `_`, sub revision, both big-endian.
 pub(crate) const REVISION: usize = 17;
 const SEPARATOR: usize = 8;
 const TOMBSTONE: u8 = b't';
 
-/// A revision as the key of a version.
+/// A revision encoded as a key of the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RevisionKey {
     bytes: [u8; REVISION + 1],
@@ -32,12 +32,12 @@ impl RevisionKey {
     }
 }
 
-/// The revision that a key of the bucket names, and whether it is a deletion.
+/// Returns the revision and the tombstone flag of a bucket key.
 pub(crate) fn decode_revision(key: &[u8]) -> Result<(ModRevision, bool), Malformed> {
     let tombstone = match key.len() {
         REVISION => false,
         len if len == REVISION + 1 && key[REVISION] == TOMBSTONE => true,
-        _ => return Err(Malformed("the key is not a revision: its length")),
+        _ => return Err(Malformed("the key is not a revision: wrong length")),
     };
     if key[SEPARATOR] != b'_' {
         return Err(Malformed("the key is not a revision: no '_' between its numbers"));
@@ -54,7 +54,7 @@ pub(crate) fn decode_revision(key: &[u8]) -> Result<(ModRevision, bool), Malform
     Ok((ModRevision { main: Revision(main), sub }, tombstone))
 }
 
-/// A version's message without its key and value: what goes before, between and behind them.
+/// The bytes of an encoded `KeyValue` that surround its key and value, so that those need no copy.
 #[derive(Debug, Default)]
 pub(crate) struct Message {
     around: Vec<u8>,
@@ -63,7 +63,7 @@ pub(crate) struct Message {
 }
 
 impl Message {
-    /// Becomes that of `kv`.
+    /// Encodes the fields of `kv`, reusing the buffer.
     pub(crate) fn set(&mut self, kv: &KvRef<'_>) {
         let out = &mut self.around;
         out.clear();
@@ -81,16 +81,16 @@ impl Message {
         put_number(out, 6, kv.lease.0);
     }
 
-    /// The message of `kv`, in parts.
+    /// Returns slices whose concatenation is the message of `kv`.
     pub(crate) fn parts<'a>(&'a self, kv: &KvRef<'a>) -> [&'a [u8]; 5] {
         let (before, rest) = self.around.split_at(self.before);
-        let (between, behind) = rest.split_at(self.between - self.before);
-        [before, kv.key, between, kv.value, behind]
+        let (between, after) = rest.split_at(self.between - self.before);
+        [before, kv.key, between, kv.value, after]
     }
 }
 
-/// One version of a key, from the entry that stands `at` its revision. What it superseded is not said
-/// there. Refused is also what fits no message of etcd's.
+/// Decodes the version stored at revision `at`. `previous` is not stored and stays `None`. Rejects
+/// field values that etcd never writes.
 pub(crate) fn decode(
     at: ModRevision,
     tombstone: bool,
@@ -101,23 +101,23 @@ pub(crate) fn decode(
         return Err(Malformed("it has no key"));
     }
     if tombstone {
-        // Nothing but its key counts.
-        let gone = KvRef { key: kv.key, mod_revision: at.main, sub: at.sub, tombstone, ..NOTHING };
-        return Ok(gone);
+        // Only the key of a tombstone is meaningful.
+        let deleted = KvRef { key: kv.key, mod_revision: at.main, sub: at.sub, tombstone, ..EMPTY };
+        return Ok(deleted);
     }
     if kv.mod_revision != at.main {
         return Err(Malformed("its value names another revision than its key"));
     }
     if !(1..i64::MAX).contains(&kv.version) {
-        return Err(Malformed("its version is none"));
+        return Err(Malformed("its version is out of range"));
     }
     if kv.create_revision <= Revision(0) || kv.create_revision > at.main {
-        return Err(Malformed("it was created at no revision up to its own"));
+        return Err(Malformed("its create revision is out of range"));
     }
     Ok(KvRef { sub: at.sub, ..kv })
 }
 
-const NOTHING: KvRef<'static> = KvRef {
+const EMPTY: KvRef<'static> = KvRef {
     key: &[],
     value: &[],
     create_revision: Revision(0),
@@ -130,7 +130,7 @@ const NOTHING: KvRef<'static> = KvRef {
 };
 
 fn fields(message: &[u8]) -> Result<KvRef<'_>, Malformed> {
-    let mut kv = NOTHING;
+    let mut kv = EMPTY;
     for field in Fields::of(message) {
         let (number, field) = field?;
         match number {
@@ -146,7 +146,7 @@ fn fields(message: &[u8]) -> Result<KvRef<'_>, Malformed> {
     Ok(kv)
 }
 
-/// A revision alone as a value: how far compactions got.
+/// Encodes a main revision, as `meta` stores the compaction revisions.
 pub(crate) fn encode_main(revision: Revision) -> Vec<u8> {
     let at = ModRevision { main: revision, sub: 0 };
     let mut out = Vec::with_capacity(REVISION);
@@ -154,12 +154,12 @@ pub(crate) fn encode_main(revision: Revision) -> Vec<u8> {
     out
 }
 
-/// See [`encode_main`]. None, if that is not what stands there.
+/// The inverse of [`encode_main`]. Returns `None` for an invalid value.
 pub(crate) fn decode_main(value: &[u8]) -> Option<Revision> {
     decode_revision(value).ok().filter(|(_, tombstone)| !tombstone).map(|(at, _)| at.main)
 }
 
-/// The bytes of a whole message, for tests and the like.
+/// Encodes a complete bucket entry.
 #[cfg(test)]
 pub(crate) fn encode(kv: &KvRef<'_>) -> super::Pair {
     let mut message = Message::default();

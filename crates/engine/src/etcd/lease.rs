@@ -1,12 +1,12 @@
-//! The bucket `lease`: id, big-endian → `leasepb.Lease`. The time that is left of a lease, which etcd may
-//! note there too, is neither written nor read: it has its whole time again.
+//! The `lease` bucket: big-endian id → `leasepb.Lease`. The optional `RemainingTTL` is neither
+//! written nor read, so a restored lease has its full TTL.
 
 use state::LeaseId;
 
 use super::protobuf::{Fields, put_number};
 use super::{Malformed, Pair, number};
 
-/// The entry of a lease with so many seconds to live.
+/// Encodes a lease with a TTL in seconds.
 pub(crate) fn encode(id: LeaseId, ttl: i64) -> Pair {
     let mut value = Vec::with_capacity(24);
     put_number(&mut value, 1, id.0);
@@ -16,7 +16,7 @@ pub(crate) fn encode(id: LeaseId, ttl: i64) -> Pair {
 
 /// A lease and its time to live, in seconds.
 pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(LeaseId, i64), Malformed> {
-    let id = number(key, "its id has not eight bytes")?.cast_signed();
+    let id = number(key, "its id is not eight bytes long")?.cast_signed();
     let mut ttl = 0;
     for field in Fields::of(value) {
         let (number, field) = field?;
@@ -31,7 +31,7 @@ pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(LeaseId, i64), Malform
     Ok((LeaseId(id), ttl))
 }
 
-/// Leases by id in the order of their keys, where negative ids come last.
+/// Reorders leases sorted by id into key order, in which negative ids come last.
 pub(crate) fn in_order(
     leases: &[(LeaseId, i64)],
 ) -> impl Iterator<Item = (LeaseId, i64)> + use<'_> {

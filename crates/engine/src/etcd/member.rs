@@ -1,6 +1,5 @@
-//! The buckets `members`, `members_removed` and `cluster`: id in hex → the member in JSON, as Go writes
-//! it; ids in hex; versions. A restore takes from them who votes and no more, since it makes another
-//! cluster.
+//! The buckets `members` (hex id → JSON as Go writes it), `members_removed` (hex ids) and `cluster`
+//! (versions). A restore creates a new cluster, so it reads only the voters' ids.
 
 use std::fmt::Write;
 
@@ -13,10 +12,10 @@ pub(crate) const DOWNGRADE: &[u8] = b"downgrade";
 const LEARNER: &[u8] = br#""isLearner":true"#;
 const REMOVED: &[u8] = b"removed";
 
-/// A member of the cluster, as others are told of it.
+/// A member and its advertised URLs, as the `members` bucket stores it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// Its number.
+    /// The member id.
     pub id: u64,
     /// `--name`
     pub name: String,
@@ -24,12 +23,12 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// `--advertise-client-urls`
     pub client_urls: Vec<String>,
-    /// Whether it does not vote yet.
+    /// True for a non-voting member.
     pub learner: bool,
 }
 
 impl Member {
-    fn listed(id: MemberId, member: &state::Member) -> Self {
+    fn from_state(id: MemberId, member: &state::Member) -> Self {
         let state::Member { name, peer_urls, client_urls, learner, .. } = member.clone();
         Self { id: id.0, name, peer_urls, client_urls, learner }
     }
@@ -53,10 +52,10 @@ impl Member {
     }
 }
 
-/// Who belongs to the cluster: those it lists, or `only`, if it lists nobody. By id.
+/// Returns the cluster's members by id, or `only` if it lists none.
 pub(crate) fn members(cluster: &Cluster, only: &Member) -> Vec<Member> {
     let listed = cluster.members().iter();
-    let listed: Vec<_> = listed.map(|(id, member)| Member::listed(*id, member)).collect();
+    let listed: Vec<_> = listed.map(|(id, member)| Member::from_state(*id, member)).collect();
     if listed.is_empty() { vec![only.clone()] } else { listed }
 }
 
@@ -79,8 +78,8 @@ fn hex(id: u64) -> Vec<u8> {
     format!("{id:x}").into_bytes()
 }
 
-/// The entries of `cluster`: its version, and the one that a downgrade under way goes to. etcd also says
-/// that a downgrade was called off, which makes no difference.
+/// Returns the entries of `cluster`: its version and the target of a downgrade in progress. etcd
+/// also records a cancelled downgrade, which means the same as no entry.
 pub(crate) fn encode_cluster(cluster: &Cluster) -> Vec<Pair> {
     let version = cluster.downgrade().unwrap_or(STORAGE_VERSION).to_string();
     let mut pairs = vec![(CLUSTER_VERSION.to_vec(), version.into_bytes())];
@@ -91,11 +90,11 @@ pub(crate) fn encode_cluster(cluster: &Cluster) -> Vec<Pair> {
     pairs
 }
 
-/// Who votes, of an entry of `members`; none if it is a learner's, or its key is no id.
+/// Returns the id in an entry of `members`, or `None` for a learner or an invalid key.
 pub(crate) fn decode_voter(key: &[u8], value: &[u8]) -> Option<u64> {
     // Without spaces, as Go writes it.
-    let learns = value.windows(LEARNER.len()).any(|part| part == LEARNER);
-    let id = std::str::from_utf8(key).ok().filter(|_| !learns)?;
+    let is_learner = value.windows(LEARNER.len()).any(|part| part == LEARNER);
+    let id = std::str::from_utf8(key).ok().filter(|_| !is_learner)?;
     u64::from_str_radix(id, 16).ok()
 }
 
@@ -110,11 +109,11 @@ fn put_list(json: &mut String, texts: &[String]) {
     json.push(']');
 }
 
-/// As Go's `encoding/json`: what HTML would take for its own is escaped too.
+/// Writes a JSON string like Go's `encoding/json`, which also escapes HTML characters.
 fn put_text(json: &mut String, text: &str) {
     json.push('"');
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '"' => json.push_str("\\\""),
             '\\' => json.push_str("\\\\"),
             '\n' => json.push_str("\\n"),
@@ -123,9 +122,10 @@ fn put_text(json: &mut String, text: &str) {
             '\u{8}' => json.push_str("\\b"),
             '\u{c}' => json.push_str("\\f"),
             '\0'..='\u{1f}' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                write!(json, "\\u{:04x}", u32::from(letter)).expect("a string takes everything");
+                write!(json, "\\u{:04x}", u32::from(character))
+                    .expect("writing to a String cannot fail");
             }
-            letter => json.push(letter),
+            character => json.push(character),
         }
     }
     json.push('"');

@@ -1,5 +1,4 @@
-//! The bucket `meta`: where in its log the store stands, how far compaction got, who votes, the version
-//! of all this.
+//! The `meta` bucket: log position, compaction revisions, voters and storage version.
 
 use state::{ClusterVersion, Epoch, Position, Revision};
 
@@ -13,20 +12,20 @@ pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 pub(crate) const VERSION: &[u8] = b"storageVersion";
 pub(crate) const TERM: &[u8] = b"term";
 
-/// Where a store stands, as the bucket says it.
+/// The log position and compaction state of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Meta {
-    /// etcd's index in its log is the position in our journal,
+    /// etcd's consistent index.
     pub(crate) position: Position,
-    /// and its term the epoch.
+    /// etcd's Raft term.
     pub(crate) epoch: Epoch,
-    /// Up to where compaction was carried out,
+    /// The revision of the last finished compaction.
     pub(crate) compacted: Revision,
-    /// and up to where it was asked for.
+    /// The revision of the last requested compaction.
     pub(crate) scheduled: Revision,
 }
 
-/// What it means where nothing is said, as old etcds say little.
+/// The values of missing entries, which older versions of etcd do not write.
 impl Default for Meta {
     fn default() -> Self {
         Self {
@@ -39,7 +38,7 @@ impl Default for Meta {
 }
 
 impl Meta {
-    /// The entries in their order, those of the members and of the version among them.
+    /// Returns all entries in key order, including `confState` and `storageVersion`.
     pub(crate) fn encode(&self, members: &[Member], version: ClusterVersion) -> Vec<Pair> {
         let voters = conf_state(members);
         let index = self.position.0.to_be_bytes().to_vec();
@@ -55,23 +54,23 @@ impl Meta {
         pairs
     }
 
-    /// Takes in what an entry says.
+    /// Decodes one entry into `self`.
     pub(crate) fn decode(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
-        let revision = |wrong| decode_main(value).ok_or(Malformed(wrong));
+        let revision = |error| decode_main(value).ok_or(Malformed(error));
         match key {
             CONSISTENT_INDEX => {
                 self.position = Position(number(value, "its consistent index is not a number")?);
             }
             TERM => self.epoch = Epoch(number(value, "its term is not a number")?),
-            FINISHED_COMPACTION => self.compacted = revision("its compacted revision is not one")?,
-            SCHEDULED_COMPACTION => self.scheduled = revision("its scheduled revision is not one")?,
+            FINISHED_COMPACTION => self.compacted = revision("its compacted revision is invalid")?,
+            SCHEDULED_COMPACTION => self.scheduled = revision("its scheduled revision is invalid")?,
             _ => {}
         }
         Ok(())
     }
 }
 
-/// Who votes and who does not yet, in JSON as Go writes it.
+/// Encodes voters and learners as Go's JSON of Raft's `ConfState`.
 fn conf_state(members: &[Member]) -> String {
     let ids = |learner| {
         let ids = members.iter().filter(|member| member.learner == learner);
@@ -83,7 +82,7 @@ fn conf_state(members: &[Member]) -> String {
     format!("{{\"voters\":[{voters}]{learners},\"auto_leave\":false}}")
 }
 
-/// The version that an entry `storageVersion` names; 0 for what is no number.
+/// Parses `storageVersion`. A part that is not a number becomes 0.
 pub(crate) fn decode_version(value: &[u8]) -> ClusterVersion {
     let text = String::from_utf8_lossy(value);
     let mut parts = text.split('.').map_while(|part| part.parse().ok());

@@ -1,6 +1,6 @@
-//! What etcd 3.7's database holds: its buckets, and what stands in them, to the byte. One file for each
-//! family of buckets, writing beside reading: [`Export`] does the one, [`restore`](crate::restore) the
-//! other. Of the file itself the crate `bolt` knows.
+//! The byte-exact schema of etcd 3.7's database. Each file encodes a group of buckets for
+//! [`Export`] and decodes it for [`restore`](crate::restore). The `bolt` crate handles the file
+//! format.
 
 pub(crate) mod alarm;
 pub(crate) mod auth;
@@ -17,7 +17,7 @@ pub use export::Export;
 pub use member::Member;
 use state::ClusterVersion;
 
-/// The version of the schema, which is also that of the cluster, as long as no downgrade is under way.
+/// The schema version, and the cluster version unless a downgrade is in progress.
 pub const STORAGE_VERSION: ClusterVersion = ClusterVersion { major: 3, minor: 7 };
 
 /// The names of the buckets, in their order in the file.
@@ -34,7 +34,7 @@ pub(crate) mod bucket {
     pub(crate) const META: &[u8] = b"meta";
 }
 
-/// An entry of a bucket that is none of etcd's: what is wrong with it.
+/// The reason why a bucket entry does not follow etcd's schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed(pub(crate) &'static str);
 
@@ -50,9 +50,9 @@ impl From<protobuf::Malformed> for Malformed {
     }
 }
 
-/// A number of eight bytes, or what is wrong.
-fn number(bytes: &[u8], wrong: &'static str) -> Result<u64, Malformed> {
-    bytes.try_into().map(u64::from_be_bytes).map_err(|_| Malformed(wrong))
+/// Decodes a big-endian `u64`, or fails with the given message.
+fn number(bytes: &[u8], error: &'static str) -> Result<u64, Malformed> {
+    bytes.try_into().map(u64::from_be_bytes).map_err(|_| Malformed(error))
 }
 
 /// A key and a value of a small bucket.

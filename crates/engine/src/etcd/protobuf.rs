@@ -1,8 +1,7 @@
-//! Protobuf's wire format, as far as the few small messages of etcd's files take. Reading, unknown
-//! fields are passed over, as everywhere; what is not the format at all is an error. Writing, fields that
-//! are empty or 0 are left out, as proto3 has it.
+//! The subset of the protobuf wire format that etcd's files need. The reader skips unknown fields
+//! and rejects malformed input. The writer omits empty and zero fields, as proto3 does.
 
-/// A field that holds a number; none for 0.
+/// Writes a varint field unless it is 0.
 pub(crate) fn put_number(out: &mut Vec<u8>, field: u8, number: i64) {
     if number != 0 {
         out.push(field << 3);
@@ -10,20 +9,20 @@ pub(crate) fn put_number(out: &mut Vec<u8>, field: u8, number: i64) {
     }
 }
 
-/// A field that holds bytes, or another message; none if there are none.
+/// Writes a length-delimited field unless it is empty.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     if !bytes.is_empty() {
         put_message(out, field, bytes);
     }
 }
 
-/// A field that holds another message, be it empty.
+/// Writes a length-delimited field even if it is empty.
 pub(crate) fn put_message(out: &mut Vec<u8>, field: u8, message: &[u8]) {
     put_length(out, field, message.len());
     out.extend_from_slice(message);
 }
 
-/// What goes before a field's bytes.
+/// Writes the tag and length of a length-delimited field.
 pub(crate) fn put_length(out: &mut Vec<u8>, field: u8, length: usize) {
     out.push(field << 3 | 2);
     put_varint(out, length as u64);
@@ -37,7 +36,7 @@ fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// What a field holds. Numbers that are fixed in size are of no interest here.
+/// The value of a field. Fixed-width values are not needed and are discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Value<'a> {
     Number(u64),
@@ -55,11 +54,11 @@ impl<'a> Value<'a> {
     }
 }
 
-/// It is not the format.
+/// The input is not valid protobuf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
-/// The fields of a message in their order, each with its number.
+/// An iterator over the field numbers and values of a message.
 pub(crate) struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -123,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn fields_round_trip() {
         let mut out = Vec::new();
         put_number(&mut out, 1, 0);
         put_number(&mut out, 2, -1);
@@ -137,13 +136,13 @@ mod tests {
     }
 
     #[test]
-    fn fields_come_in_their_order_and_nonsense_ends_them() {
+    fn fields_are_read_in_order_until_malformed_input() {
         let fields: Vec<_> = Fields::of(b"\x08\x96\x01\x12\x02hi\x1d1234").collect();
         let expected =
             [Ok((1, Value::Number(150))), Ok((2, Value::Bytes(b"hi"))), Ok((3, Value::Fixed))];
         assert_eq!(fields, expected);
-        for nonsense in [&b"\x08"[..], b"\x12\x05hi", b"\x0b", b"\x00\x00", &[0xff; 12]] {
-            assert_eq!(Fields::of(nonsense).last(), Some(Err(Malformed)), "{nonsense:?}");
+        for malformed in [&b"\x08"[..], b"\x12\x05hi", b"\x0b", b"\x00\x00", &[0xff; 12]] {
+            assert_eq!(Fields::of(malformed).last(), Some(Err(Malformed)), "{malformed:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What is written is, to the byte, what etcd 3.7.1 wrote after the same requests; what is read from it
-//! is what was written.
+//! Checks that encoding gives the bytes that etcd 3.7.1 wrote after the same requests, and that
+//! decoding reverses it.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -49,25 +49,25 @@ fn member() -> Member {
 fn file(state: &State) -> File {
     let export = Export::new(state.checkpoint(), member()).expect("a plan");
     let file = tempfile::tempfile().expect("a file");
-    let mut file = export.write(file).expect("room");
-    file.flush().expect("room");
+    let mut file = export.write(file).expect("write");
+    file.flush().expect("write");
     assert_eq!(file.stream_position().expect("a position"), export.bytes());
     file
 }
 
 fn entries(reader: &Reader, bucket: &[u8]) -> Vec<super::Pair> {
-    let bucket = reader.bucket(bucket).expect("sound").expect("the bucket is there");
+    let bucket = reader.bucket(bucket).expect("valid").expect("the bucket is there");
     let mut cursor = bucket.cursor();
     let mut found = Vec::new();
-    while let Some(entry) = cursor.next().expect("sound") {
+    while let Some(entry) = cursor.next().expect("valid") {
         found.push((entry.key.to_vec(), entry.value.to_vec()));
     }
     found
 }
 
-/// Everything there is: overwritten, deleted and compacted keys, an unfinished compaction, leases with
-/// negative ids.
-fn busy() -> State {
+/// A state with overwritten, deleted and compacted keys, an unfinished compaction and negative
+/// lease ids.
+fn varied_state() -> State {
     let mut state = State::new();
     let lease = |id, ttl| Command::LeaseGrant { id: LeaseId(id), ttl };
     let claim = Command::Claim { epoch: Epoch(7), member: MemberId(1) };
@@ -94,15 +94,15 @@ fn busy() -> State {
 }
 
 #[test]
-fn everything_comes_back() {
-    let state = busy();
+fn export_round_trips() {
+    let state = varied_state();
     let reader = Reader::new(file(&state)).expect("a database");
     let keys = entries(&reader, bucket::KEY);
     let view = state.view();
-    let there: Vec<KvRef<'_>> = view.records().map(|kv| KvRef { previous: None, ..kv }).collect();
+    let stored: Vec<KvRef<'_>> = view.records().map(|kv| KvRef { previous: None, ..kv }).collect();
     let read: Vec<KvRef<'_>> =
         keys.iter().map(|(key, value)| version(key, value).expect("a version")).collect();
-    assert_eq!(read, there);
+    assert_eq!(read, stored);
     let mut leases: Vec<_> = entries(&reader, bucket::LEASE)
         .iter()
         .map(|(key, value)| lease::decode(key, value).expect("a lease"))
@@ -149,16 +149,16 @@ fn an_empty_store_is_a_database() {
 
 fn entries_of_root(reader: &Reader) -> Vec<String> {
     let (mut cursor, mut names) = (reader.root().cursor(), Vec::new());
-    while let Some(entry) = cursor.next().expect("sound") {
+    while let Some(entry) = cursor.next().expect("valid") {
         assert!(entry.is_bucket);
         names.push(String::from_utf8_lossy(entry.key).into_owned());
     }
     names
 }
 
-/// As `etcdctl put b 2` under a lease left it.
+/// The expected bytes are those of `etcdctl put b 2`.
 #[test]
-fn versions_are_etcds_bytes() {
+fn key_encoding_matches_etcd() {
     let kv = KvRef {
         key: b"b",
         value: b"2",
@@ -191,7 +191,7 @@ fn versions_are_etcds_bytes() {
 }
 
 #[test]
-fn members_leases_and_alarms_are_etcds_bytes() {
+fn member_and_lease_encoding_matches_etcd() {
     let (name, json) = member().encode();
     assert_eq!(name, b"e5ebc391147576c4");
     let expected = r#"{"id":16567550682093418180,"peerURLs":["http://127.0.0.1:33480"],"name":"def\u003cault","clientURLs":["http://127.0.0.1:33479"]}"#;
@@ -205,7 +205,7 @@ fn members_leases_and_alarms_are_etcds_bytes() {
 }
 
 #[test]
-fn users_and_roles_are_etcds_bytes() {
+fn user_and_role_encoding_matches_etcd() {
     let mut state = State::new();
     let change = |change| vec![Command::Auth(change)];
     let permission = |kind, key: &'static str, end: &'static str| Permission {
@@ -238,13 +238,13 @@ fn users_and_roles_are_etcds_bytes() {
         b"\x0a\x02r1\x12\x08\x08\x02\x12\x01a\x1a\x01b\x12\x06\x12\x01b\x1a\x01c\x12\x03\x12\x01c";
     assert_eq!(value, bytes);
     let (_, permissions) = auth::decode_role(key, value).expect("a role");
-    assert_eq!(&permissions, state.auth().role("r1").expect("there"));
+    assert_eq!(&permissions, state.auth().role("r1").expect("present"));
     let users = entries(&reader, bucket::AUTH_USERS);
     assert_eq!(users[1].1, *b"\x0a\x02u1\x12\x0b$2a$10$hash\x1a\x02r1\x22\x00");
     assert!(users[0].1.ends_with(b"\x22\x02\x08\x01"));
     for (key, value) in users {
         let stored = auth::decode_user(&key, &value).expect("a user");
-        let user = state.auth().user(&stored.name).expect("there");
+        let user = state.auth().user(&stored.name).expect("present");
         assert_eq!(
             (&stored.password, stored.no_password),
             (user.password(), user.has_no_password())
@@ -255,14 +255,14 @@ fn users_and_roles_are_etcds_bytes() {
     }
 }
 
-/// As `etcdctl downgrade enable 3.6` left it, once etcd's leader had got to it.
+/// The expected bytes are those after etcd's leader has processed `etcdctl downgrade enable 3.6`.
 #[test]
-fn a_downgrade_under_way_is_etcds_bytes() {
+fn downgrade_encoding_matches_etcd() {
     let mut state = State::new();
-    let look = |state: &State| {
+    let exported = |state: &State| {
         let reader = Reader::new(file(state)).expect("a database");
-        let meta = reader.bucket(bucket::META).expect("sound").expect("there");
-        let version = meta.get(VERSION).expect("sound").expect("there");
+        let meta = reader.bucket(bucket::META).expect("valid").expect("present");
+        let version = meta.get(VERSION).expect("valid").expect("present");
         let version = String::from_utf8_lossy(&version).into_owned();
         let export = Export::new(state.checkpoint(), member()).expect("a plan");
         assert_eq!(export.version().to_string(), version);
@@ -270,19 +270,19 @@ fn a_downgrade_under_way_is_etcds_bytes() {
     };
     let pair = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
     let before = (vec![pair(b"clusterVersion", b"3.7.0")], "3.7.0".to_owned());
-    assert_eq!(look(&state), before);
+    assert_eq!(exported(&state), before);
     let to = Some(ClusterVersion { major: 3, minor: 6 });
     apply(&mut state, vec![Command::Downgrade { to }]);
     let json = br#"{"target-version":"3.6.0","enabled":true}"#;
     let cluster = vec![pair(b"clusterVersion", b"3.6.0"), pair(b"downgrade", json)];
-    assert_eq!(look(&state), (cluster, "3.6.0".to_owned()));
+    assert_eq!(exported(&state), (cluster, "3.6.0".to_owned()));
     apply(&mut state, vec![Command::Downgrade { to: None }]);
-    assert_eq!(look(&state), before);
+    assert_eq!(exported(&state), before);
 }
 
-/// As an etcd with a learner that has not started, and without a member that was removed, has them.
+/// The expected bytes are those of an etcd with an unstarted learner and removed members.
 #[test]
-fn listed_members_are_etcds_bytes() {
+fn member_list_encoding_matches_etcd() {
     let mut state = State::new();
     let add = |member, url: &str, learner| Command::MemberAdd {
         member: MemberId(member),
@@ -312,11 +312,11 @@ fn listed_members_are_etcds_bytes() {
     let voter =
         r#"{"id":9,"peerURLs":["http://a:2380"],"name":"a","clientURLs":["http://a:2379"]}"#;
     let listed = [pair("10", learner), pair("9", voter)];
-    assert_eq!(entries(&reader, bucket::MEMBERS), listed, "and not the one that exports");
+    assert_eq!(entries(&reader, bucket::MEMBERS), listed, "the exporting member must not be added");
     let removed = [pair("e", "removed"), pair("ff", "removed")];
     assert_eq!(entries(&reader, bucket::MEMBERS_REMOVED), removed);
-    let meta = reader.bucket(bucket::META).expect("sound").expect("there");
-    let conf = meta.get(CONF_STATE).expect("sound").expect("there");
+    let meta = reader.bucket(bucket::META).expect("valid").expect("present");
+    let conf = meta.get(CONF_STATE).expect("valid").expect("present");
     let expected = r#"{"voters":[9],"learners":[16],"auto_leave":false}"#;
     assert_eq!(String::from_utf8_lossy(&conf), expected);
     let voters: Vec<_> = listed.iter().filter_map(|(k, v)| member::decode_voter(k, v)).collect();
@@ -324,7 +324,7 @@ fn listed_members_are_etcds_bytes() {
 }
 
 #[test]
-fn who_votes_is_read() {
+fn only_voters_are_decoded() {
     let (name, json) = member().encode();
     assert_eq!(member::decode_voter(&name, &json), Some(member().id));
     assert_eq!(member::decode_voter(&name, br#"{"id":5,"isLearner":true}"#), None);
@@ -332,51 +332,55 @@ fn who_votes_is_read() {
 }
 
 #[test]
-fn what_is_not_etcds_is_refused() {
+fn malformed_entries_are_rejected() {
     for key in [&b""[..], b"short", b"12345678-12345678", b"12345678_12345678x", &[0xff; 17]] {
         key::decode_revision(key).expect_err("no revision");
     }
     let name = *b"\0\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01t";
     let whole = b"\x0a\x01k\x10\x05\x18\x07\x20\x02";
     version(&name[..17], whole).expect("a version");
-    for (nonsense, words) in [
+    for (malformed, expected) in [
         (&b"\x0a\x05k"[..], "not a protobuf message"),
         (b"\x18\x07\x20\x02", "no key"),
         (b"\x0a\x01k", "another revision"),
         (b"\x0a\x01k\x10\x05\x18\x08\x20\x02", "another revision"),
         (b"\x0a\x01k\x10\x05\x18\x07", "version"),
-        (b"\x0a\x01k\x18\x07\x20\x02", "created"),
-        (b"\x0a\x01k\x10\x08\x18\x07\x20\x02", "created"),
+        (b"\x0a\x01k\x18\x07\x20\x02", "create revision"),
+        (b"\x0a\x01k\x10\x08\x18\x07\x20\x02", "create revision"),
     ] {
-        let Malformed(why) = version(&name[..17], nonsense).expect_err("no version");
-        assert!(why.contains(words), "{words}: {why}");
+        let Malformed(reason) = version(&name[..17], malformed).expect_err("no version");
+        assert!(reason.contains(expected), "{expected}: {reason}");
     }
     version(&name, b"").expect_err("a deletion of no key");
-    let gone = version(&name, whole).expect("a deletion");
-    assert_eq!((gone.key, gone.version, gone.tombstone), (&b"k"[..], 0, true), "its key alone");
+    let deleted = version(&name, whole).expect("a deletion");
+    assert_eq!(
+        (deleted.key, deleted.version, deleted.tombstone),
+        (&b"k"[..], 0, true),
+        "its key alone"
+    );
     lease::decode(b"1234567", b"").expect_err("not eight bytes");
     lease::decode(b"12345678", b"\x08\x01").expect_err("another lease");
     assert_eq!(alarm::decode(b"\x08\x01"), Ok(None), "no type that is known");
     auth::decode_user(b"u", b"\x0a\x01v").expect_err("another user");
     auth::decode_role(b"\xff", b"").expect_err("no UTF-8");
-    let (mut rights, mut meta) = (ImportedAuth::default(), Meta::default());
-    auth::decode(auth::REVISION, b"1", &mut rights).expect_err("no number");
+    let (mut imported, mut meta) = (ImportedAuth::default(), Meta::default());
+    auth::decode(auth::REVISION, b"1", &mut imported).expect_err("no number");
     meta.decode(TERM, b"1").expect_err("no number");
     meta.decode(FINISHED_COMPACTION, &name).expect_err("a deletion");
 }
 
 proptest! {
     #[test]
-    fn nothing_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+    fn decoders_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
         let at = ModRevision { main: Revision(7), sub: 1 };
-        let (mut rights, mut meta) = (ImportedAuth::default(), Meta::default());
+        let (mut imported, mut meta) = (ImportedAuth::default(), Meta::default());
         key::decode(at, false, &bytes).ok();
         key::decode(at, true, &bytes).ok();
         key::decode_revision(&bytes).ok();
         member::decode_voter(&bytes, &bytes);
         decode_version(&bytes);
         lease::decode(&bytes, &bytes).ok();
-        auth::decode(auth::REVISION, &bytes, &mut rights).ok();
+        auth::decode(auth::REVISION, &bytes, &mut imported).ok();
         for name in [CONSISTENT_INDEX, TERM, FINISHED_COMPACTION, SCHEDULED_COMPACTION] {
             meta.decode(name, &bytes).ok();
         }

@@ -1,35 +1,34 @@
-//! Changes as the hub hands them round: read once from a view, then shared by every watcher that
-//! wants them. The only place where an event is built.
+//! Builds watch events. Each change is read from a view once and shared by all watchers of its key.
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use state::{KeyValue, KvRef, LeaseId, Revision, View};
 
-use super::index::Tag;
+use super::watcher::WatchSpec;
 
-/// What happened to a key.
+/// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EventKind {
-    /// It was set.
+    /// The key was created or updated.
     Put,
-    /// It was deleted.
+    /// The key was deleted.
     Delete,
 }
 
-/// One change to one key. Its bytes are shared by all who watch it.
+/// One change to one key. All watchers of the key share its bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Which way.
+    /// Put or delete.
     pub kind: EventKind,
-    /// What there is now; of a delete only the key and the revision.
+    /// The new key-value pair. For a delete, only the key and `mod_revision` are set.
     pub kv: KeyValue,
-    /// What was there before, if it was asked for, was there, and is not compacted.
+    /// The previous pair, if it was requested, existed and is not compacted.
     pub prev_kv: Option<KeyValue>,
 }
 
 impl Event {
-    /// The length of this event as etcd's message.
+    /// The encoded size of this event as `mvccpb.Event`.
     pub(super) fn wire_size(&self) -> usize {
         let kind = if self.kind == EventKind::Put { 0 } else { 2 };
         let kv = nested(kv_size(&self.kv));
@@ -37,19 +36,19 @@ impl Event {
     }
 }
 
-/// An event with all that any watcher may ask for.
+/// An event before the filters and the `prev_kv` option of a watcher are applied.
 #[derive(Debug)]
 pub(super) struct Change {
     event: Event,
 }
 
 impl Change {
-    /// Copies a record out of history, and what it replaced if somebody wants that.
+    /// Copies a record, and optionally its previous version, out of history.
     pub(super) fn read(view: &View, record: &KvRef<'_>, with_previous: bool) -> Self {
         let previous = if with_previous { view.previous_of(record) } else { None };
         let value = if record.tombstone { &[][..] } else { record.value };
         let before = previous.as_ref().map_or(&[][..], |previous| previous.value);
-        // One allocation of exactly the bytes needed, whatever they were a part of.
+        // One allocation of the exact size, so that the event keeps no larger buffer alive.
         let mut buffer = BytesMut::with_capacity(record.key.len() + value.len() + before.len());
         buffer.extend_from_slice(record.key);
         buffer.extend_from_slice(value);
@@ -73,24 +72,24 @@ impl Change {
         self.event.kv.mod_revision
     }
 
-    /// What holding on to it costs, roughly.
-    pub(super) fn weight(&self) -> usize {
+    /// The approximate memory use in bytes.
+    pub(super) fn size(&self) -> usize {
         let before = self.event.prev_kv.as_ref().map_or(0, |kv| kv.value.len());
         size_of::<Self>() + self.event.kv.key.len() + self.event.kv.value.len() + before
     }
 
-    fn passes(&self, tag: &Tag) -> bool {
+    fn passes(&self, spec: &WatchSpec) -> bool {
         match self.event.kind {
-            EventKind::Put => !tag.no_put,
-            EventKind::Delete => !tag.no_delete,
+            EventKind::Put => !spec.no_put,
+            EventKind::Delete => !spec.no_delete,
         }
     }
 
-    fn event_for(&self, tag: &Tag) -> Event {
+    fn event_for(&self, spec: &WatchSpec) -> Event {
         Event {
             kind: self.event.kind,
             kv: self.event.kv.clone(),
-            prev_kv: if tag.prev_kv { self.event.prev_kv.clone() } else { None },
+            prev_kv: if spec.prev_kv { self.event.prev_kv.clone() } else { None },
         }
     }
 }
@@ -106,28 +105,28 @@ fn owned(record: &KvRef<'_>, key: Bytes, value: Bytes) -> KeyValue {
     }
 }
 
-/// The changes of one range that go out in one response: one revision live, several in catch-up.
-/// Shared by all who watch that range.
+/// The changes to one key range that form one response: one revision for synced watchers, several
+/// during catch-up. Shared by all watchers of the range.
 #[derive(Debug)]
 pub(super) struct Batch {
-    /// What the response's header says.
+    /// The revision of the response header.
     pub(super) revision: Revision,
     changes: Vec<Arc<Change>>,
-    weight: usize,
+    size: usize,
 }
 
 impl Batch {
     pub(super) fn new(revision: Revision, changes: Vec<Arc<Change>>) -> Self {
-        let weight = changes.iter().map(|change| change.weight()).sum();
-        Self { revision, changes, weight }
+        let size = changes.iter().map(|change| change.size()).sum();
+        Self { revision, changes, size }
     }
 
     pub(super) fn len(&self) -> usize {
         self.changes.len()
     }
 
-    pub(super) fn weight(&self) -> usize {
-        self.weight
+    pub(super) fn size(&self) -> usize {
+        self.size
     }
 
     /// The revision of its oldest change.
@@ -140,21 +139,21 @@ impl Batch {
         self.changes.last().map(|change| change.revision())
     }
 
-    /// The same without what is older than `from`.
+    /// Returns a copy without the changes before `from`.
     pub(super) fn since(&self, from: Revision) -> Self {
         let at = self.changes.partition_point(|change| change.revision() < from);
         Self::new(self.revision, self.changes[at..].to_vec())
     }
 
-    /// Whether the watcher's filters leave any of it.
-    pub(super) fn concerns(&self, tag: &Tag) -> bool {
-        self.changes.iter().any(|change| change.passes(tag))
+    /// Returns true if any change passes the watcher's filters.
+    pub(super) fn matches(&self, spec: &WatchSpec) -> bool {
+        self.changes.iter().any(|change| change.passes(spec))
     }
 
-    /// What the watcher is sent.
-    pub(super) fn events_for(&self, tag: &Tag) -> Vec<Event> {
-        let passing = self.changes.iter().filter(|change| change.passes(tag));
-        passing.map(|change| change.event_for(tag)).collect()
+    /// Returns the events with the watcher's options applied.
+    pub(super) fn events_for(&self, spec: &WatchSpec) -> Vec<Event> {
+        let passing = self.changes.iter().filter(|change| change.passes(spec));
+        passing.map(|change| change.event_for(spec)).collect()
     }
 }
 

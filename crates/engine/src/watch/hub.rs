@@ -1,4 +1,4 @@
-//! The hub: the handle that streams are opened from, and the loop that feeds them.
+//! The handle that opens watch streams, and the loop that dispatches new events to them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,96 +7,76 @@ use parking_lot::Mutex;
 use state::{Revision, View};
 use tokio::sync::watch::Receiver;
 
-use super::queue::{Queue, QueueLimits, Tally};
+use super::queue::{Queue, QueueLimits};
 use super::registry::Registry;
+use super::shared::Shared;
 use super::{Options, Stream};
 
-/// What the hub and its streams share. Lock order: the registry, then a queue.
-pub(super) struct Shared {
-    pub(super) registry: Mutex<Registry>,
-    pub(super) published: Receiver<Arc<View>>,
-    pub(super) options: Options,
-    pub(super) tally: Arc<Tally>,
-}
-
-impl Shared {
-    /// The newest state there is to see.
-    pub(super) fn view(&self) -> Arc<View> {
-        self.published.borrow().clone()
-    }
-
-    /// Its revision.
-    pub(super) fn revision(&self) -> Revision {
-        self.published.borrow().revision()
-    }
-}
-
-/// A handle to one engine's watches. Clones are cheap and equal.
+/// A cheaply cloneable handle to the watches of one engine.
 #[derive(Clone)]
 pub struct Hub {
     shared: Arc<Shared>,
 }
 
-/// What there is to count.
+/// Watch statistics, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Open streams.
     pub streams: usize,
-    /// Watchers on them.
+    /// Watchers on all streams.
     pub watchers: usize,
-    /// Those of them that are behind.
+    /// Unsynced watchers.
     pub slow_watchers: usize,
-    /// Events taken by readers, ever.
+    /// The total number of events taken from streams.
     pub events_sent: u64,
-    /// Events that wait to be taken.
+    /// Events waiting in queues.
     pub pending: u64,
 }
 
 impl Hub {
-    /// A hub, and its loop for somebody to run: it ends when the sender of views is dropped, and
-    /// then every stream ends once it has given out what it holds.
+    /// Returns a hub and its dispatch loop, which the caller must spawn. The loop ends when the
+    /// sender of views is dropped; each stream then ends after its queued responses.
     pub fn new(
         published: Receiver<Arc<View>>,
         options: Options,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let seen = published.borrow().revision();
+        let dispatched = published.borrow().revision();
         let shared = Arc::new(Shared {
-            registry: Mutex::new(Registry::new(seen)),
+            registry: Mutex::new(Registry::new(dispatched)),
             published: published.clone(),
             options,
-            tally: Arc::default(),
+            counters: Arc::default(),
         });
-        (Self { shared: shared.clone() }, run(Closing(shared), published))
+        (Self { shared: shared.clone() }, run(CloseOnDrop(shared), published))
     }
 
-    /// A stream without watchers.
+    /// Opens a stream with no watchers.
     #[must_use]
     pub fn stream(&self) -> Stream {
         let limits = QueueLimits {
             responses: self.shared.options.max_queued_responses,
             bytes: self.shared.options.max_queued_bytes,
         };
-        let queue = Arc::new(Queue::new(limits, self.shared.tally.clone()));
-        let key = self.shared.registry.lock().open(queue.clone());
+        let queue = Arc::new(Queue::new(limits, self.shared.counters.clone()));
+        let key = self.shared.registry.lock().add_stream(queue.clone());
         Stream::new(self.shared.clone(), key, queue)
     }
 
-    /// To be called before a compaction is applied, with the state as it is then. What was written
-    /// before it but not handed out yet is then read from there, so that a watcher that was up to
-    /// date gets it, as in etcd, where events go out with the write. Without this call such a
-    /// watcher is told that it was compacted. Nothing of `view` goes out before it has been
-    /// published.
+    /// Call with the current view before applying a compaction. Events that are not dispatched yet
+    /// are then read from `view`, so synced watchers receive them as in etcd, which sends events
+    /// with the write. Without this call they would be cancelled as compacted. No event of `view`
+    /// is sent before it is published.
     pub fn before_compaction(&self, view: Arc<View>) {
         self.shared.registry.lock().pin(view);
     }
 
-    /// Up to which revision events have been handed out.
+    /// The revision up to which events have been dispatched.
     #[must_use]
     pub fn seen(&self) -> Revision {
-        self.shared.registry.lock().seen()
+        self.shared.registry.lock().dispatched()
     }
 
-    /// The counts of this moment.
+    /// Returns the current statistics.
     #[must_use]
     pub fn counts(&self) -> Counts {
         let registry = self.shared.registry.lock();
@@ -104,28 +84,28 @@ impl Hub {
             streams: registry.streams(),
             watchers: registry.watchers(),
             slow_watchers: registry.slow_watchers(),
-            events_sent: self.shared.tally.sent.load(Ordering::Relaxed),
-            pending: self.shared.tally.pending.load(Ordering::Relaxed),
+            events_sent: self.shared.counters.sent.load(Ordering::Relaxed),
+            pending: self.shared.counters.pending.load(Ordering::Relaxed),
         }
     }
 }
 
-/// However the loop ends, the streams learn of it.
-struct Closing(Arc<Shared>);
+/// Closes all streams when the dispatch loop ends, is cancelled or panics.
+struct CloseOnDrop(Arc<Shared>);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.registry.lock().close();
     }
 }
 
-async fn run(hub: Closing, mut published: Receiver<Arc<View>>) {
+async fn run(hub: CloseOnDrop, mut published: Receiver<Arc<View>>) {
     loop {
         let view = published.borrow_and_update().clone();
         while !hub.0.registry.lock().advance(&view) {
             tokio::task::yield_now().await;
         }
-        // A view kept while nothing happens would keep its history alive.
+        // Holding the view while idle would keep its history in memory.
         drop(view);
         if published.changed().await.is_err() {
             return;

@@ -1,6 +1,5 @@
-//! Key ranges with a number each: which of them hold this key? A treap ordered by where a range
-//! begins, whose nodes know the range below them that reaches furthest. Nothing here knows what a
-//! watcher is.
+//! An interval tree that finds the key ranges containing a key. It is a treap ordered by range
+//! start, in which each node points to the range of its subtree that ends last.
 
 use std::cmp::Ordering;
 
@@ -13,25 +12,25 @@ const NONE: u32 = u32::MAX;
 struct Node {
     range: KeyRange,
     number: u32,
-    weight: u32,
+    priority: u32,
     left: u32,
     right: u32,
     /// The node at or below this one whose range ends last.
     furthest: u32,
 }
 
-/// A set of ranges, each at most once.
+/// A map from distinct key ranges to numbers.
 #[derive(Debug)]
-pub(super) struct Intervals {
+pub(super) struct IntervalTree {
     nodes: Vec<Node>,
     free: Vec<u32>,
     root: u32,
-    dice: u32,
+    rng: u32,
 }
 
-impl Default for Intervals {
+impl Default for IntervalTree {
     fn default() -> Self {
-        Self { nodes: Vec::new(), free: Vec::new(), root: NONE, dice: 0x9E37_79B9 }
+        Self { nodes: Vec::new(), free: Vec::new(), root: NONE, rng: 0x9E37_79B9 }
     }
 }
 
@@ -39,7 +38,7 @@ fn by_start(a: &KeyRange, b: &KeyRange) -> Ordering {
     a.key.cmp(&b.key).then_with(|| a.range_end.cmp(&b.range_end))
 }
 
-impl Intervals {
+impl IntervalTree {
     /// The number of exactly this range.
     pub(super) fn find(&self, range: &KeyRange) -> Option<u32> {
         let mut at = self.root;
@@ -56,8 +55,8 @@ impl Intervals {
 
     /// Adds a range that is not there yet.
     pub(super) fn insert(&mut self, range: KeyRange, number: u32) {
-        let weight = self.roll();
-        let node = Node { range, number, weight, left: NONE, right: NONE, furthest: NONE };
+        let priority = self.next_priority();
+        let node = Node { range, number, priority, left: NONE, right: NONE, furthest: NONE };
         let new = if let Some(free) = self.free.pop() {
             self.nodes[free as usize] = node;
             free
@@ -72,17 +71,17 @@ impl Intervals {
         self.root = self.join(left, right);
     }
 
-    /// Takes a range out; nothing happens if it is not there.
+    /// Removes a range if it is present.
     pub(super) fn remove(&mut self, range: &KeyRange) {
         self.root = self.remove_below(self.root, range);
     }
 
     /// Calls `hit` with the number of every range that holds `key`.
-    pub(super) fn holding(&self, key: &[u8], hit: &mut impl FnMut(u32)) {
-        self.holding_below(self.root, key, hit);
+    pub(super) fn containing(&self, key: &[u8], hit: &mut impl FnMut(u32)) {
+        self.containing_below(self.root, key, hit);
     }
 
-    fn holding_below(&self, at: u32, key: &[u8], hit: &mut impl FnMut(u32)) {
+    fn containing_below(&self, at: u32, key: &[u8], hit: &mut impl FnMut(u32)) {
         if at == NONE {
             return;
         }
@@ -90,16 +89,16 @@ impl Intervals {
         if !self.reaches(node.furthest, key) {
             return;
         }
-        self.holding_below(node.left, key, hit);
+        self.containing_below(node.left, key, hit);
         if *node.range.key <= *key {
             if self.reaches(at, key) {
                 hit(node.number);
             }
-            self.holding_below(node.right, key, hit);
+            self.containing_below(node.right, key, hit);
         }
     }
 
-    /// Whether the range ends above `key`.
+    /// Returns true if the range of node `at` ends after `key`.
     fn reaches(&self, at: u32, key: &[u8]) -> bool {
         let range = &self.nodes[at as usize].range;
         range.is_open() || *key < *range.range_end
@@ -114,17 +113,17 @@ impl Intervals {
             Ordering::Less => self.nodes[at as usize].left = self.remove_below(left, range),
             Ordering::Greater => self.nodes[at as usize].right = self.remove_below(right, range),
             Ordering::Equal => {
-                // The bytes of a range that is gone must not stay until its place is used again.
+                // Free the key bytes now instead of when the node is reused.
                 self.nodes[at as usize].range = KeyRange::point(Bytes::new());
                 self.free.push(at);
                 return self.join(left, right);
             }
         }
-        self.measure(at);
+        self.update_furthest(at);
         at
     }
 
-    /// Everything before `range`, and the rest.
+    /// Splits a subtree into the ranges before `range` and the rest.
     fn split(&mut self, at: u32, range: &KeyRange) -> (u32, u32) {
         if at == NONE {
             return (NONE, NONE);
@@ -138,11 +137,11 @@ impl Intervals {
             self.nodes[at as usize].left = right;
             (left, at)
         };
-        self.measure(at);
+        self.update_furthest(at);
         halves
     }
 
-    /// One tree out of two, all of `left` standing before all of `right`.
+    /// Merges two subtrees. All ranges of `left` must sort before those of `right`.
     fn join(&mut self, left: u32, right: u32) -> u32 {
         if left == NONE {
             return right;
@@ -150,7 +149,7 @@ impl Intervals {
         if right == NONE {
             return left;
         }
-        let top = if self.nodes[left as usize].weight >= self.nodes[right as usize].weight {
+        let top = if self.nodes[left as usize].priority >= self.nodes[right as usize].priority {
             let below = self.join(self.nodes[left as usize].right, right);
             self.nodes[left as usize].right = below;
             left
@@ -159,11 +158,11 @@ impl Intervals {
             self.nodes[right as usize].left = below;
             right
         };
-        self.measure(top);
+        self.update_furthest(top);
         top
     }
 
-    fn measure(&mut self, at: u32) {
+    fn update_furthest(&mut self, at: u32) {
         let mut furthest = at;
         for child in [self.nodes[at as usize].left, self.nodes[at as usize].right] {
             if child != NONE {
@@ -181,12 +180,13 @@ impl Intervals {
         !b.is_open() && (a.is_open() || a.range_end > b.range_end)
     }
 
-    /// Heap weights: any well-mixed sequence will do, and this one needs no seed.
-    fn roll(&mut self) -> u32 {
-        self.dice ^= self.dice << 13;
-        self.dice ^= self.dice >> 17;
-        self.dice ^= self.dice << 5;
-        self.dice
+    /// Returns the next heap priority (xorshift32). Any well-mixed sequence works, so the seed is
+    /// fixed.
+    fn next_priority(&mut self) -> u32 {
+        self.rng ^= self.rng << 13;
+        self.rng ^= self.rng >> 17;
+        self.rng ^= self.rng << 5;
+        self.rng
     }
 }
 
@@ -203,36 +203,36 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn agrees_with_asking_every_range(
+        fn matches_a_linear_search(
             steps in prop::collection::vec((any::<bool>(), 1..30_u8, 0..30_u8), 1..200)
         ) {
-            let mut tree = Intervals::default();
-            let mut plain: Vec<(KeyRange, u32)> = Vec::new();
+            let mut tree = IntervalTree::default();
+            let mut model: Vec<(KeyRange, u32)> = Vec::new();
             for (number, (add, start, end)) in steps.into_iter().enumerate() {
                 let range = range(start, end);
-                let known = plain.iter().position(|(r, _)| *r == range);
-                prop_assert_eq!(tree.find(&range), known.map(|at| plain[at].1));
+                let known = model.iter().position(|(r, _)| *r == range);
+                prop_assert_eq!(tree.find(&range), known.map(|at| model[at].1));
                 match (add, known) {
                     (true, None) => {
                         tree.insert(range.clone(), number as u32);
-                        plain.push((range, number as u32));
+                        model.push((range, number as u32));
                     }
                     (false, Some(at)) => {
                         tree.remove(&range);
-                        plain.swap_remove(at);
+                        model.swap_remove(at);
                     }
                     _ => {}
                 }
                 let key = [start];
                 let mut found = Vec::new();
-                tree.holding(&key, &mut |number| found.push(number));
-                let mut wanted: Vec<u32> =
-                    plain.iter().filter(|(r, _)| r.contains(&key)).map(|(_, n)| *n).collect();
+                tree.containing(&key, &mut |number| found.push(number));
+                let mut expected: Vec<u32> =
+                    model.iter().filter(|(r, _)| r.contains(&key)).map(|(_, n)| *n).collect();
                 found.sort_unstable();
-                wanted.sort_unstable();
-                prop_assert_eq!(found, wanted);
+                expected.sort_unstable();
+                prop_assert_eq!(found, expected);
             }
-            prop_assert_eq!(tree.nodes.len() - tree.free.len(), plain.len());
+            prop_assert_eq!(tree.nodes.len() - tree.free.len(), model.len());
         }
     }
 }

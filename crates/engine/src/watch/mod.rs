@@ -1,48 +1,50 @@
-//! The watch hub: live events from each published view, history for whoever is behind.
+//! Watches: live events from each published view, and catch-up from history.
 //!
-//! The hub reads a view's new revisions once and hands them to the streams whose watchers are up to
-//! date; it never waits for a reader. A watcher that starts in the past, or whose stream's queue is
-//! full, is *behind*: its stream reads history for it, at its reader's pace, until it has caught
-//! up. Memory a stream can hold is bounded; nobody is dropped for being slow; only compaction ends
-//! a watcher that did not ask for it.
+//! The hub reads the new revisions of a view once and queues their events for *synced* watchers; it
+//! never waits for a client. A watcher that starts in the past, or whose stream's queue is full, is
+//! *unsynced*: its stream reads history for it, at the client's pace, until it has caught up. The
+//! memory of a stream is bounded. A watcher is never cancelled for being slow, only when its next
+//! revision is compacted.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use state::{KeyRange, Revision};
 
-mod behind;
 mod change;
 mod hub;
 mod index;
 mod intervals;
 mod queue;
 mod registry;
+mod shared;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod unsynced;
+mod watcher;
 
 pub use change::{Event, EventKind};
 pub use hub::{Counts, Hub};
 pub use stream::Stream;
 
-/// The watch id of what concerns no watcher, or all of a stream's.
+/// The watch id of a response that concerns no watcher, or all watchers of a stream.
 pub const NO_WATCH: i64 = -1;
 
-/// What bounds watching, and how often a quiet watcher hears something.
+/// The limits and the progress interval of watch streams.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How often a quiet watcher that asked for it is told the revision; each stream adds up to 10
-    /// % at random.
+    /// The interval of progress notifications for idle watchers with `progress_notify`. Each stream
+    /// adds up to 10 % of jitter.
     pub progress_interval: Duration,
-    /// A response of this size is cut, if its watcher allows; and about so much history is read at
-    /// once.
+    /// The size at which a response is fragmented if the watcher allows it, and the approximate
+    /// amount of history read at once.
     pub max_response_bytes: usize,
     /// More watchers on one stream are refused.
     pub max_watchers_per_stream: usize,
-    /// So many responses with new events may wait in a stream's queue.
+    /// The maximum number of live responses in a stream's queue.
     pub max_queued_responses: usize,
-    /// So many bytes of new events may wait in a stream's queue.
+    /// The maximum size of the live events in a stream's queue.
     pub max_queued_bytes: usize,
 }
 
@@ -61,41 +63,41 @@ impl Default for Options {
 /// See etcd's `WatchCreateRequest`.
 #[derive(Clone, Debug, Default)]
 pub struct Create {
-    /// Which keys. An empty key is the smallest one.
+    /// The keys to watch. An empty key means the smallest key.
     pub range: KeyRange,
     /// The first revision wanted; 0 is the next one.
     pub start_revision: Revision,
-    /// The watcher's name on its stream; 0 leaves the choice to us.
+    /// The watcher's id on its stream; 0 assigns a free one.
     pub watch_id: i64,
-    /// Send what was there before, too.
+    /// Include the previous key-value pair in events.
     pub prev_kv: bool,
-    /// Tell the revision now and then while nothing happens.
+    /// Send periodic progress notifications while there are no events.
     pub progress_notify: bool,
-    /// Leave puts out.
+    /// Filter out puts.
     pub no_put: bool,
-    /// Leave deletes out.
+    /// Filter out deletes.
     pub no_delete: bool,
-    /// Cut responses that are too large.
+    /// Split large responses into fragments.
     pub fragment: bool,
 }
 
 /// See etcd's `WatchResponse`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Response {
-    /// Which watcher; [`NO_WATCH`] if none or all.
+    /// The watcher's id, or [`NO_WATCH`].
     pub watch_id: i64,
-    /// The header's revision; 0 is a header without one.
+    /// The revision of the response header; 0 if it has none.
     pub revision: Revision,
-    /// The answer to a create.
+    /// This is the response to a create request.
     pub created: bool,
-    /// The watcher's end.
+    /// The watcher was cancelled.
     pub canceled: bool,
-    /// Not 0: the watcher ended because its next revision was compacted, and this one can still be
-    /// read.
+    /// If not 0, the watcher was cancelled by a compaction, and this is the oldest readable
+    /// revision.
     pub compact_revision: Revision,
-    /// Why it ended, where there is something to say.
+    /// The reason for the cancellation; may be empty.
     pub cancel_reason: Cow<'static, str>,
-    /// More of the same response follows at once.
+    /// The next response continues this one.
     pub fragment: bool,
     /// In revision order.
     pub events: Vec<Event>,

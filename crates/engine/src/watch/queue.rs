@@ -1,55 +1,48 @@
-//! What waits to be taken by one stream's reader, in the order in which it will be sent. The hub
-//! and the stream share it; each holds its lock for a few instructions at a time.
+//! The ordered queue of the responses of one stream. The hub and the stream share it, and hold its
+//! lock only briefly.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use state::KeyRange;
+
 use tokio::sync::Notify;
 
 use super::Response;
 use super::change::Batch;
-use super::index::{Member, Tag};
+use super::watcher::{UnsyncedWatcher, WatchSpec};
 
-/// Counts over all streams.
+/// Event counts over all streams.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
-    /// Events that readers took.
+pub(super) struct EventCounters {
+    /// Events taken from streams.
     pub(super) sent: AtomicU64,
     /// Events that wait in queues.
     pub(super) pending: AtomicU64,
 }
 
-/// One thing to send.
+/// A queued response.
 #[derive(Debug)]
 pub(super) enum Item {
-    /// Events that just happened.
-    Live(Tag, Arc<Batch>),
+    /// Events dispatched by the hub.
+    Live(WatchSpec, Arc<Batch>),
     /// Events read from history.
-    Past(Tag, Arc<Batch>),
-    /// Anything without events.
-    Notice(Box<Response>),
+    History(WatchSpec, Arc<Batch>),
+    /// A response without events: created, cancelled or progress.
+    Control(Box<Response>),
 }
 
 impl Item {
     fn batch(&self) -> Option<&Batch> {
         match self {
-            Self::Live(_, batch) | Self::Past(_, batch) => Some(batch),
-            Self::Notice(_) => None,
+            Self::Live(_, batch) | Self::History(_, batch) => Some(batch),
+            Self::Control(_) => None,
         }
     }
 }
 
-/// A watcher that is not up to date: its `from` is the first revision it has not been given.
-#[derive(Debug)]
-pub(super) struct Straggler {
-    pub(super) member: Member,
-    pub(super) range: KeyRange,
-}
-
-/// How much of what is new one stream may leave untaken.
+/// The limits on the live responses in one queue.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QueueLimits {
     pub(super) responses: usize,
@@ -57,85 +50,87 @@ pub(super) struct QueueLimits {
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct QueueState {
     items: VecDeque<Item>,
     live: usize,
-    live_weight: usize,
-    stragglers: Vec<Straggler>,
+    live_bytes: usize,
+    newly_unsynced: Vec<UnsyncedWatcher>,
     closed: bool,
 }
 
-/// The queue of one stream.
 #[derive(Debug)]
 pub(super) struct Queue {
-    waiting: Mutex<Waiting>,
+    state: Mutex<QueueState>,
     wake: Notify,
     limits: QueueLimits,
-    tally: Arc<Tally>,
+    counters: Arc<EventCounters>,
 }
 
-/// What a look into the queue gave.
+/// The result of [`Queue::take`].
 #[derive(Debug)]
 pub(super) struct Taken {
     pub(super) item: Option<Item>,
-    /// Watchers that the hub gave up feeding since the last look.
-    pub(super) stragglers: Vec<Straggler>,
+    /// Watchers that became unsynced since the last call.
+    pub(super) newly_unsynced: Vec<UnsyncedWatcher>,
     pub(super) closed: bool,
 }
 
 impl Queue {
-    pub(super) fn new(limits: QueueLimits, tally: Arc<Tally>) -> Self {
-        Self { waiting: Mutex::default(), wake: Notify::new(), limits, tally }
+    pub(super) fn new(limits: QueueLimits, counters: Arc<EventCounters>) -> Self {
+        Self { state: Mutex::default(), wake: Notify::new(), limits, counters }
     }
 
-    /// The hub's delivery, under one hold of the lock: `fill` asks what fits, and turns what does
-    /// not into stragglers.
-    pub(super) fn deliver(&self, mut fill: impl FnMut(&mut Room<'_>)) {
-        let mut waiting = self.waiting.lock();
-        let mut room = Room { waiting: &mut waiting, limits: self.limits, events: 0 };
-        fill(&mut room);
-        self.tally.pending.fetch_add(room.events, Ordering::Relaxed);
-        drop(waiting);
+    /// Runs `fill` under the lock and wakes the stream. `fill` pushes the batches that fit and
+    /// marks the watchers of the others as unsynced.
+    pub(super) fn deliver(&self, mut fill: impl FnMut(&mut Delivery<'_>)) {
+        let mut state = self.state.lock();
+        let mut delivery = Delivery { state: &mut state, limits: self.limits, events: 0 };
+        fill(&mut delivery);
+        self.counters.pending.fetch_add(delivery.events, Ordering::Relaxed);
+        drop(state);
         self.wake.notify_one();
     }
 
-    /// The stream's own additions; bounded by how it makes them.
+    /// Adds a response of the stream itself. No limit applies here: the stream bounds these.
     pub(super) fn push(&self, item: Item) {
         let events = item.batch().map_or(0, Batch::len);
-        self.tally.pending.fetch_add(events as u64, Ordering::Relaxed);
-        self.waiting.lock().items.push_back(item);
+        self.counters.pending.fetch_add(events as u64, Ordering::Relaxed);
+        self.state.lock().items.push_back(item);
     }
 
-    /// The next thing to send, and what else there is to know.
+    /// Takes the next response and the newly unsynced watchers.
     pub(super) fn take(&self) -> Taken {
-        let mut waiting = self.waiting.lock();
-        let item = waiting.items.pop_front();
+        let mut state = self.state.lock();
+        let item = state.items.pop_front();
         if let Some(Item::Live(_, batch)) = &item {
-            waiting.live -= 1;
-            waiting.live_weight -= batch.weight();
+            state.live -= 1;
+            state.live_bytes -= batch.size();
         }
         if let Some(batch) = item.as_ref().and_then(Item::batch) {
-            self.tally.pending.fetch_sub(batch.len() as u64, Ordering::Relaxed);
+            self.counters.pending.fetch_sub(batch.len() as u64, Ordering::Relaxed);
         }
-        Taken { item, stragglers: std::mem::take(&mut waiting.stragglers), closed: waiting.closed }
+        Taken {
+            item,
+            newly_unsynced: std::mem::take(&mut state.newly_unsynced),
+            closed: state.closed,
+        }
     }
 
-    /// The stragglers alone.
-    pub(super) fn take_stragglers(&self) -> Vec<Straggler> {
-        std::mem::take(&mut self.waiting.lock().stragglers)
+    pub(super) fn take_unsynced(&self) -> Vec<UnsyncedWatcher> {
+        std::mem::take(&mut self.state.lock().newly_unsynced)
     }
 
     pub(super) fn wake(&self) {
         self.wake.notify_one();
     }
 
-    /// Nothing new will come.
+    /// Tells the stream that the hub has stopped.
     pub(super) fn close(&self) {
-        self.waiting.lock().closed = true;
+        self.state.lock().closed = true;
         self.wake.notify_one();
     }
 
-    /// Until something changed. May return early.
+    /// Waits for a change. May wake spuriously.
     pub(super) async fn changed(&self) {
         self.wake.notified().await;
     }
@@ -143,37 +138,37 @@ impl Queue {
 
 impl Drop for Queue {
     fn drop(&mut self) {
-        let items = &self.waiting.get_mut().items;
+        let items = &self.state.get_mut().items;
         let events: usize = items.iter().filter_map(Item::batch).map(Batch::len).sum();
-        self.tally.pending.fetch_sub(events as u64, Ordering::Relaxed);
+        self.counters.pending.fetch_sub(events as u64, Ordering::Relaxed);
     }
 }
 
-/// A queue held open for the hub's delivery.
-pub(super) struct Room<'a> {
-    waiting: &'a mut Waiting,
+/// A locked queue during [`Queue::deliver`].
+pub(super) struct Delivery<'a> {
+    state: &'a mut QueueState,
     limits: QueueLimits,
     events: u64,
 }
 
-impl Room<'_> {
-    /// Whether there is room for these events. An empty queue has room for anything.
+impl Delivery<'_> {
+    /// Returns true if the batch is within the limits. The first live batch always fits.
     pub(super) fn fits(&self, batch: &Batch) -> bool {
-        self.waiting.live == 0
-            || (self.waiting.live < self.limits.responses
-                && self.waiting.live_weight + batch.weight() <= self.limits.bytes)
+        self.state.live == 0
+            || (self.state.live < self.limits.responses
+                && self.state.live_bytes + batch.size() <= self.limits.bytes)
     }
 
-    /// Adds events; only after [`Self::fits`].
-    pub(super) fn push(&mut self, tag: Tag, batch: Arc<Batch>) {
-        self.waiting.live += 1;
-        self.waiting.live_weight += batch.weight();
+    /// Adds a batch for which [`Self::fits`] returned true.
+    pub(super) fn push(&mut self, spec: WatchSpec, batch: Arc<Batch>) {
+        self.state.live += 1;
+        self.state.live_bytes += batch.size();
         self.events += batch.len() as u64;
-        self.waiting.items.push_back(Item::Live(tag, batch));
+        self.state.items.push_back(Item::Live(spec, batch));
     }
 
-    /// Leaves a watcher to its stream: it has to read history.
-    pub(super) fn give_up(&mut self, straggler: Straggler) {
-        self.waiting.stragglers.push(straggler);
+    /// Hands a watcher over to its stream for catch-up.
+    pub(super) fn push_unsynced(&mut self, unsynced: UnsyncedWatcher) {
+        self.state.newly_unsynced.push(unsynced);
     }
 }

@@ -1,6 +1,5 @@
-//! All streams and watchers of one engine, behind the hub's one lock: who is up to date, and how a
-//! new view's revisions reach them. Never waits, never reads more history than the newest
-//! revisions.
+//! Tracks all streams and watchers and dispatches new revisions to the synced watchers. Runs under
+//! the hub's lock, so it never waits and reads only the newest revisions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,76 +8,77 @@ use slab::Slab;
 use state::{KeyRange, Revision, View};
 
 use super::change::Batch;
-use super::index::{Index, Member, Place, Slot, Tag};
-use super::queue::{Queue, Straggler};
+use super::entry::{UnsyncedWatcher, WatchSpec, Watcher, WatcherHandle};
+use super::index::{Index, IndexPosition};
+use super::queue::Queue;
 
-/// After so much of any of these the hub lets go of the lock and of its thread.
+/// The work after which the hub releases the lock and yields.
 const REVISIONS_AT_ONCE: usize = 512;
-const PARCELS_AT_ONCE: usize = 16_384;
+const RESPONSES_AT_ONCE: usize = 16_384;
 const BYTES_AT_ONCE: usize = 8 << 20;
-/// Views kept for what compactions will take from the next.
+/// The limit on views pinned before compactions.
 const MAX_PINNED: usize = 8;
 
 #[derive(Debug)]
-struct Watcher {
-    member: Member,
+struct Registration {
+    watcher: Watcher,
     range: KeyRange,
-    /// Where the index has it; nowhere while it is behind.
-    place: Option<Place>,
+    /// `None` while the watcher is unsynced.
+    position: Option<IndexPosition>,
 }
 
 /// A response on its way to a stream's queue.
 #[derive(Debug)]
-struct Parcel {
-    slot: Slot,
-    tag: Tag,
+struct PendingResponse {
+    handle: WatcherHandle,
+    spec: WatchSpec,
     batch: Arc<Batch>,
 }
 
 #[derive(Debug)]
-struct Feed {
+struct StreamEntry {
     queue: Arc<Queue>,
-    outbox: Vec<Parcel>,
+    outbox: Vec<PendingResponse>,
 }
 
-/// See the module.
+/// The streams and watchers of one engine, and the index of the synced watchers.
 pub(super) struct Registry {
     index: Index,
-    watchers: Slab<Watcher>,
-    feeds: Slab<Feed>,
-    /// Everything up to here has been handed to the queues of whoever was up to date.
-    seen: Revision,
+    watchers: Slab<Registration>,
+    streams: Slab<StreamEntry>,
+    /// Events up to this revision have been queued for all synced watchers.
+    dispatched: Revision,
     synced: usize,
-    /// Feeds with something in their outbox.
-    laden: Vec<usize>,
-    /// What was to be seen before a compaction that the hub has not come to.
+    /// Streams with a non-empty outbox.
+    to_flush: Vec<usize>,
+    /// Views from just before compactions, whose events are not all dispatched yet.
     pinned: VecDeque<Arc<View>>,
-    /// Streams to wake when `seen` has moved.
+    /// Streams to wake when `dispatched` has moved.
     waiting: Vec<usize>,
     closed: bool,
 }
 
 impl Registry {
-    pub(super) fn new(seen: Revision) -> Self {
+    pub(super) fn new(dispatched: Revision) -> Self {
         Self {
             index: Index::default(),
             watchers: Slab::new(),
-            feeds: Slab::new(),
-            seen,
+            streams: Slab::new(),
+            dispatched,
             synced: 0,
-            laden: Vec::new(),
+            to_flush: Vec::new(),
             pinned: VecDeque::new(),
             waiting: Vec::new(),
             closed: false,
         }
     }
 
-    pub(super) fn seen(&self) -> Revision {
-        self.seen
+    pub(super) fn dispatched(&self) -> Revision {
+        self.dispatched
     }
 
     pub(super) fn streams(&self) -> usize {
-        self.feeds.len()
+        self.streams.len()
     }
 
     pub(super) fn watchers(&self) -> usize {
@@ -89,82 +89,81 @@ impl Registry {
         self.watchers.len() - self.synced
     }
 
-    /// Adds a stream.
-    pub(super) fn open(&mut self, queue: Arc<Queue>) -> usize {
+    /// Registers a stream and returns its key.
+    pub(super) fn add_stream(&mut self, queue: Arc<Queue>) -> usize {
         if self.closed {
             queue.close();
         }
-        self.feeds.insert(Feed { queue, outbox: Vec::new() })
+        self.streams.insert(StreamEntry { queue, outbox: Vec::new() })
     }
 
-    /// Forgets a stream; its watchers have left before.
-    pub(super) fn shut(&mut self, stream: usize) {
+    /// Removes a stream. Its watchers must already be removed.
+    pub(super) fn remove_stream(&mut self, stream: usize) {
         self.waiting.retain(|waiting| *waiting != stream);
-        self.feeds.remove(stream);
+        self.streams.remove(stream);
     }
 
-    /// The engine stopped.
+    /// Closes all streams, because the engine has stopped.
     pub(super) fn close(&mut self) {
         self.closed = true;
-        for (_, feed) in &self.feeds {
-            feed.queue.close();
+        for (_, stream) in &self.streams {
+            stream.queue.close();
         }
     }
 
-    /// Makes a watcher, behind until it joins. Nothing before `from` will reach it.
-    pub(super) fn admit(
+    /// Registers an unsynced watcher that starts at revision `from`.
+    pub(super) fn add_watcher(
         &mut self,
         stream: usize,
-        tag: Tag,
+        spec: WatchSpec,
         range: KeyRange,
         from: Revision,
-    ) -> Member {
-        let slot = Slot(self.watchers.vacant_key());
-        let member = Member { slot, stream, tag, from };
-        self.watchers.insert(Watcher { member, range, place: None });
-        member
+    ) -> Watcher {
+        let handle = WatcherHandle(self.watchers.vacant_key());
+        let watcher = Watcher { handle, stream, spec, from };
+        self.watchers.insert(Registration { watcher, range, position: None });
+        watcher
     }
 
-    /// Puts a watcher that has everything before `from` among those that are up to date. Refused if
-    /// the hub has passed that point already: what it would have been given then is history now.
+    /// Marks a watcher that has all events before `from` as synced. Returns false if the hub has
+    /// already dispatched `from`, which the watcher must then read from history.
     #[must_use]
-    pub(super) fn join(&mut self, slot: Slot, from: Revision) -> bool {
-        if from <= self.seen {
+    pub(super) fn try_sync(&mut self, handle: WatcherHandle, from: Revision) -> bool {
+        if from <= self.dispatched {
             return false;
         }
-        let watcher = &mut self.watchers[slot.0];
-        assert!(watcher.place.is_none(), "a watcher joins once");
-        watcher.member.from = from;
-        watcher.place = Some(self.index.insert(&watcher.range, watcher.member));
+        let entry = &mut self.watchers[handle.0];
+        assert!(entry.position.is_none(), "the watcher is already synced");
+        entry.watcher.from = from;
+        entry.position = Some(self.index.insert(&entry.range, entry.watcher));
         self.synced += 1;
         true
     }
 
-    /// Ends a watcher.
-    pub(super) fn leave(&mut self, slot: Slot) {
-        self.detach(slot);
-        self.watchers.remove(slot.0);
+    pub(super) fn remove_watcher(&mut self, handle: WatcherHandle) {
+        self.detach(handle);
+        self.watchers.remove(handle.0);
     }
 
-    pub(super) fn range(&self, slot: Slot) -> &KeyRange {
-        &self.watchers[slot.0].range
+    pub(super) fn range(&self, handle: WatcherHandle) -> &KeyRange {
+        &self.watchers[handle.0].range
     }
 
-    pub(super) fn is_synced(&self, slot: Slot) -> bool {
-        self.watchers[slot.0].place.is_some()
+    pub(super) fn is_synced(&self, handle: WatcherHandle) -> bool {
+        self.watchers[handle.0].position.is_some()
     }
 
-    /// Wakes the stream when `seen` has moved.
-    pub(super) fn wait(&mut self, stream: usize) {
+    /// Wakes the stream when `dispatched` has moved.
+    pub(super) fn wake_on_dispatch(&mut self, stream: usize) {
         if !self.waiting.contains(&stream) {
             self.waiting.push(stream);
         }
     }
 
-    /// Keeps a view from which to hand out what a compaction is about to take from the next one.
-    /// With too many of them the oldest goes, and who needed it is told that it was compacted.
+    /// Keeps a view to dispatch events that a compaction is about to remove. At the limit the
+    /// oldest view is dropped, and watchers that needed it are cancelled as compacted.
     pub(super) fn pin(&mut self, view: Arc<View>) {
-        if view.revision() > self.seen {
+        if view.revision() > self.dispatched {
             if self.pinned.len() == MAX_PINNED {
                 self.pinned.pop_front();
             }
@@ -172,9 +171,9 @@ impl Registry {
         }
     }
 
-    /// Hands the published view's new revisions out, or a piece of them. Says whether that was all.
+    /// Dispatches a bounded number of new revisions. Returns true if none are left.
     pub(super) fn advance(&mut self, published: &View) -> bool {
-        // Never from a view that is ahead of the published one: nobody may see that yet.
+        // A pinned view that is ahead of the published one must not become visible yet.
         let due = |pinned: &&Arc<View>| pinned.revision() <= published.revision();
         if let Some(pinned) = self.pinned.front().filter(due).cloned() {
             if self.advance_to(&pinned) {
@@ -186,36 +185,36 @@ impl Registry {
     }
 
     fn advance_to(&mut self, view: &View) -> bool {
-        if view.revision() > self.seen {
+        if view.revision() > self.dispatched {
             if self.index.is_empty() {
-                self.seen = view.revision();
+                self.dispatched = view.revision();
             } else {
-                self.leave_behind_compaction(view);
-                self.seen = self.gather(view);
-                self.send_out();
+                self.unsync_compacted(view);
+                self.dispatched = self.fill_outboxes(view);
+                self.flush_outboxes();
             }
         }
-        let done = self.seen >= view.revision();
+        let done = self.dispatched >= view.revision();
         if done {
             for stream in self.waiting.drain(..) {
-                self.feeds[stream].queue.wake();
+                self.streams[stream].queue.wake();
             }
         }
         done
     }
 
-    /// Fills the outboxes; the revision up to which it came.
-    fn gather(&mut self, view: &View) -> Revision {
-        let (mut revisions, mut parcels, mut bytes) = (0, 0, 0);
-        let from = self.seen.next().max(view.compact_revision());
+    /// Fills the outboxes and returns the last revision covered.
+    fn fill_outboxes(&mut self, view: &View) -> Revision {
+        let (mut revisions, mut responses, mut bytes) = (0, 0, 0);
+        let from = self.dispatched.next().max(view.compact_revision());
         let mut current = Revision(from.0 - 1);
-        let events = view.events(from).expect("it begins where history does");
+        let events = view.events(from).expect("the start revision is not compacted");
         for record in events {
             if record.mod_revision != current {
-                parcels += self.address(current);
+                responses += self.route_revision(current);
                 revisions += 1;
                 if revisions > REVISIONS_AT_ONCE
-                    || parcels >= PARCELS_AT_ONCE
+                    || responses >= RESPONSES_AT_ONCE
                     || bytes >= BYTES_AT_ONCE
                 {
                     return current;
@@ -223,86 +222,92 @@ impl Registry {
                 assert!(record.mod_revision > current, "history is in revision order");
                 current = record.mod_revision;
             }
-            bytes += self.index.collect(view, &record).weight;
+            bytes += self.index.collect(view, &record).size;
         }
-        self.address(current);
+        self.route_revision(current);
         view.revision()
     }
 
-    /// One revision's events, to the outboxes of who watches them.
-    fn address(&mut self, revision: Revision) -> usize {
-        let mut parcels = 0;
-        let (feeds, laden) = (&mut self.feeds, &mut self.laden);
-        self.index.hand_out(revision, |batch, members| {
-            for member in members {
-                if member.from > revision || !batch.concerns(&member.tag) {
+    /// Moves the events of one revision to the outboxes. Returns the number of responses.
+    fn route_revision(&mut self, revision: Revision) -> usize {
+        let mut responses = 0;
+        let (streams, to_flush) = (&mut self.streams, &mut self.to_flush);
+        self.index.drain_batches(revision, |batch, watchers| {
+            for watcher in watchers {
+                if watcher.from > revision || !batch.matches(&watcher.spec) {
                     continue;
                 }
-                let outbox = &mut feeds[member.stream].outbox;
+                let outbox = &mut streams[watcher.stream].outbox;
                 if outbox.is_empty() {
-                    laden.push(member.stream);
+                    to_flush.push(watcher.stream);
                 }
-                outbox.push(Parcel { slot: member.slot, tag: member.tag, batch: batch.clone() });
-                parcels += 1;
+                outbox.push(PendingResponse {
+                    handle: watcher.handle,
+                    spec: watcher.spec,
+                    batch: batch.clone(),
+                });
+                responses += 1;
             }
         });
-        parcels
+        responses
     }
 
-    /// Outboxes to queues. A watcher whose events find no room falls behind, from that revision on.
-    fn send_out(&mut self) {
-        for stream in std::mem::take(&mut self.laden) {
-            let mut outbox = std::mem::take(&mut self.feeds[stream].outbox);
-            let queue = self.feeds[stream].queue.clone();
-            queue.deliver(|room| {
-                for parcel in outbox.drain(..) {
-                    if !self.is_synced(parcel.slot) {
+    /// Moves the outboxes to the queues. A watcher whose batch does not fit becomes unsynced at
+    /// that revision.
+    fn flush_outboxes(&mut self) {
+        for stream in std::mem::take(&mut self.to_flush) {
+            let mut outbox = std::mem::take(&mut self.streams[stream].outbox);
+            let queue = self.streams[stream].queue.clone();
+            queue.deliver(|delivery| {
+                for response in outbox.drain(..) {
+                    if !self.is_synced(response.handle) {
                         continue;
                     }
-                    if room.fits(&parcel.batch) {
-                        room.push(parcel.tag, parcel.batch);
+                    if delivery.fits(&response.batch) {
+                        delivery.push(response.spec, response.batch);
                     } else {
-                        room.give_up(self.fall_behind(parcel.slot, parcel.batch.revision));
+                        delivery
+                            .push_unsynced(self.unsync(response.handle, response.batch.revision));
                     }
                 }
             });
-            self.feeds[stream].outbox = outbox;
+            self.streams[stream].outbox = outbox;
         }
     }
 
-    /// The hub was overtaken by a compaction: history may lack what it has not handed out yet, so
-    /// the watchers have to be told.
-    fn leave_behind_compaction(&mut self, view: &View) {
-        let next = self.seen.next();
+    /// Handles a compaction that overtook the hub. Undispatched events may be gone, so the affected
+    /// watchers become unsynced and their streams cancel them.
+    fn unsync_compacted(&mut self, view: &View) {
+        let next = self.dispatched.next();
         if next >= view.compact_revision() {
             return;
         }
-        let members = self.index.members();
-        let lost = members.filter(|member| member.from < view.compact_revision());
-        let lost: Vec<Member> = lost.copied().collect();
-        for member in lost {
-            let straggler = self.fall_behind(member.slot, member.from.max(next));
-            let mut straggler = Some(straggler);
-            self.feeds[member.stream].queue.deliver(|room| {
-                straggler.take().into_iter().for_each(|straggler| room.give_up(straggler));
+        let watchers = self.index.watchers();
+        let compacted = watchers.filter(|watcher| watcher.from < view.compact_revision());
+        let compacted: Vec<Watcher> = compacted.copied().collect();
+        for watcher in compacted {
+            let unsynced = self.unsync(watcher.handle, watcher.from.max(next));
+            let mut unsynced = Some(unsynced);
+            self.streams[watcher.stream].queue.deliver(|delivery| {
+                unsynced.take().into_iter().for_each(|unsynced| delivery.push_unsynced(unsynced));
             });
         }
     }
 
-    fn fall_behind(&mut self, slot: Slot, from: Revision) -> Straggler {
-        self.detach(slot);
-        let watcher = &mut self.watchers[slot.0];
-        watcher.member.from = from;
-        Straggler { member: watcher.member, range: watcher.range.clone() }
+    fn unsync(&mut self, handle: WatcherHandle, from: Revision) -> UnsyncedWatcher {
+        self.detach(handle);
+        let entry = &mut self.watchers[handle.0];
+        entry.watcher.from = from;
+        UnsyncedWatcher { watcher: entry.watcher, range: entry.range.clone() }
     }
 
-    fn detach(&mut self, slot: Slot) {
-        let Some(place) = self.watchers[slot.0].place.take() else {
+    fn detach(&mut self, handle: WatcherHandle) {
+        let Some(position) = self.watchers[handle.0].position.take() else {
             return;
         };
         self.synced -= 1;
-        if let Some(moved) = self.index.remove(place) {
-            self.watchers[moved.0].place = Some(place);
+        if let Some(moved) = self.index.remove(position) {
+            self.watchers[moved.0].position = Some(position);
         }
     }
 }

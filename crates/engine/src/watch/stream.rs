@@ -1,101 +1,83 @@
-//! One client's stream of watches: takes its requests, gives out its responses, and reads history
-//! for those of its watchers that are behind. Everything goes through one ordered queue.
+//! One client's watch stream: handles its requests, yields its responses and reads history for its
+//! unsynced watchers. All responses pass through one ordered queue.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, VecDeque};
-use std::pin::Pin;
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use state::{KeyRange, Revision, View};
-use tokio::time::{Instant, Sleep};
 
-use super::behind::Behind;
-use super::change::Batch;
-use super::hub::Shared;
-use super::index::{Slot, Tag};
-use super::queue::{Item, Queue, Straggler};
+use self::output::Output;
+use self::progress::Progress;
+use super::queue::{Item, Queue};
+use super::shared::Shared;
+use super::unsynced::UnsyncedGroup;
+use super::watcher::{UnsyncedWatcher, WatchSpec, WatcherHandle};
 use super::{Create, NO_WATCH, Response};
 
 mod fragment;
+mod output;
 mod progress;
-mod revoke;
 
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const TOO_MANY: &str = "meridian: too many watchers on this stream";
 
-/// While new events keep coming, history gets its turn after so many responses.
+/// Under continuous live traffic, history is read after this many responses.
 const HISTORY_EVERY: usize = 32;
-/// Watchers that change sides under one hold of the hub's lock.
+/// The number of watchers processed per acquisition of the hub's lock.
 const WATCHERS_AT_ONCE: usize = 256;
-/// Answers that may wait before [`Stream::has_room`] says no.
-const MAX_NOTICES: usize = 256;
+/// The number of queued control responses at which [`Stream::has_room`] returns false.
+const MAX_CONTROL_RESPONSES: usize = 256;
 
 #[derive(Debug)]
 struct Watch {
-    /// Nothing once compaction has ended it: the id stays taken until the client cancels it, as in
-    /// etcd.
-    slot: Option<Slot>,
+    /// `None` after cancellation by compaction. The id stays in use until the client cancels it, as
+    /// in etcd.
+    handle: Option<WatcherHandle>,
     progress_notify: bool,
     /// No event since the last tick.
     quiet: bool,
-    /// Progress means nothing to it before this revision.
+    /// No progress is reported below this revision.
     progress_from: Revision,
 }
 
-/// A stream of watches. Dropping it ends them.
+/// A watch stream. Dropping it removes its watchers.
 pub struct Stream {
     shared: Arc<Shared>,
     key: usize,
     queue: Arc<Queue>,
     watches: HashMap<i64, Watch>,
     next_id: i64,
-    behind: Behind,
-    /// Fragments of the response that is being sent; nothing may come between them.
-    fragments: VecDeque<Response>,
-    /// Watchers that were taken away while the word of it is still in the queue.
-    muted: Vec<i64>,
-    notices: usize,
-    /// Responses of the last round of history that are still in the queue.
-    past: usize,
+    unsynced: UnsyncedGroup,
+    output: Output,
+    progress: Progress,
+    /// Responses taken from the queue since history was last read.
     since_history: usize,
+    /// The queue was empty when it was last polled.
     idle: bool,
-    /// Revisions at which progress was asked for, before the hub had come so far.
-    asked: VecDeque<Revision>,
-    interval: Duration,
-    next_tick: Instant,
-    alarm: Option<Pin<Box<Sleep>>>,
 }
 
 impl Stream {
     pub(super) fn new(shared: Arc<Shared>, key: usize, queue: Arc<Queue>) -> Self {
-        let interval = progress::interval(&shared.options);
         Self {
+            output: Output::new(queue.clone()),
+            progress: Progress::new(shared.clone(), key),
             shared,
             key,
             queue,
             watches: HashMap::new(),
             next_id: 0,
-            behind: Behind::default(),
-            fragments: VecDeque::new(),
-            muted: Vec::new(),
-            notices: 0,
-            past: 0,
+            unsynced: UnsyncedGroup::default(),
             since_history: 0,
             idle: true,
-            asked: VecDeque::new(),
-            interval,
-            next_tick: Instant::now() + interval,
-            alarm: None,
         }
     }
 
-    /// Makes a watcher, or says why not; the answer comes out of [`Self::next`] before any of its
-    /// events.
+    /// Creates a watcher or refuses the request. [`Self::next`] yields the response before any
+    /// event of the watcher.
     pub fn create(&mut self, create: Create) {
         let range = own_range(&create.range);
         if create.start_revision < Revision(0) {
@@ -111,14 +93,13 @@ impl Stream {
             return self.refuse(TOO_MANY);
         }
         let watch_id = if create.watch_id == 0 { self.free_id() } else { create.watch_id };
-        self.admit(watch_id, range, &create);
+        self.add_watcher(watch_id, range, &create);
     }
 
-    /// Answers a create with no watcher and a reason: for what is judged elsewhere, such as
-    /// permission.
+    /// Refuses a create request. Also for checks that the caller makes, such as permissions.
     pub fn refuse(&mut self, reason: impl Into<Cow<'static, str>>) {
         let revision = self.shared.revision();
-        self.notify(Response {
+        self.output.push_control(Response {
             watch_id: NO_WATCH,
             revision,
             created: true,
@@ -128,22 +109,51 @@ impl Stream {
         });
     }
 
-    /// Ends a watcher and says so; nothing of it follows. An unknown one is passed over in silence.
+    /// Cancels a watcher. No event of it follows the response. An unknown id is ignored.
     pub fn cancel(&mut self, watch_id: i64) {
-        self.end(watch_id, Cow::Borrowed(""));
+        self.remove_watcher(watch_id, Cow::Borrowed(""));
     }
 
-    fn end(&mut self, watch_id: i64, cancel_reason: Cow<'static, str>) {
+    /// Cancels a watcher with a reason. Unlike [`Self::cancel`], also discards its queued events.
+    pub fn revoke(&mut self, watch_id: i64, reason: impl Into<Cow<'static, str>>) {
+        if self.watches.contains_key(&watch_id) {
+            self.output.mute(watch_id);
+            self.remove_watcher(watch_id, reason.into());
+        }
+    }
+
+    /// Requests a progress notification. It is sent, in order with the events, only if all
+    /// watchers are synced.
+    pub fn progress(&mut self) {
+        self.progress.request(&self.watches, &mut self.output);
+    }
+
+    /// Returns the key range of each watcher by id, except those cancelled by compaction.
+    #[must_use]
+    pub fn ranges(&self) -> Vec<(i64, KeyRange)> {
+        let watches = self.watches.iter();
+        let mut handles: Vec<_> =
+            watches.filter_map(|(id, watch)| watch.handle.map(|handle| (*id, handle))).collect();
+        handles.sort_unstable_by_key(|(id, _)| *id);
+        let mut ranges = Vec::with_capacity(handles.len());
+        for chunk in handles.chunks(WATCHERS_AT_ONCE) {
+            let registry = self.shared.registry.lock();
+            ranges.extend(chunk.iter().map(|(id, handle)| (*id, registry.range(*handle).clone())));
+        }
+        ranges
+    }
+
+    fn remove_watcher(&mut self, watch_id: i64, cancel_reason: Cow<'static, str>) {
         let Some(watch) = self.watches.remove(&watch_id) else {
             return;
         };
-        if let Some(slot) = watch.slot {
-            self.shared.registry.lock().leave(slot);
-            self.take_in(self.queue.take_stragglers());
-            self.behind.remove(slot);
+        if let Some(handle) = watch.handle {
+            self.shared.registry.lock().remove_watcher(handle);
+            self.add_unsynced(self.queue.take_unsynced());
+            self.unsynced.remove(handle);
         }
         let revision = self.shared.revision();
-        self.notify(Response {
+        self.output.push_control(Response {
             watch_id,
             revision,
             canceled: true,
@@ -152,30 +162,30 @@ impl Stream {
         });
     }
 
-    /// Whether another request should be taken. When not, take responses first: every request may
-    /// leave an answer here, and this is what bounds them.
+    /// Returns false if the caller must take responses before it submits another request. Every
+    /// request can queue a response, and this is their only bound.
     #[must_use]
     pub fn has_room(&self) -> bool {
-        self.notices < MAX_NOTICES
+        self.output.queued_control() < MAX_CONTROL_RESPONSES
     }
 
-    /// The next response. None: the engine stopped. Dropping the future loses nothing.
+    /// Returns the next response, or `None` once the engine has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<Response> {
         loop {
-            if let Some(fragment) = self.fragments.pop_front() {
+            if let Some(fragment) = self.output.next_fragment() {
                 return Some(fragment);
             }
-            self.settle_progress();
-            // Not each time: a look at the clock costs as much as the rest of this.
+            self.progress.poll_pending(&self.watches, &mut self.output);
+            // Reading the clock costs as much as the rest of an iteration, so skip it when busy.
             if self.idle || self.since_history.is_multiple_of(HISTORY_EVERY) {
-                self.tick_if_due();
+                self.progress.tick_if_due(&mut self.watches, &mut self.output);
             }
             if self.history_is_due() {
                 self.read_history(&self.shared.view());
             }
             let taken = self.queue.take();
             self.idle = taken.item.is_none();
-            self.take_in(taken.stragglers);
+            self.add_unsynced(taken.newly_unsynced);
             match taken.item {
                 Some(item) => {
                     if let Some(response) = self.render(item) {
@@ -183,20 +193,20 @@ impl Stream {
                     }
                 }
                 None if taken.closed => return None,
-                None if self.behind.is_empty() => self.pause().await,
+                None if self.unsynced.is_empty() => self.wait_for_work().await,
                 None => tokio::task::yield_now().await,
             }
         }
     }
 
-    /// How many records of history were read for its watchers, ever.
+    /// The total number of history records scanned for this stream.
     #[cfg(test)]
     pub(super) fn history_read(&self) -> u64 {
-        self.behind.scanned()
+        self.unsynced.scanned()
     }
 
-    fn admit(&mut self, watch_id: i64, range: KeyRange, create: &Create) {
-        let tag = Tag {
+    fn add_watcher(&mut self, watch_id: i64, range: KeyRange, create: &Create) {
+        let spec = WatchSpec {
             watch_id,
             prev_kv: create.prev_kv,
             no_put: create.no_put,
@@ -206,28 +216,34 @@ impl Stream {
         };
         let shared = self.shared.clone();
         let mut registry = shared.registry.lock();
-        // Under the lock, so that the hub cannot pass this revision before the watcher has joined.
+        // Read under the lock, so that the hub cannot pass this revision before the watcher is
+        // synced.
         let current = shared.revision();
         let start = create.start_revision;
         let is_new = start == Revision(0) || start > current;
         let from = if is_new { start.max(current.next()) } else { start };
-        let member = registry.admit(self.key, tag, range.clone(), from);
+        let watcher = registry.add_watcher(self.key, spec, range.clone(), from);
         if is_new {
-            let joined = registry.join(member.slot, from);
-            assert!(joined, "the hub never passes what was published");
+            let synced = registry.try_sync(watcher.handle, from);
+            assert!(synced, "the hub is ahead of the published revision");
         } else {
-            self.behind.insert(Straggler { member, range });
+            self.unsynced.insert(UnsyncedWatcher { watcher, range });
         }
         drop(registry);
         let watch = Watch {
-            slot: Some(member.slot),
+            handle: Some(watcher.handle),
             progress_notify: create.progress_notify,
             quiet: true,
             progress_from: start.max(current),
         };
         self.watches.insert(watch_id, watch);
         let revision = current;
-        self.notify(Response { watch_id, revision, created: true, ..Response::default() });
+        self.output.push_control(Response {
+            watch_id,
+            revision,
+            created: true,
+            ..Response::default()
+        });
     }
 
     fn free_id(&mut self) -> i64 {
@@ -238,108 +254,77 @@ impl Stream {
         self.next_id - 1
     }
 
-    fn notify(&mut self, response: Response) {
-        self.notices += 1;
-        self.queue.push(Item::Notice(Box::new(response)));
-    }
-
-    fn take_in(&mut self, stragglers: Vec<Straggler>) {
-        for straggler in stragglers {
-            // One that was cancelled meanwhile left its name here, and nothing else.
-            let watch = self.watches.get(&straggler.member.tag.watch_id);
-            if watch.is_some_and(|watch| watch.slot == Some(straggler.member.slot)) {
-                self.behind.insert(straggler);
+    fn add_unsynced(&mut self, newly_unsynced: Vec<UnsyncedWatcher>) {
+        for unsynced in newly_unsynced {
+            // The watcher may have been cancelled since the hub handed it over.
+            let watch = self.watches.get(&unsynced.watcher.spec.watch_id);
+            if watch.is_some_and(|watch| watch.handle == Some(unsynced.watcher.handle)) {
+                self.unsynced.insert(unsynced);
             }
         }
     }
 
-    /// Until there may be something to do.
-    async fn pause(&mut self) {
-        let next_tick = self.next_tick;
-        let alarm = self.alarm.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(next_tick)));
+    /// Waits for the queue to change or the progress timer to fire.
+    async fn wait_for_work(&mut self) {
+        let timer = self.progress.timer();
         tokio::select! {
             () = self.queue.changed() => {}
-            () = alarm.as_mut() => {}
+            () = timer => {}
         }
     }
 
     fn render(&mut self, item: Item) -> Option<Response> {
         self.since_history += 1;
-        let (tag, batch) = match item {
-            Item::Notice(response) => {
-                self.notices -= 1;
-                self.unmute(&response);
-                return Some(*response);
+        self.output.render(item, &self.shared, |spec| {
+            if spec.progress_notify
+                && let Some(watch) = self.watches.get_mut(&spec.watch_id)
+            {
+                watch.quiet = false;
             }
-            Item::Past(tag, batch) => {
-                self.past -= 1;
-                (tag, batch)
-            }
-            Item::Live(tag, batch) => (tag, batch),
-        };
-        if self.is_muted(tag.watch_id) {
-            return None;
-        }
-        if tag.progress_notify
-            && let Some(watch) = self.watches.get_mut(&tag.watch_id)
-        {
-            watch.quiet = false;
-        }
-        Some(self.events(&tag, &batch))
-    }
-
-    fn events(&mut self, tag: &Tag, batch: &Batch) -> Response {
-        let events = batch.events_for(tag);
-        self.shared.tally.sent.fetch_add(events.len() as u64, Ordering::Relaxed);
-        let (watch_id, revision) = (tag.watch_id, batch.revision);
-        let whole = Response { watch_id, revision, events, ..Response::default() };
-        if !tag.fragment {
-            return whole;
-        }
-        self.fragments = fragment::cut(whole, self.shared.options.max_response_bytes);
-        self.fragments.pop_front().expect("a response has a first fragment")
+        })
     }
 
     fn history_is_due(&self) -> bool {
         let in_turn = self.idle || self.since_history >= HISTORY_EVERY;
-        // One round at a time is in the queue: that bounds what history can add to it.
-        !self.behind.is_empty() && self.past == 0 && in_turn
+        // At most one round is queued at a time, which bounds the memory of catch-up.
+        !self.unsynced.is_empty() && self.output.queued_history() == 0 && in_turn
     }
 
     pub(super) fn read_history(&mut self, view: &View) {
-        let round = self.behind.round(view, self.shared.options.max_response_bytes);
+        let round = self.unsynced.round(view, self.shared.options.max_response_bytes);
         self.since_history = 0;
-        for member in round.compacted {
-            self.shared.registry.lock().leave(member.slot);
-            if let Some(watch) = self.watches.get_mut(&member.tag.watch_id) {
-                watch.slot = None;
+        for watcher in round.compacted {
+            self.shared.registry.lock().remove_watcher(watcher.handle);
+            if let Some(watch) = self.watches.get_mut(&watcher.spec.watch_id) {
+                watch.handle = None;
             }
-            self.notify(Response {
-                watch_id: member.tag.watch_id,
+            self.output.push_control(Response {
+                watch_id: watcher.spec.watch_id,
                 canceled: true,
                 compact_revision: view.compact_revision(),
                 ..Response::default()
             });
         }
-        self.past = round.batches.len();
-        for (tag, batch) in round.batches {
-            self.queue.push(Item::Past(tag, batch));
+        for (spec, batch) in round.batches {
+            self.output.push_history(spec, batch);
         }
-        self.rejoin(view.revision());
+        self.resync(view.revision());
     }
 
-    /// Gives watchers that have everything up to `revision` back to the hub, if it has not gone on.
-    fn rejoin(&mut self, revision: Revision) {
+    /// Returns watchers that have caught up to `revision` to the hub, unless it has moved past
+    /// that.
+    fn resync(&mut self, revision: Revision) {
         let shared = self.shared.clone();
-        for slots in self.behind.caught_up(revision).chunks(WATCHERS_AT_ONCE) {
+        for handles in self.unsynced.caught_up(revision).chunks(WATCHERS_AT_ONCE) {
             let mut registry = shared.registry.lock();
-            for slot in slots {
-                if !registry.join(*slot, revision.next()) {
+            for handle in handles {
+                if !registry.try_sync(*handle, revision.next()) {
                     return;
                 }
-                let straggler = self.behind.remove(*slot).expect("it was behind");
-                let watch = self.watches.get_mut(&straggler.member.tag.watch_id);
-                let watch = watch.expect("a watcher that is behind is known");
+                let unsynced =
+                    self.unsynced.remove(*handle).expect("a caught-up watcher was unsynced");
+                let watch = self.watches.get_mut(&unsynced.watcher.spec.watch_id);
+                let watch = watch.expect("an unsynced watcher belongs to the stream");
                 watch.progress_from = watch.progress_from.max(revision);
             }
         }
@@ -348,16 +333,18 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        let slots: Vec<Slot> = self.watches.values().filter_map(|watch| watch.slot).collect();
-        for slots in slots.chunks(WATCHERS_AT_ONCE) {
+        let handles: Vec<WatcherHandle> =
+            self.watches.values().filter_map(|watch| watch.handle).collect();
+        for handles in handles.chunks(WATCHERS_AT_ONCE) {
             let mut registry = self.shared.registry.lock();
-            slots.iter().for_each(|slot| registry.leave(*slot));
+            handles.iter().for_each(|handle| registry.remove_watcher(*handle));
         }
-        self.shared.registry.lock().shut(self.key);
+        self.shared.registry.lock().remove_stream(self.key);
     }
 }
 
-/// Copies the range, which may be a slice of a larger buffer, and puts the smallest key for no key.
+/// Copies the range, which may be a slice of a larger buffer, and replaces an empty key with the
+/// smallest key.
 fn own_range(range: &KeyRange) -> KeyRange {
     let key = if range.key.is_empty() { b"\0" } else { &range.key[..] };
     KeyRange {

@@ -1,6 +1,6 @@
-//! What etcd's clients can see of a watch, by example; `guarantees` has the promises, at random.
+//! Tests of watches: examples of etcd's behaviour, load scenarios and property tests.
 
 mod behaviour;
-mod crowds;
 mod guarantees;
+mod load;
 mod store;

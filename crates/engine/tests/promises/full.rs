@@ -53,7 +53,14 @@ async fn a_pipeline_that_is_refused_starts_again_at_its_first_slot() {
 #[tokio::test(start_paused = true)]
 async fn a_gap_is_filled() {
     let refused = AppendFault { effect: Effect::NotWritten, reported: Reported::Refused, stall: 0 };
-    let script = [AppendFault::NONE, refused, AppendFault::NONE, AppendFault::NONE, AppendFault::NONE, refused];
+    let script = [
+        AppendFault::NONE,
+        refused,
+        AppendFault::NONE,
+        AppendFault::NONE,
+        AppendFault::NONE,
+        refused,
+    ];
     let journal = Arc::new(Faulty::scripted(MemoryJournal::default(), script));
     let options = Options { max_batch_bytes: 256 << 10, ..Options::default() };
     let node = Node::start(Arc::<Faulty<MemoryJournal>>::clone(&journal), options).await;

@@ -1,10 +1,10 @@
-//! One example for each thing etcd does.
+//! One example for each watch behaviour of etcd.
 
 use std::time::Duration;
 
 use state::{KeyValue, Revision};
 
-use super::store::{Store, assert_quiet, created, on, soon, what};
+use super::store::{Store, assert_quiet, created, on, recv, what};
 use crate::watch::{Create, Options, Response};
 
 fn put(key: &str, value: &str) -> (String, Option<String>) {
@@ -16,21 +16,21 @@ fn deleted(key: &str) -> (String, Option<String>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_watcher_gets_what_comes_after() {
+async fn new_watcher_receives_only_later_events() {
     let mut store = Store::start(Options::default());
     store.put("a", "0");
     let mut stream = store.hub.stream();
     stream.create(on("a", ""));
-    let first = soon(&mut stream).await;
+    let first = recv(&mut stream).await;
     let expected = Response { created: true, revision: Revision(2), ..Response::default() };
     assert_eq!(first, expected);
     store.put("b", "other");
     let revision = store.put("a", "1");
-    let response = soon(&mut stream).await;
-    assert_eq!((response.revision, what(&response)), (revision, vec![put("a", "1")]));
+    let response = recv(&mut stream).await;
+    assert_eq!((response.revision, events_of(&response)), (revision, vec![put("a", "1")]));
     let revision = store.delete("a");
-    let response = soon(&mut stream).await;
-    assert_eq!(what(&response), [deleted("a")]);
+    let response = recv(&mut stream).await;
+    assert_eq!(events_of(&response), [deleted("a")]);
     let kv = &response.events[0].kv;
     let bare = KeyValue { key: "a".into(), mod_revision: revision, ..KeyValue::default() };
     assert_eq!(*kv, bare);
@@ -38,13 +38,13 @@ async fn a_new_watcher_gets_what_comes_after() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_was_seen_is_not_an_event_of_a_later_watcher() {
+async fn new_watcher_skips_a_published_but_undispatched_write() {
     let mut store = Store::start(Options::default());
-    // The hub has had no chance to run since.
+    // The hub does not run between this write and the create.
     store.put("a", "0");
     let mut stream = store.hub.stream();
     stream.create(on("a", ""));
-    assert_eq!(soon(&mut stream).await.revision, Revision(2));
+    assert_eq!(recv(&mut stream).await.revision, Revision(2));
     assert_quiet(&mut stream).await;
 }
 
@@ -56,17 +56,17 @@ async fn one_revision_is_one_response() {
     store.write(&[(b"a", Some(b"1")), (b"b", Some(b"2")), (b"c", Some(b"3"))]);
     store.write(&[(b"a", None)]);
     store.publish();
-    let response = soon(&mut stream).await;
+    let response = recv(&mut stream).await;
     assert_eq!(
-        (response.revision, what(&response)),
+        (response.revision, events_of(&response)),
         (Revision(2), vec![put("a", "1"), put("b", "2")])
     );
-    let response = soon(&mut stream).await;
-    assert_eq!((response.revision, what(&response)), (Revision(3), vec![deleted("a")]));
+    let response = recv(&mut stream).await;
+    assert_eq!((response.revision, events_of(&response)), (Revision(3), vec![deleted("a")]));
 }
 
 #[tokio::test(start_paused = true)]
-async fn ids_are_given_from_zero_and_skip_those_in_use() {
+async fn ids_start_at_zero_and_skip_those_in_use() {
     let store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     assert_eq!(created(&mut stream, on("a", "")).await, 0);
@@ -74,17 +74,17 @@ async fn ids_are_given_from_zero_and_skip_those_in_use() {
     assert_eq!(created(&mut stream, Create { watch_id: -7, ..on("a", "") }).await, -7);
     assert_eq!(created(&mut stream, on("a", "")).await, 2);
     stream.create(Create { watch_id: 1, ..on("b", "") });
-    let refused = soon(&mut stream).await;
+    let refused = recv(&mut stream).await;
     assert!(refused.created && refused.canceled);
     assert_eq!(refused.watch_id, -1);
     assert_eq!(refused.cancel_reason, "mvcc: duplicate watch ID provided on the WatchStream");
     stream.cancel(1);
-    assert!(soon(&mut stream).await.canceled);
+    assert!(recv(&mut stream).await.canceled);
     assert_eq!(created(&mut stream, Create { watch_id: 1, ..on("b", "") }).await, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_watched_is_refused_and_the_stream_goes_on() {
+async fn invalid_create_is_refused_without_closing_the_stream() {
     let store = Store::start(Options { max_watchers_per_stream: 1, ..Options::default() });
     let mut stream = store.hub.stream();
     for (create, reason) in [
@@ -102,52 +102,51 @@ async fn what_cannot_be_watched_is_refused_and_the_stream_goes_on() {
             cancel_reason: reason.into(),
             ..Response::default()
         };
-        assert_eq!(soon(&mut stream).await, expected);
+        assert_eq!(recv(&mut stream).await, expected);
     }
     assert_eq!(created(&mut stream, on("a", "")).await, 0);
     stream.create(on("a", ""));
-    assert_eq!(soon(&mut stream).await.cancel_reason, "meridian: too many watchers on this stream");
+    assert_eq!(recv(&mut stream).await.cancel_reason, "meridian: too many watchers on this stream");
 }
 
 #[tokio::test(start_paused = true)]
-async fn everything_and_open_ranges() {
+async fn open_ranges_and_the_empty_key_match() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     let all = created(&mut stream, on("", "\0")).await;
     let from_b = created(&mut stream, on("b", "\0")).await;
     let smallest = created(&mut stream, on("", "")).await;
     store.put("a", "1");
-    assert_eq!(soon(&mut stream).await.watch_id, all);
+    assert_eq!(recv(&mut stream).await.watch_id, all);
     store.put("\0", "1");
-    let mut ids = [soon(&mut stream).await.watch_id, soon(&mut stream).await.watch_id];
+    let mut ids = [recv(&mut stream).await.watch_id, recv(&mut stream).await.watch_id];
     ids.sort_unstable();
     assert_eq!(ids, [all, smallest]);
     store.put("zz", "1");
-    let mut ids = [soon(&mut stream).await.watch_id, soon(&mut stream).await.watch_id];
+    let mut ids = [recv(&mut stream).await.watch_id, recv(&mut stream).await.watch_id];
     ids.sort_unstable();
     assert_eq!(ids, [all, from_b]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_past_comes_in_one_piece_and_the_present_after_it() {
+async fn history_arrives_in_one_response_before_live_events() {
     let mut store = Store::start(Options::default());
     for value in ["1", "2", "3"] {
         store.put("a", value);
     }
     let mut stream = store.hub.stream();
     created(&mut stream, on("a", "").start(3)).await;
-    let response = soon(&mut stream).await;
+    let response = recv(&mut stream).await;
     assert_eq!(
-        (response.revision, what(&response)),
+        (response.revision, events_of(&response)),
         (Revision(4), vec![put("a", "2"), put("a", "3")])
     );
     store.put("a", "4");
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "4")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "4")]);
     assert_eq!(store.hub.counts().slow_watchers, 0);
 }
 
-/// The hub goes on while a stream reads history: what it read up to is not where the hub is any
-/// more.
+/// The hub advances while the stream reads history, so the first attempt to sync must fail.
 #[tokio::test(start_paused = true)]
 async fn a_watcher_overtaken_while_it_catches_up_misses_nothing() {
     let mut store = Store::start(Options::default());
@@ -156,39 +155,39 @@ async fn a_watcher_overtaken_while_it_catches_up_misses_nothing() {
     stream.create(on("a", "").start(2));
     let earlier = store.view();
     store.put("a", "2");
-    store.settle().await;
+    store.wait_for_dispatch().await;
     stream.read_history(&earlier);
     assert_eq!(store.hub.counts().slow_watchers, 1);
-    assert!(soon(&mut stream).await.created);
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "1")]);
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "2")]);
+    assert!(recv(&mut stream).await.created);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "2")]);
     assert_eq!(store.hub.counts().slow_watchers, 0);
     store.put("a", "3");
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "3")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "3")]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn filters_drop_whole_responses_in_silence() {
+async fn fully_filtered_responses_are_not_sent() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     let puts = created(&mut stream, Create { no_delete: true, ..on("a", "b") }).await;
     let deletes = created(&mut stream, Create { no_put: true, ..on("a", "b") }).await;
     created(&mut stream, Create { no_put: true, no_delete: true, ..on("a", "b") }).await;
     store.put("a", "1");
-    let response = soon(&mut stream).await;
-    assert_eq!((response.watch_id, what(&response)), (puts, vec![put("a", "1")]));
+    let response = recv(&mut stream).await;
+    assert_eq!((response.watch_id, events_of(&response)), (puts, vec![put("a", "1")]));
     store.delete("a");
-    let response = soon(&mut stream).await;
-    assert_eq!((response.watch_id, what(&response)), (deletes, vec![deleted("a")]));
+    let response = recv(&mut stream).await;
+    assert_eq!((response.watch_id, events_of(&response)), (deletes, vec![deleted("a")]));
     assert_quiet(&mut stream).await;
     let mut late = store.hub.stream();
     created(&mut late, Create { no_put: true, ..on("a", "b").start(1) }).await;
-    assert_eq!(what(&soon(&mut late).await), [deleted("a")]);
+    assert_eq!(events_of(&recv(&mut late).await), [deleted("a")]);
     assert_quiet(&mut late).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn previous_values_for_those_who_ask() {
+async fn prev_kv_is_sent_only_on_request() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     created(&mut stream, Create { watch_id: 1, prev_kv: true, ..on("a", "") }).await;
@@ -198,7 +197,7 @@ async fn previous_values_for_those_who_ask() {
     store.delete("a");
     let mut previous = Vec::new();
     for _ in 0..6 {
-        let response = soon(&mut stream).await;
+        let response = recv(&mut stream).await;
         let kv = response.events[0].prev_kv.clone();
         if response.watch_id == 1 {
             previous.push(kv.map(|kv| (kv.value, kv.mod_revision.0, kv.version)));
@@ -224,20 +223,19 @@ async fn a_start_before_the_compaction_is_created_then_cancelled() {
         compact_revision: Revision(3),
         ..Response::default()
     };
-    assert_eq!(soon(&mut stream).await, compacted);
+    assert_eq!(recv(&mut stream).await, compacted);
     assert_eq!(store.hub.counts().watchers, 0);
     // Its id stays taken until the client cancels it.
     stream.create(Create { watch_id: 9, ..on("a", "").start(1) });
-    assert!(soon(&mut stream).await.created);
-    assert_eq!(soon(&mut stream).await.compact_revision, Revision(3));
+    assert!(recv(&mut stream).await.created);
+    assert_eq!(recv(&mut stream).await.compact_revision, Revision(3));
     stream.create(Create { watch_id: 9, ..on("a", "") });
-    assert_eq!(soon(&mut stream).await.watch_id, -1);
+    assert_eq!(recv(&mut stream).await.watch_id, -1);
     stream.cancel(9);
-    assert!(soon(&mut stream).await.canceled);
+    assert!(recv(&mut stream).await.canceled);
     assert_eq!(created(&mut stream, Create { watch_id: 9, ..on("a", "") }).await, 9);
 }
 
-/// Pitfall m.
 #[tokio::test(start_paused = true)]
 async fn a_tombstone_at_the_compacted_revision_is_seen() {
     let mut store = Store::start(Options::default());
@@ -247,10 +245,9 @@ async fn a_tombstone_at_the_compacted_revision_is_seen() {
     store.compact(tombstone);
     let mut stream = store.hub.stream();
     created(&mut stream, on("", "\0").start(tombstone.0)).await;
-    assert_eq!(what(&soon(&mut stream).await), [deleted("a"), put("b", "1")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [deleted("a"), put("b", "1")]);
 }
 
-/// Pitfall n.
 #[tokio::test(start_paused = true)]
 async fn a_future_start_gets_neither_older_events_nor_progress() {
     let interval = Duration::from_millis(100);
@@ -258,82 +255,80 @@ async fn a_future_start_gets_neither_older_events_nor_progress() {
     let mut stream = store.hub.stream();
     let create = Create { progress_notify: true, ..on("a", "").start(4) };
     stream.create(create);
-    assert_eq!(soon(&mut stream).await.revision, Revision(1));
+    assert_eq!(recv(&mut stream).await.revision, Revision(1));
     store.put("a", "2");
     store.put("a", "3");
     stream.progress();
     let waited = tokio::time::timeout(interval * 5, stream.next()).await;
     assert!(waited.is_err(), "{waited:?}");
     store.put("a", "4");
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "4")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "4")]);
     stream.progress();
     let progress = Response { watch_id: -1, revision: Revision(4), ..Response::default() };
-    assert_eq!(soon(&mut stream).await, progress);
+    assert_eq!(recv(&mut stream).await, progress);
     let progress = Response { watch_id: 0, revision: Revision(4), ..Response::default() };
-    assert_eq!(soon(&mut stream).await, progress);
+    assert_eq!(recv(&mut stream).await, progress);
 }
 
-/// Pitfall b.
 #[tokio::test(start_paused = true)]
-async fn progress_on_request_stands_behind_every_event_it_covers() {
+async fn requested_progress_follows_the_events_it_covers() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     stream.progress();
     assert_quiet(&mut stream).await;
     created(&mut stream, on("a", "")).await;
     created(&mut stream, on("b", "")).await;
-    // Asked for before the hub has handed this out: the answer waits for it.
+    // The hub has not dispatched this write yet, so the progress response must wait.
     let revision = store.put("a", "1");
     stream.progress();
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "1")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
     let progress = Response { watch_id: -1, revision, ..Response::default() };
-    assert_eq!(soon(&mut stream).await, progress);
+    assert_eq!(recv(&mut stream).await, progress);
     stream.progress();
     stream.progress();
-    assert_eq!(soon(&mut stream).await, progress);
-    assert_eq!(soon(&mut stream).await, progress);
+    assert_eq!(recv(&mut stream).await, progress);
+    assert_eq!(recv(&mut stream).await, progress);
     assert_quiet(&mut stream).await;
 }
 
-/// Pitfall b: with one watcher still behind, silence.
 #[tokio::test(start_paused = true)]
-async fn progress_is_not_told_while_a_watcher_is_behind() {
+async fn no_progress_while_a_watcher_is_unsynced() {
     let mut store = Store::start(Options::default());
     store.put("a", "1");
     let mut stream = store.hub.stream();
     created(&mut stream, on("b", "")).await;
     stream.create(on("a", "").start(1));
-    store.settle().await;
+    store.wait_for_dispatch().await;
     stream.progress();
-    assert!(soon(&mut stream).await.created);
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "1")]);
+    assert!(recv(&mut stream).await.created);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
     assert_quiet(&mut stream).await;
     stream.progress();
-    assert_eq!(soon(&mut stream).await.watch_id, -1);
+    assert_eq!(recv(&mut stream).await.watch_id, -1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn quiet_watchers_that_asked_are_told_now_and_then() {
+async fn idle_watchers_receive_periodic_progress() {
     let interval = Duration::from_secs(1);
     let mut store = Store::start(Options { progress_interval: interval, ..Options::default() });
     let mut stream = store.hub.stream();
     let busy = created(&mut stream, Create { progress_notify: true, ..on("a", "") }).await;
     let quiet = created(&mut stream, Create { progress_notify: true, ..on("b", "") }).await;
     created(&mut stream, on("c", "")).await;
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let revision = store.put("a", "1");
-    assert_eq!(soon(&mut stream).await.watch_id, busy);
+    assert_eq!(recv(&mut stream).await.watch_id, busy);
     let progress = Response { watch_id: quiet, revision, ..Response::default() };
-    assert_eq!(soon(&mut stream).await, progress);
-    let first = begun.elapsed();
+    assert_eq!(recv(&mut stream).await, progress);
+    let first = started.elapsed();
     assert!(first >= interval && first <= interval * 11 / 10 + Duration::from_millis(2));
-    let mut told = [soon(&mut stream).await.watch_id, soon(&mut stream).await.watch_id];
-    told.sort_unstable();
-    assert_eq!(told, [busy, quiet]);
+    let mut notified = [recv(&mut stream).await.watch_id, recv(&mut stream).await.watch_id];
+    notified.sort_unstable();
+    assert_eq!(notified, [busy, quiet]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn cancelling() {
+async fn cancel_stops_events() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     created(&mut stream, on("a", "")).await;
@@ -342,15 +337,15 @@ async fn cancelling() {
     assert_quiet(&mut stream).await;
     stream.cancel(0);
     let response = Response { revision: Revision(1), canceled: true, ..Response::default() };
-    assert_eq!(soon(&mut stream).await, response);
+    assert_eq!(recv(&mut stream).await, response);
     store.put("a", "1");
-    assert_eq!(soon(&mut stream).await.watch_id, 1);
+    assert_eq!(recv(&mut stream).await.watch_id, 1);
     assert_quiet(&mut stream).await;
-    // While it is behind.
+    // Cancel an unsynced watcher.
     stream.create(on("a", "").start(1));
     stream.cancel(2);
-    assert!(soon(&mut stream).await.created);
-    assert!(soon(&mut stream).await.canceled);
+    assert!(recv(&mut stream).await.created);
+    assert!(recv(&mut stream).await.canceled);
     assert_quiet(&mut stream).await;
     assert_eq!(store.hub.counts().watchers, 1);
 }
@@ -373,8 +368,8 @@ async fn fragments_follow_each_other_and_the_last_is_marked() {
     store.publish();
     let mut pieces = Vec::new();
     for _ in 0..5 {
-        let response = soon(&mut stream).await;
-        let keys: String = what(&response).into_iter().map(|(key, _)| key).collect();
+        let response = recv(&mut stream).await;
+        let keys: String = events_of(&response).into_iter().map(|(key, _)| key).collect();
         pieces.push((response.watch_id, keys, response.fragment));
     }
     let mut plain = pieces.iter().filter(|piece| piece.0 == 1);
@@ -389,38 +384,38 @@ async fn fragments_follow_each_other_and_the_last_is_marked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_the_engine_is_the_end_of_its_streams() {
+async fn streams_end_when_the_engine_stops() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     created(&mut stream, on("a", "")).await;
     store.put("a", "1");
     let hub = store.hub.clone();
     drop(store);
-    assert_eq!(what(&soon(&mut stream).await), [put("a", "1")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
     assert_eq!(stream.next().await, None);
     assert_eq!(hub.stream().next().await, None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_compaction_right_behind_a_write_does_not_take_it_from_who_was_up_to_date() {
+async fn synced_watcher_receives_events_compacted_before_dispatch() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     created(&mut stream, Create { prev_kv: true, ..on("a", "") }).await;
-    // All before the hub runs once.
+    // The hub does not run until all of this is applied.
     for value in ["1", "2", "3"] {
         store.put("a", value);
     }
     store.compact(Revision(4));
     store.put("a", "4");
     for value in ["1", "2", "3", "4"] {
-        assert_eq!(what(&soon(&mut stream).await), [put("a", value)]);
+        assert_eq!(events_of(&recv(&mut stream).await), [put("a", value)]);
     }
-    // Who does not tell the hub beforehand gets the watcher told, rather than a gap.
+    // Without `before_compaction` the watcher is cancelled; it never sees a gap.
     store.put("a", "5");
     store.put("a", "6");
     let revision = store.revision();
     store.compact_unannounced(revision);
-    assert_eq!(soon(&mut stream).await.compact_revision, revision);
+    assert_eq!(recv(&mut stream).await.compact_revision, revision);
 }
 
 trait Start {

@@ -1,5 +1,5 @@
-//! etcd's promises about watches, by name, against a plain list of all that was written:
-//! ordered, unique, atomic, reliable, resumable, bookmarkable.
+//! Property tests of etcd's watch guarantees (ordered, unique, atomic, reliable, resumable,
+//! bookmarkable) against a plain log of all writes.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -27,7 +27,7 @@ enum Step {
         stream: usize,
         nth: usize,
     },
-    /// Cancel, and watch on from what was delivered last.
+    /// Cancels a watcher and creates one that starts after its last delivered revision.
     Resume {
         stream: usize,
         nth: usize,
@@ -72,28 +72,28 @@ fn step() -> impl Strategy<Value = Step> {
 
 const STREAMS: usize = 3;
 
-/// One watcher, and what it was given.
+/// The model of one watcher and the events that it has received.
 #[derive(Debug)]
-struct Follower {
+struct ModelWatcher {
     create: Create,
-    /// The first revision it must be given.
+    /// The first revision that it must receive.
     start: Revision,
     delivered: usize,
-    /// Of the newest event or progress.
+    /// The revision of the newest event or progress notification.
     newest: Revision,
-    /// In the middle of fragments.
+    /// The last response was a non-final fragment.
     open: bool,
-    /// Ended by compaction; its cancellation is still to be answered.
+    /// Cancelled by compaction; the response to the client's own cancel is outstanding.
     ended: bool,
 }
 
-impl Follower {
+impl ModelWatcher {
     fn new(create: Create) -> Self {
         let start = create.start_revision;
         Self { create, start, delivered: 0, newest: Revision(0), open: false, ended: false }
     }
 
-    fn wanted<'a>(&'a self, log: &'a [Written]) -> impl Iterator<Item = &'a Written> {
+    fn expected_events<'a>(&'a self, log: &'a [Written]) -> impl Iterator<Item = &'a Written> {
         log.iter().filter(|written| {
             let filtered =
                 if written.value.is_some() { self.create.no_put } else { self.create.no_delete };
@@ -101,11 +101,11 @@ impl Follower {
         })
     }
 
-    fn take(&mut self, response: &Response, store: &Store) {
-        let Follower { delivered, .. } = *self;
-        let mut wanted = self.wanted(&store.log).skip(delivered);
+    fn receive(&mut self, response: &Response, store: &Store) {
+        let ModelWatcher { delivered, .. } = *self;
+        let mut expected_events = self.expected_events(&store.log).skip(delivered);
         for event in &response.events {
-            let written = wanted.next().expect("unique: nothing beyond what was written");
+            let written = expected_events.next().expect("unique: nothing beyond what was written");
             assert_eq!(event.kv.key, written.key, "ordered and reliable: the next of its events");
             assert_eq!(event.kv.mod_revision, written.revision, "ordered and reliable");
             let value = (event.kind == EventKind::Put).then(|| event.kv.value.to_vec());
@@ -115,11 +115,11 @@ impl Follower {
         let last = response.events.last().expect("events").kv.mod_revision;
         assert!(response.revision >= last, "the header covers the events");
         if !response.fragment {
-            let next = wanted.next().map(|written| written.revision);
+            let next = expected_events.next().map(|written| written.revision);
             assert_ne!(next, Some(last), "atomic: a revision is not split");
         }
-        drop(wanted);
-        assert!(!response.fragment || self.create.fragment, "cut without leave");
+        drop(expected_events);
+        assert!(!response.fragment || self.create.fragment, "fragments were not requested");
         self.open = response.fragment;
         self.delivered += response.events.len();
         self.newest = last;
@@ -128,17 +128,17 @@ impl Follower {
     fn check_previous(&self, event: &Event, written: &Written, store: &Store) {
         let previous = event.prev_kv.as_ref().map(|kv| kv.value.to_vec());
         if !self.create.prev_kv {
-            assert_eq!(previous, None, "not asked for");
+            assert_eq!(previous, None, "prev_kv was not requested");
         } else if previous.is_none() {
-            let gone = Revision(written.revision.0 - 1) < store.compact_revision();
-            assert!(gone || written.previous.is_none(), "a previous value is missing");
+            let compacted = Revision(written.revision.0 - 1) < store.compact_revision();
+            assert!(compacted || written.previous.is_none(), "a previous value is missing");
         } else {
             assert_eq!(previous, written.previous);
         }
     }
 
     fn check_bookmark(&mut self, revision: Revision, log: &[Written]) {
-        let due = self.wanted(log).filter(|written| written.revision <= revision).count();
+        let due = self.expected_events(log).filter(|written| written.revision <= revision).count();
         assert_eq!(self.delivered, due, "bookmarkable: all up to {revision} was delivered before");
         assert!(revision.next() >= self.start, "no progress before the start");
         assert!(revision >= self.newest, "progress does not go back");
@@ -146,83 +146,83 @@ impl Follower {
     }
 }
 
-/// One stream, its watchers, and the creates that are not answered.
+/// A stream with its watchers and unanswered create requests.
 struct Client {
     stream: Stream,
-    followers: HashMap<i64, Follower>,
-    asked: VecDeque<Follower>,
-    /// Whose fragments must come next.
+    watchers: HashMap<i64, ModelWatcher>,
+    pending_creates: VecDeque<ModelWatcher>,
+    /// The watcher whose next fragment must follow.
     open: Option<i64>,
 }
 
 impl Client {
     fn new(store: &Store) -> Self {
         let stream = store.hub.stream();
-        Self { stream, followers: HashMap::new(), asked: VecDeque::new(), open: None }
+        Self { stream, watchers: HashMap::new(), pending_creates: VecDeque::new(), open: None }
     }
 
     fn create(&mut self, create: Create) {
         self.stream.create(create.clone());
-        self.asked.push_back(Follower::new(create));
+        self.pending_creates.push_back(ModelWatcher::new(create));
     }
 
     /// The id of one of its watchers, if it has any.
     fn some_id(&self, nth: usize) -> Option<i64> {
-        let mut ids: Vec<i64> = self.followers.keys().copied().collect();
+        let mut ids: Vec<i64> = self.watchers.keys().copied().collect();
         ids.sort_unstable();
         ids.get(nth % ids.len().max(1)).copied()
     }
 
-    fn take(&mut self, response: &Response, store: &Store) {
+    fn receive(&mut self, response: &Response, store: &Store) {
         if let Some(open) = self.open {
             assert_eq!(response.watch_id, open, "fragments are contiguous");
         }
         self.open = response.fragment.then_some(response.watch_id);
         if response.created {
-            let mut follower = self.asked.pop_front().expect("created once for each create");
+            let mut watcher =
+                self.pending_creates.pop_front().expect("created once for each create");
             if !response.canceled {
-                if follower.start == Revision(0) {
-                    follower.start = response.revision.next();
+                if watcher.start == Revision(0) {
+                    watcher.start = response.revision.next();
                 }
-                follower.newest = Revision(follower.start.0 - 1);
-                let before = self.followers.insert(response.watch_id, follower);
+                watcher.newest = Revision(watcher.start.0 - 1);
+                let before = self.watchers.insert(response.watch_id, watcher);
                 assert!(before.is_none(), "an id in use was given again");
             }
         } else if response.canceled {
-            let mut follower =
-                self.followers.remove(&response.watch_id).expect("a watcher ends once");
+            let mut watcher =
+                self.watchers.remove(&response.watch_id).expect("a watcher ends once");
             if response.compact_revision != Revision(0) {
                 assert_eq!(response.revision, Revision(0));
-                assert!(follower.start < response.compact_revision);
+                assert!(watcher.start < response.compact_revision);
                 assert!(response.compact_revision <= store.compact_revision());
-                assert!(!follower.ended);
-                follower.ended = true;
+                assert!(!watcher.ended);
+                watcher.ended = true;
                 self.stream.cancel(response.watch_id);
-                self.followers.insert(response.watch_id, follower);
+                self.watchers.insert(response.watch_id, watcher);
             }
         } else if !response.events.is_empty() {
-            let follower = self.followers.get_mut(&response.watch_id);
-            let follower = follower.expect("events come between created and cancelled");
-            assert!(!follower.ended, "nothing comes after the end");
-            follower.take(response, store);
+            let watcher = self.watchers.get_mut(&response.watch_id);
+            let watcher = watcher.expect("events come between created and cancelled");
+            assert!(!watcher.ended, "nothing comes after the end");
+            watcher.receive(response, store);
         } else {
-            assert_eq!(response.watch_id, -1, "nobody asked for periodic progress");
-            let mut live =
-                self.followers.values_mut().filter(|follower| !follower.ended).peekable();
-            assert!(live.peek().is_some(), "progress of nothing");
-            for follower in live {
-                follower.check_bookmark(response.revision, &store.log);
+            assert_eq!(response.watch_id, -1, "periodic progress was not requested");
+            let mut live = self.watchers.values_mut().filter(|watcher| !watcher.ended).peekable();
+            assert!(live.peek().is_some(), "progress on a stream without watchers");
+            for watcher in live {
+                watcher.check_bookmark(response.revision, &store.log);
             }
         }
     }
 }
 
-struct World {
+struct Harness {
     store: Store,
     clients: Vec<Client>,
 }
 
-impl World {
+impl Harness {
     fn start() -> Self {
         let store = Store::start(Options {
             max_response_bytes: 300,
@@ -238,7 +238,7 @@ impl World {
         match step {
             Step::Write(changes) => self.write(&changes),
             Step::Publish => self.store.publish(),
-            Step::HubRuns => self.store.settle().await,
+            Step::HubRuns => self.store.wait_for_dispatch().await,
             Step::Create { stream, keys, back, flags } => self.create(stream, keys, back, flags),
             Step::Cancel { stream, nth } => {
                 let client = &mut self.clients[stream];
@@ -250,7 +250,7 @@ impl World {
                 for _ in 0..times {
                     let client = &mut self.clients[stream];
                     if let Some(response) = client.stream.next().now_or_never() {
-                        client.take(&response.expect("a running engine"), &self.store);
+                        client.receive(&response.expect("a running engine"), &self.store);
                     }
                 }
             }
@@ -291,24 +291,24 @@ impl World {
         });
     }
 
-    /// Resumable: a new watcher from where an old one was left has all that the old one would have
-    /// had.
+    /// Resumable: a watcher that starts where another stopped receives exactly the remaining
+    /// events.
     fn resume(&mut self, stream: usize, nth: usize) {
         let client = &mut self.clients[stream];
-        let Some(follower) = client.some_id(nth).and_then(|id| {
+        let Some(watcher) = client.some_id(nth).and_then(|id| {
             client.stream.cancel(id);
-            client.followers.get(&id)
+            client.watchers.get(&id)
         }) else {
             return;
         };
-        if !follower.open && follower.newest.next() > follower.start {
-            let start_revision = follower.newest.next();
-            let create = Create { start_revision, ..follower.create.clone() };
-            let delivered = follower.delivered;
-            let mut again = Follower::new(create.clone());
-            again.start = start_revision;
-            let before = follower.wanted(&self.store.log).count();
-            let after = again.wanted(&self.store.log).count();
+        if !watcher.open && watcher.newest.next() > watcher.start {
+            let start_revision = watcher.newest.next();
+            let create = Create { start_revision, ..watcher.create.clone() };
+            let delivered = watcher.delivered;
+            let mut resumed = ModelWatcher::new(create.clone());
+            resumed.start = start_revision;
+            let before = watcher.expected_events(&self.store.log).count();
+            let after = resumed.expected_events(&self.store.log).count();
             assert_eq!(before, delivered + after, "resumable");
             client.create(create);
         }
@@ -326,27 +326,27 @@ impl World {
         }
     }
 
-    /// Reads every stream to its end: whoever still watches has everything.
+    /// Drains all streams and checks that each remaining watcher has received all its events.
     async fn finish(mut self) {
         self.store.publish();
-        self.store.settle().await;
+        self.store.wait_for_dispatch().await;
         for client in &mut self.clients {
             let pause = Duration::from_millis(1);
             while let Ok(next) = tokio::time::timeout(pause, client.stream.next()).await {
-                client.take(&next.expect("a running engine"), &self.store);
+                client.receive(&next.expect("a running engine"), &self.store);
             }
-            assert!(client.asked.is_empty(), "every create is answered");
-            for follower in client.followers.values() {
-                let wanted = follower.wanted(&self.store.log).count();
-                assert_eq!(follower.delivered, wanted, "reliable: no gap at the end");
+            assert!(client.pending_creates.is_empty(), "every create is answered");
+            for watcher in client.watchers.values() {
+                let expected_events = watcher.expected_events(&self.store.log).count();
+                assert_eq!(watcher.delivered, expected_events, "reliable: no gap at the end");
             }
             let revision = self.store.revision();
-            let started = client.followers.values().all(|f| f.create.start_revision <= revision);
+            let started = client.watchers.values().all(|f| f.create.start_revision <= revision);
             client.stream.progress();
             let progress = client.stream.next().now_or_never().flatten();
-            let expected = (started && !client.followers.is_empty()).then_some(revision);
+            let expected = (started && !client.watchers.is_empty()).then_some(revision);
             assert_eq!(progress.as_ref().map(|p| p.revision), expected, "bookmarkable");
-            progress.iter().for_each(|progress| client.take(progress, &self.store));
+            progress.iter().for_each(|progress| client.receive(progress, &self.store));
         }
         assert_eq!(self.store.hub.counts().slow_watchers, 0);
         self.clients.clear();
@@ -364,16 +364,16 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = { runtime }.enable_time().start_paused(true).build().unwrap();
         runtime.block_on(async {
-            let mut world = World::start();
+            let mut harness = Harness::start();
             for step in steps {
-                world.run(step).await;
+                harness.run(step).await;
             }
-            world.finish().await;
+            harness.finish().await;
         });
     }
 }
 
-/// The same with real threads: readers of different speeds, one writer that never waits.
+/// Uses real threads: clients of different speeds, and a writer that never waits for them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn readers_on_other_threads_miss_nothing() {
     const REVISIONS: i64 = 4000;
@@ -389,7 +389,7 @@ async fn readers_on_other_threads_miss_nothing() {
         }
         readers.push(tokio::spawn(async move { read_until(stream, reader, REVISIONS).await }));
     }
-    // Paced, so that readers fall behind and come up again.
+    // Paced, so that clients fall behind and catch up.
     for revision in 2..=REVISIONS {
         let key = if revision % 2 == 0 { "a" } else { "b" };
         store.put(key, "value");
@@ -412,7 +412,7 @@ async fn read_until(mut stream: Stream, reader: u64, revisions: i64) {
     let mut next = [2, 2, 2];
     while next.iter().any(|next| *next <= revisions) {
         let response = stream.next().await.expect("a running engine");
-        let watcher = usize::try_from(response.watch_id).expect("a watcher's");
+        let watcher = usize::try_from(response.watch_id).expect("a watch id");
         for event in &response.events {
             let revision = event.kv.mod_revision.0;
             if next[watcher] <= revisions {

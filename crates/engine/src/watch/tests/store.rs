@@ -1,4 +1,4 @@
-//! A real machine's history with a hub beside it, and a plain record of all that was ever written.
+//! The test fixture: a real MVCC store, a hub, and a plain log of all writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// With the hub's loop running.
+    /// Creates an empty store and spawns the hub's loop.
     pub(super) fn start(options: Options) -> Self {
         let mvcc = Mvcc::new();
         let (sender, receiver) = watch::channel(Arc::new(mvcc.view()));
@@ -44,7 +44,7 @@ impl Store {
         self.mvcc.compact_revision()
     }
 
-    /// One revision, seen by nobody yet. Deleting what is not there is left out.
+    /// Writes one revision without publishing it. Skips deletes of missing keys.
     pub(super) fn write(&mut self, changes: &[(&[u8], Option<&[u8]>)]) {
         let revision = self.mvcc.revision().next();
         for (key, value) in changes {
@@ -68,35 +68,35 @@ impl Store {
         self.sender.send_replace(Arc::new(self.mvcc.view()));
     }
 
-    /// Written and published.
+    /// Puts and publishes.
     pub(super) fn put(&mut self, key: &str, value: &str) -> Revision {
         self.write(&[(key.as_bytes(), Some(value.as_bytes()))]);
         self.publish();
         self.revision()
     }
 
-    /// Deleted and published.
+    /// Deletes and publishes.
     pub(super) fn delete(&mut self, key: &str) -> Revision {
         self.write(&[(key.as_bytes(), None)]);
         self.publish();
         self.revision()
     }
 
-    /// Compacted to the end, and published.
+    /// Runs a compaction to completion and publishes.
     pub(super) fn compact(&mut self, revision: Revision) {
         self.hub.before_compaction(Arc::new(self.mvcc.view()));
         self.compact_unannounced(revision);
     }
 
-    /// The same, by somebody who does not tell the hub.
+    /// Like `compact`, without calling `Hub::before_compaction`.
     pub(super) fn compact_unannounced(&mut self, revision: Revision) {
         self.mvcc.compact(revision).expect("a revision that can be compacted");
         while self.mvcc.maintain(1000) {}
         self.publish();
     }
 
-    /// Until the hub has handed out everything published.
-    pub(super) async fn settle(&self) {
+    /// Waits until the hub has dispatched all published revisions.
+    pub(super) async fn wait_for_dispatch(&self) {
         while self.hub.seen() < self.sender.borrow().revision() {
             tokio::task::yield_now().await;
         }
@@ -110,33 +110,33 @@ pub(super) fn range(key: &str, end: &str) -> KeyRange {
     }
 }
 
-/// A watcher of one key, or of a range.
+/// A request to watch one key or a range.
 pub(super) fn on(key: &str, end: &str) -> Create {
     Create { range: range(key, end), ..Create::default() }
 }
 
-/// The next response, which must come.
-pub(super) async fn soon(stream: &mut Stream) -> Response {
+/// Returns the next response; panics on timeout.
+pub(super) async fn recv(stream: &mut Stream) -> Response {
     let next = tokio::time::timeout(Duration::from_secs(5), stream.next());
     next.await.expect("a response in time").expect("a running engine")
 }
 
-/// Nothing more is coming.
+/// Asserts that no response arrives.
 pub(super) async fn assert_quiet(stream: &mut Stream) {
     let next = tokio::time::timeout(Duration::from_millis(50), stream.next()).await;
     assert!(next.is_err(), "unexpected: {next:?}");
 }
 
-/// A watcher, made and acknowledged.
+/// Creates a watcher, checks the response and returns its id.
 pub(super) async fn created(stream: &mut Stream, create: Create) -> i64 {
     stream.create(create);
-    let response = soon(stream).await;
+    let response = recv(stream).await;
     assert!(response.created && !response.canceled && response.events.is_empty());
     response.watch_id
 }
 
 /// Keys and values (None: deleted) of a response's events.
-pub(super) fn what(response: &Response) -> Vec<(String, Option<String>)> {
+pub(super) fn events_of(response: &Response) -> Vec<(String, Option<String>)> {
     let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).expect("text");
     let events = response.events.iter();
     events

@@ -1,10 +1,10 @@
-//! Many watchers, slow readers, clients that come and go: nothing starves, nothing grows.
+//! Many watchers, slow clients and stream churn cause neither starvation nor unbounded memory.
 
 use std::time::Duration;
 
 use state::Revision;
 
-use super::store::{Store, assert_quiet, created, on, soon};
+use super::store::{Store, assert_quiet, created, on, recv};
 use crate::watch::{Counts, Create, Options, Stream};
 
 /// Takes responses until there are none, and counts the events of each watcher.
@@ -16,9 +16,8 @@ async fn drain(stream: &mut Stream, events: &mut [usize]) {
     }
 }
 
-/// Pitfall p.
 #[tokio::test(start_paused = true)]
-async fn watchers_that_are_behind_share_one_reading_of_history() {
+async fn unsynced_watchers_share_one_history_scan() {
     let mut store = Store::start(Options::default());
     for revision in 0..3000 {
         store.put(&format!("key{}", revision % 10), "value");
@@ -26,7 +25,7 @@ async fn watchers_that_are_behind_share_one_reading_of_history() {
     let mut stream = store.hub.stream();
     for watcher in 0..300 {
         let (key, end) = if watcher % 2 == 0 { ("key3", "") } else { ("key3", "key4") };
-        // Not all from one place: they meet on the way.
+        // Different start revisions, so that scans must merge.
         let start_revision = Revision(2 + 7 * (watcher % 10));
         stream.create(Create { start_revision, prev_kv: true, ..on(key, end) });
     }
@@ -40,8 +39,7 @@ async fn watchers_that_are_behind_share_one_reading_of_history() {
     assert!(read <= 2 * 3000, "{read} records read for 300 watchers of 3000 records");
 }
 
-/// Pitfall p: one that cannot keep up reads each record about once, not all of them again each
-/// time.
+/// A client that cannot keep up must not cause a rescan of all history in every round.
 #[tokio::test(start_paused = true)]
 async fn a_slow_reader_goes_through_history_once() {
     let options = Options { max_queued_responses: 10, ..Options::default() };
@@ -55,31 +53,31 @@ async fn a_slow_reader_goes_through_history_once() {
         for _ in 0..20 {
             store.put("key", "value");
         }
-        store.settle().await;
-        seen += soon(&mut stream).await.events.len();
+        store.wait_for_dispatch().await;
+        seen += recv(&mut stream).await.events.len();
     }
     let mut events = [0; 10];
     drain(&mut stream, &mut events).await;
     assert_eq!(seen + events.iter().sum::<usize>(), 10 * 10_000);
-    // Ten watchers fall behind at slightly different places: a few times the history, not hundreds.
+    // The ten watchers become unsynced at slightly different revisions, so allow a few scans.
     let read = stream.history_read();
     assert!(read <= 4 * 10_000, "{read} records read of 10,000");
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_read_holds_a_bounded_queue_and_no_one_up() {
+async fn stalled_client_has_a_bounded_queue_and_blocks_no_other() {
     let options = Options { max_queued_bytes: 100_000, ..Options::default() };
     let mut store = Store::start(options);
     let mut idle = store.hub.stream();
-    let mut brisk = store.hub.stream();
+    let mut fast = store.hub.stream();
     for _ in 0..10 {
         created(&mut idle, on("a", "z")).await;
     }
-    created(&mut brisk, on("a", "z")).await;
+    created(&mut fast, on("a", "z")).await;
     let value = "v".repeat(1000);
     for _ in 0..2000 {
         let revision = store.put("key", &value);
-        assert_eq!(soon(&mut brisk).await.revision, revision);
+        assert_eq!(recv(&mut fast).await.revision, revision);
     }
     let counts = store.hub.counts();
     assert_eq!(counts.slow_watchers, 10);
@@ -90,9 +88,8 @@ async fn who_does_not_read_holds_a_bounded_queue_and_no_one_up() {
     assert_eq!((store.hub.counts().slow_watchers, store.hub.counts().pending), (0, 0));
 }
 
-/// History does not wait for a pause in what is new.
 #[tokio::test(start_paused = true)]
-async fn a_watcher_that_is_behind_gets_its_turn_under_live_traffic() {
+async fn unsynced_watcher_catches_up_under_live_traffic() {
     let mut store = Store::start(Options::default());
     for _ in 0..100 {
         store.put("old", "value");
@@ -102,27 +99,26 @@ async fn a_watcher_that_is_behind_gets_its_turn_under_live_traffic() {
     for _ in 0..10 {
         store.put("new", "value");
     }
-    store.settle().await;
+    store.wait_for_dispatch().await;
     stream.create(Create { start_revision: Revision(2), ..on("old", "") });
     let mut waited = 0;
     loop {
-        let response = soon(&mut stream).await;
+        let response = recv(&mut stream).await;
         if response.watch_id == 1 && !response.created {
             assert_eq!(response.events.len(), 100);
             break;
         }
-        // Never an empty queue.
+        // Keep the queue non-empty.
         store.put("new", "value");
         store.put("new", "value");
-        store.settle().await;
+        store.wait_for_dispatch().await;
         waited += 1;
-        assert!(waited < 200, "it starves");
+        assert!(waited < 200, "the unsynced watcher starves");
     }
 }
 
-/// Who lacks little need not wait for who lacks much.
 #[tokio::test(start_paused = true)]
-async fn the_nearest_does_not_wait_for_the_furthest() {
+async fn nearly_synced_watcher_does_not_wait_for_the_furthest_behind() {
     let mut store = Store::start(Options::default());
     let mut revision = Revision(0);
     for _ in 0..5000 {
@@ -133,19 +129,18 @@ async fn the_nearest_does_not_wait_for_the_furthest() {
     stream.create(Create { start_revision: revision, ..on("key", "") });
     let mut furthest = 0;
     loop {
-        let response = soon(&mut stream).await;
+        let response = recv(&mut stream).await;
         if response.watch_id == 0 {
             furthest += response.events.len();
         } else if !response.created {
             break;
         }
     }
-    assert!(furthest <= 1000, "{furthest} events came before the one");
+    assert!(furthest <= 1000, "{furthest} events of the other watcher came first");
 }
 
-/// Pitfall ab.
 #[tokio::test(start_paused = true)]
-async fn a_dropped_stream_leaves_nothing() {
+async fn dropped_stream_releases_its_watchers_and_events() {
     let mut store = Store::start(Options { max_queued_responses: 5, ..Options::default() });
     for round in 0..20 {
         let mut streams = Vec::new();
@@ -156,7 +151,7 @@ async fn a_dropped_stream_leaves_nothing() {
             stream.create(on("a", "\0"));
             stream.create(Create { start_revision: Revision(1), ..on("b", "y") });
             stream.create(Create { start_revision: Revision(1_000_000), ..on("c", "") });
-            assert!(soon(&mut stream).await.created);
+            assert!(recv(&mut stream).await.created);
             stream.progress();
             streams.push(stream);
         }
@@ -165,7 +160,7 @@ async fn a_dropped_stream_leaves_nothing() {
         }
         streams.iter_mut().for_each(Stream::progress);
         if round % 2 == 0 {
-            store.settle().await;
+            store.wait_for_dispatch().await;
             assert_eq!(store.hub.counts().watchers, 100);
             assert!(store.hub.counts().pending > 0);
         }
@@ -176,19 +171,19 @@ async fn a_dropped_stream_leaves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dropped_future_loses_nothing() {
+async fn next_is_cancel_safe() {
     let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     created(&mut stream, on("a", "")).await;
     for _ in 0..50 {
         assert_quiet(&mut stream).await;
         let revision = store.put("a", "value");
-        assert_eq!(soon(&mut stream).await.revision, revision);
+        assert_eq!(recv(&mut stream).await.revision, revision);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_that_nobody_takes_are_announced() {
+async fn unread_control_responses_apply_backpressure() {
     let store = Store::start(Options::default());
     let mut stream = store.hub.stream();
     let mut taken = 0;
@@ -197,6 +192,6 @@ async fn answers_that_nobody_takes_are_announced() {
         taken += 1;
         assert!(taken < 10_000);
     }
-    soon(&mut stream).await;
+    recv(&mut stream).await;
     assert!(stream.has_room());
 }
