@@ -84,6 +84,9 @@ pub enum JournalError {
     /// The journal is locked by another process, or belongs to another cluster or version. The text
     /// has the owner and the remedy.
     Occupied(String),
+    /// The entry needs an encryption key that is not available. The text names the key and the
+    /// remedy.
+    Encrypted(String),
     /// Any other failure of the backend. The text is meant for the log.
     Unavailable(String),
 }
@@ -97,6 +100,7 @@ impl fmt::Display for JournalError {
             Self::Damaged(reason) => write!(f, "journal damaged: {reason}"),
             Self::Diverged(reason) => write!(f, "the journal has lost entries: {reason}"),
             Self::Occupied(reason) => write!(f, "journal occupied: {reason}"),
+            Self::Encrypted(reason) => f.write_str(reason),
             Self::Unavailable(reason) => write!(f, "journal unavailable: {reason}"),
         }
     }
@@ -142,6 +146,11 @@ pub trait Journal: Send + Sync + 'static {
     /// more than requested, and an error only delays freeing the space. Never moves the tail.
     /// Reading a removed slot fails with [`JournalError::Trimmed`].
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>>;
+
+    /// Makes the next append begin a new segment, so that a trim can remove all earlier entries.
+    /// Only backends that trim whole segments need this. Best effort: without space for a new
+    /// segment, the log continues in the current one.
+    fn start_segment(&self) {}
 
     /// Durably ends the log, records its successor and returns the tail. Idempotent for the same
     /// successor; fails with [`JournalError::Sealed`] for another. Later appends beyond the end are

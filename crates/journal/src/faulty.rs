@@ -282,6 +282,10 @@ impl<J: Journal> Journal for Faulty<J> {
         self.with_faults(async move { self.inner.trim(before).await }).boxed()
     }
 
+    fn start_segment(&self) {
+        self.inner.start_segment();
+    }
+
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
         self.with_faults(async move { self.inner.seal(successor).await }).boxed()
     }

@@ -26,6 +26,7 @@ use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -321,6 +322,10 @@ impl Journal for FileJournal {
             }
         }
         .boxed()
+    }
+
+    fn start_segment(&self) {
+        self.queue.roll_requested.store(true, Ordering::Relaxed);
     }
 
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {

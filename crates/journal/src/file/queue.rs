@@ -1,6 +1,7 @@
 //! The bounded queue from which the writer thread takes batches of requests.
 
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::channel::oneshot;
@@ -84,6 +85,8 @@ impl QueueState {
 pub(crate) struct Queue {
     state: Mutex<QueueState>,
     arrived: Condvar,
+    /// The next frame should begin a new segment.
+    pub(crate) roll_requested: AtomicBool,
 }
 
 impl Queue {

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::RwLock;
@@ -305,7 +306,14 @@ impl Writer {
         if used > self.size / 2 {
             self.parts.spares.request(self.parts.options.segment_bytes);
         }
+        let size = self.parts.options.segment_bytes.max((HEADER + need).next_multiple_of(HEADER));
+        let roll_requested = self.parts.queue.roll_requested.swap(false, Ordering::Relaxed);
         if used + need <= self.size {
+            // An empty segment is already new, and its successor would have the same name.
+            if roll_requested && used > HEADER {
+                // On failure the frame still fits in the current segment.
+                drop(self.roll(size));
+            }
             return Ok(());
         }
         if let Some((reason, when)) = &self.full
@@ -313,7 +321,6 @@ impl Writer {
         {
             return Err(reason.clone());
         }
-        let size = self.parts.options.segment_bytes.max((HEADER + need).next_multiple_of(HEADER));
         let rolled = self.roll(size);
         if let Err(reason) = &rolled {
             self.full = Some((reason.clone(), Instant::now()));

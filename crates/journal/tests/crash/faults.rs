@@ -194,3 +194,20 @@ fn an_idle_journal_marks_what_is_durable() {
     first[4096 + 60] ^= 1;
     assert!(matches!(open(&Recorder::with(files)), Err(JournalError::Damaged(_))));
 }
+
+#[test]
+fn start_segment_rolls_unless_the_segment_is_empty_or_the_disk_is_full() {
+    let disk = Recorder::default();
+    let (journal, _) = open(&disk).expect("open");
+    disk.faults.capacity.store(2 * SEGMENT, Ordering::SeqCst);
+    for slot in 1..=3 {
+        journal.start_segment();
+        assert!(matches!(append(&journal, slot, 10), Append::Committed));
+        block_on(journal.trim(Slot(1))).expect("trim");
+        assert_eq!(disk.files().len() as u64, slot.min(2));
+    }
+    block_on(journal.trim(Slot(3))).expect("trim");
+    drop(journal);
+    let (_, opening) = open(&disk).expect("open");
+    assert_eq!((opening.first, opening.tail), (Slot(2), Slot(4)));
+}
