@@ -1,8 +1,7 @@
-//! How fast the file journal is on this disk: `cargo run --release -p journal --example
-//! journal_speed [directory [in flight]...]`. Records of 512 bytes, with 1, 8, 64 and 256 of them
-//! in flight unless told otherwise. `written` is what the kernel counts for this process, per
-//! record, spare segments included; through the page cache it counts whole folios, not what
-//! reaches the disk.
+//! Measures the file journal on a disk: `cargo run --release -p journal --example journal_speed
+//! [directory [in flight]...]`. Appends records of 512 bytes, by default with 1, 8, 64 and 256 in
+//! flight. `written` is the kernel's count of written bytes per record, including spare segments;
+//! for buffered writes it counts whole folios, not the bytes that reach the disk.
 
 #![allow(clippy::print_stdout)]
 
@@ -15,21 +14,21 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use journal::{Append, FileJournal, FileOptions, Journal, Nonce, Slot};
 
 const BODY: usize = 512;
-const FOR: Duration = Duration::from_secs(3);
+const DURATION: Duration = Duration::from_secs(3);
 
 fn main() {
     let given = std::env::args_os().nth(1).map(PathBuf::from);
     let dir = given.unwrap_or_else(|| "journal-speed".into());
-    let told = std::env::args().skip(2).map(|number| number.parse().expect("a number"));
-    let mut told: Vec<u64> = told.collect();
-    if told.is_empty() {
-        told = vec![1, 8, 64, 256];
+    let depths = std::env::args().skip(2).map(|number| number.parse().expect("a number"));
+    let mut depths: Vec<u64> = depths.collect();
+    if depths.is_empty() {
+        depths = vec![1, 8, 64, 256];
     }
     println!("in flight    records    records/s     p50 µs     p99 µs     cpu µs    written");
-    for in_flight in told {
+    for in_flight in depths {
         let dir = dir.join(in_flight.to_string());
         run(&dir, in_flight);
-        std::fs::remove_dir_all(&dir).expect("remove what was measured");
+        std::fs::remove_dir_all(&dir).expect("remove the journal");
     }
 }
 
@@ -39,7 +38,7 @@ fn run(dir: &Path, in_flight: u64) {
     let body = Bytes::from(vec![7; BODY]);
     let mut next = 0;
     let mut times = Vec::new();
-    let offer = |next: &mut u64| {
+    let submit = |next: &mut u64| {
         *next += 1;
         let (slot, since) = (Slot(*next), Instant::now());
         let append = journal.append(slot, Nonce(u128::from(slot.0) << 1 | 1), body.clone());
@@ -49,12 +48,12 @@ fn run(dir: &Path, in_flight: u64) {
     let written = written();
     let start = Instant::now();
     block_on(async {
-        let mut offers: FuturesUnordered<_> = (0..in_flight).map(|_| offer(&mut next)).collect();
-        while let Some((outcome, since)) = offers.next().await {
+        let mut pending: FuturesUnordered<_> = (0..in_flight).map(|_| submit(&mut next)).collect();
+        while let Some((outcome, since)) = pending.next().await {
             assert!(matches!(outcome, Append::Committed), "{outcome:?}");
             times.push(since.elapsed());
-            if start.elapsed() < FOR {
-                offers.push(offer(&mut next));
+            if start.elapsed() < DURATION {
+                pending.push(submit(&mut next));
             }
         }
     });
@@ -68,7 +67,7 @@ fn run(dir: &Path, in_flight: u64) {
     println!("{in_flight:9} {count:10} {rate:12.0} {p50:10} {p99:10} {cpu:10.2} {written:10}");
 }
 
-/// What the process has used of the processors, as the kernel counts it: in hundredths of a second.
+/// The CPU time of the process, with a resolution of 10 ms.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();

@@ -1,4 +1,4 @@
-//! The faulty wrapper does what its script says, and violates the journal contract.
+//! The fault-injecting journal follows its script and stays within the journal contract.
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -13,89 +13,92 @@ fn faulty(effect: Effect, reported: Reported) -> Faulty<MemoryJournal> {
     Faulty::scripted(MemoryJournal::default(), [AppendFault { effect, reported, stall: 2 }])
 }
 
-fn offer(journal: &impl Journal) -> Append {
+fn try_append(journal: &impl Journal) -> Append {
     block_on(journal.append(ONE, OURS, Bytes::from_static(b"ours")))
 }
 
-fn holds(journal: &Faulty<MemoryJournal>) -> bool {
+fn is_written(journal: &Faulty<MemoryJournal>) -> bool {
     block_on(journal.inner().tail()) == Ok(Slot(2))
 }
 
 #[test]
-fn written_and_told() {
+fn written_and_committed() {
     let journal = faulty(Effect::Written, Reported::Actual);
-    assert!(matches!(offer(&journal), Append::Committed) && holds(&journal));
+    assert!(matches!(try_append(&journal), Append::Committed) && is_written(&journal));
 }
 
 #[test]
 fn written_and_unknown() {
     let journal = faulty(Effect::Written, Reported::Unknown);
-    assert!(matches!(offer(&journal), Append::Unknown(_)) && holds(&journal));
-    assert!(matches!(offer(&journal), Append::Committed), "the same nonce settles it");
+    assert!(matches!(try_append(&journal), Append::Unknown(_)) && is_written(&journal));
+    assert!(matches!(try_append(&journal), Append::Committed), "a retry finds its own nonce");
 }
 
 #[test]
 fn not_written_and_unknown() {
     let journal = faulty(Effect::NotWritten, Reported::Unknown);
-    assert!(matches!(offer(&journal), Append::Unknown(_)) && !holds(&journal));
-    assert!(matches!(offer(&journal), Append::Committed) && holds(&journal));
+    assert!(matches!(try_append(&journal), Append::Unknown(_)) && !is_written(&journal));
+    assert!(matches!(try_append(&journal), Append::Committed) && is_written(&journal));
 }
 
 #[test]
 fn not_written_and_refused() {
     let journal = faulty(Effect::NotWritten, Reported::Refused);
-    assert!(matches!(offer(&journal), Append::Refused(JournalError::Full(_))) && !holds(&journal));
+    assert!(
+        matches!(try_append(&journal), Append::Refused(JournalError::Full(_)))
+            && !is_written(&journal)
+    );
 }
 
 #[test]
-fn it_lands_after_a_reader_saw_nothing() {
+fn delayed_append_lands_after_an_empty_read() {
     let journal = faulty(Effect::WrittenLater { after: 3 }, Reported::Unknown);
-    assert!(matches!(offer(&journal), Append::Unknown(_)));
+    assert!(matches!(try_append(&journal), Append::Unknown(_)));
     assert_eq!(block_on(journal.tail()), Ok(ONE));
     assert_eq!(block_on(journal.read(ONE, 100)), Ok(vec![]), "absence proves nothing");
     assert_eq!(block_on(journal.tail()), Ok(Slot(2)), "it has landed");
-    let rival = block_on(journal.append(ONE, Nonce(2), Bytes::new()));
-    assert!(matches!(rival, Append::Lost));
+    let competing = block_on(journal.append(ONE, Nonce(2), Bytes::new()));
+    assert!(matches!(competing, Append::Lost));
 }
 
 #[test]
-fn an_offer_held_up_loses_to_a_rival() {
+fn delayed_append_loses_to_a_competing_one() {
     let journal = faulty(Effect::WrittenLater { after: 2 }, Reported::Unknown);
-    assert!(matches!(offer(&journal), Append::Unknown(_)));
-    let rival = block_on(journal.append(ONE, Nonce(2), Bytes::new()));
-    assert!(matches!(rival, Append::Committed));
+    assert!(matches!(try_append(&journal), Append::Unknown(_)));
+    let competing = block_on(journal.append(ONE, Nonce(2), Bytes::new()));
+    assert!(matches!(competing, Append::Committed));
     journal.heal();
-    assert!(matches!(offer(&journal), Append::Lost));
+    assert!(matches!(try_append(&journal), Append::Lost));
 }
 
 #[test]
-fn what_may_have_got_through_is_never_refused() {
+fn retry_of_an_unknown_append_is_never_refused() {
     let unknown = AppendFault { effect: Effect::Written, reported: Reported::Unknown, stall: 0 };
     let refused = AppendFault { effect: Effect::NotWritten, reported: Reported::Refused, stall: 0 };
     let journal = Faulty::scripted(MemoryJournal::default(), [unknown, refused]);
-    assert!(matches!(offer(&journal), Append::Unknown(_)));
-    assert!(matches!(offer(&journal), Append::Unknown(_)), "a refusal would be a lie");
+    assert!(matches!(try_append(&journal), Append::Unknown(_)));
+    assert!(matches!(try_append(&journal), Append::Unknown(_)), "the first attempt was written");
 }
 
 #[test]
 #[should_panic(expected = "violates the journal contract")]
-fn a_lie_is_not_accepted() {
+fn script_that_violates_the_contract_panics() {
     drop(faulty(Effect::NotWritten, Reported::Actual));
 }
 
 #[test]
-fn a_stalled_future_is_pending_and_the_offer_made() {
+fn stalled_append_is_pending_but_written() {
     let journal = faulty(Effect::Written, Reported::Actual);
     let append = journal.append(ONE, OURS, Bytes::new());
     assert!(append.now_or_never().is_none(), "it stalls");
-    assert!(holds(&journal), "and the dropped future withdrew nothing");
+    assert!(is_written(&journal), "dropping the future must not cancel the append");
 }
 
 #[test]
-fn a_seed_repeats_itself() {
+fn same_seed_gives_the_same_faults() {
     let run = |seed| {
         let journal = Faulty::seeded(MemoryJournal::default(), seed, Odds::default());
-        let outcomes: Vec<_> = (0..200).map(|_| format!("{:?}", offer(&journal))).collect();
+        let outcomes: Vec<_> = (0..200).map(|_| format!("{:?}", try_append(&journal))).collect();
         outcomes
     };
     assert_eq!(run(1), run(1));

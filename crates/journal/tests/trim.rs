@@ -1,4 +1,5 @@
-//! A file that cannot be removed: what comes behind it must stay until it is gone, or the log has a gap.
+//! If a segment cannot be removed, later ones must stay until it is gone, or the log would have a
+//! gap.
 
 use std::io;
 use std::path::Path;
@@ -10,18 +11,22 @@ use futures::executor::block_on;
 use journal::file::{Disk, DiskFile, FileJournal, FileOptions, Lock, RealDisk};
 use journal::{Append, Journal, Nonce, Slot};
 
-/// Refuses the next removal, or the next sync of names.
+/// A disk that fails the next removal or directory sync.
 #[derive(Default)]
-struct Stubborn {
+struct FailingDisk {
     removal: AtomicBool,
     sync: AtomicBool,
 }
 
-fn refuses(once: &AtomicBool) -> io::Result<()> {
-    if once.swap(false, Ordering::Relaxed) { Err(io::Error::other("not now")) } else { Ok(()) }
+fn fail_once(once: &AtomicBool) -> io::Result<()> {
+    if once.swap(false, Ordering::Relaxed) {
+        Err(io::Error::other("injected error"))
+    } else {
+        Ok(())
+    }
 }
 
-impl Disk for Stubborn {
+impl Disk for FailingDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
         RealDisk.create_dir(dir)
     }
@@ -51,12 +56,12 @@ impl Disk for Stubborn {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        refuses(&self.removal)?;
+        fail_once(&self.removal)?;
         RealDisk.remove(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        refuses(&self.sync)?;
+        fail_once(&self.sync)?;
         RealDisk.sync_dir(dir)
     }
 }
@@ -66,11 +71,11 @@ fn options() -> FileOptions {
 }
 
 #[test]
-fn a_file_that_could_not_be_removed_goes_before_those_behind_it() {
+fn failed_removal_is_retried_before_later_segments() {
     for at_sync in [false, true] {
         let dir = tempfile::tempdir().expect("a directory");
-        let disk = Arc::new(Stubborn::default());
-        let shared: Arc<dyn Disk> = Arc::<Stubborn>::clone(&disk);
+        let disk = Arc::new(FailingDisk::default());
+        let shared: Arc<dyn Disk> = Arc::<FailingDisk>::clone(&disk);
         let (journal, _) = FileJournal::open_on(shared, dir.path(), options()).expect("opened");
         for slot in 1..=30 {
             let body = Bytes::from(vec![7; 6 << 10]);

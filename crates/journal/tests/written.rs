@@ -1,4 +1,5 @@
-//! What a small append costs the disk. Alone in its process: the kernel counts per process.
+//! The write amplification of small appends. This is its own test binary because the kernel counts
+//! per process.
 
 use bytes::Bytes;
 use futures::executor::block_on;
@@ -6,7 +7,7 @@ use journal::{Append, FileJournal, FileOptions, Journal, Nonce, Slot};
 
 const RECORDS: u64 = 400;
 
-/// Nothing where the kernel does not count, as on a file system in memory.
+/// Returns 0 where the kernel does not count, as on tmpfs.
 fn written() -> u64 {
     let io = std::fs::read_to_string("/proc/self/io").unwrap_or_default();
     let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
@@ -17,16 +18,17 @@ fn body(slot: u64) -> Bytes {
     Bytes::from(format!("{slot:0>width$}", width = slot as usize % 500))
 }
 
-/// A block or two where it was measured; the bound leaves room for other file systems, and is far from the
-/// 64 blocks of a large folio. In a fresh log, and after a restart, when the scan has filled the page cache; with a reader.
+/// An append was measured at one or two blocks. The bound allows for other file systems and is far
+/// below the 64 blocks of a large folio. Covers a fresh log and restarts, whose scan fills the page
+/// cache, with reads in between.
 #[test]
 fn a_small_append_writes_few_blocks() {
     let dir = tempfile::tempdir().expect("a directory");
     let options = FileOptions { segment_bytes: 4 << 20, ..FileOptions::default() };
     let mut next = 1;
-    for life in 0..3 {
+    for run in 0..3 {
         let (journal, opening) = FileJournal::open(dir.path(), options.clone()).expect("open");
-        assert_eq!((opening.tail, opening.cut), (Slot(next), None), "life {life}");
+        assert_eq!((opening.tail, opening.cut), (Slot(next), None), "run {run}");
         let before = written();
         for slot in next..next + RECORDS {
             let append = block_on(journal.append(Slot(slot), Nonce(slot.into()), body(slot)));
@@ -37,7 +39,7 @@ fn a_small_append_writes_few_blocks() {
             assert!(found.iter().all(|record| record.body == body(record.slot.0)), "slot {slot}");
         }
         let each = (written() - before) / RECORDS;
-        assert!(each <= 8 * 4096, "life {life}: {each} bytes written per append");
+        assert!(each <= 8 * 4096, "run {run}: {each} bytes written per append");
         next += RECORDS;
     }
 }

@@ -62,10 +62,10 @@ impl Log for FaultyMemory {
     }
 }
 
-/// Small segments, so that every test crosses their borders.
+/// Small, so that every test crosses segment boundaries.
 const SEGMENT: u64 = 8192;
 
-/// A log in files; with a seed, behind faults.
+/// A file journal, with fault injection if there is a seed.
 struct File {
     disk: Arc<dyn Disk>,
     seed: Option<u64>,
@@ -94,7 +94,7 @@ impl Log for File {
 
     fn reopen(&mut self) -> Option<()> {
         if let Some(journal) = self.journal.take() {
-            assert_eq!(Arc::strong_count(&journal), 1, "an opener was kept");
+            assert_eq!(Arc::strong_count(&journal), 1, "a client is still in use");
         }
         let options = FileOptions { segment_bytes: SEGMENT, ..FileOptions::default() };
         let disk = Arc::clone(&self.disk);
@@ -108,7 +108,7 @@ impl Log for File {
         Some(())
     }
 
-    /// The files are those of a backup: the same entries up to there, and nothing behind.
+    /// Simulates a restore from a backup that ends before `from`.
     fn forget(&mut self, from: Slot) -> bool {
         let journal = self.journal.clone().expect("open");
         let mut kept = read_to_tail(&*journal, Slot(1));

@@ -1,5 +1,5 @@
-//! What "implements [`journal::Objects`]" means: whole or not at all, whoever looks. Places in crates of their
-//! own include this file.
+//! The contract suite of [`journal::Objects`]: every client sees an object completely or not at
+//! all. Backends in other crates include this file.
 
 use bytes::Bytes;
 use futures::executor::block_on;
@@ -25,7 +25,7 @@ pub(crate) fn an_object_is_whole_or_not_there(objects: &dyn Objects, other: &dyn
     assert_eq!(bytes(objects, "one"), None);
     block_on(objects.put("one", pieces(&sizes))).expect("put");
     block_on(objects.put("an empty one", pieces(&[]))).expect("put");
-    assert!(bytes(other, "one").as_ref() == Some(&all), "it came back changed");
+    assert!(bytes(other, "one").as_ref() == Some(&all), "the content differs");
     assert_eq!(bytes(other, "an empty one"), Some(Vec::new()));
     let listed = |objects: &dyn Objects| -> Vec<_> {
         let listed = block_on(objects.list()).expect("list");
@@ -40,12 +40,12 @@ pub(crate) fn an_object_is_whole_or_not_there(objects: &dyn Objects, other: &dyn
 
     let broken = JournalError::Unavailable("broken off".into());
     let half = pieces(&[400_000]).chain(futures::stream::iter([Err(broken)])).boxed();
-    block_on(objects.put("half", half)).expect_err("it never was whole");
+    block_on(objects.put("half", half)).expect_err("the upload was interrupted");
     assert_eq!(bytes(objects, "half"), None);
     assert_eq!(listed(other).len(), 2);
 
     block_on(other.delete("one")).expect("delete");
-    block_on(objects.delete("one")).expect("it is gone already");
+    block_on(objects.delete("one")).expect("delete is idempotent");
     assert_eq!(bytes(objects, "one"), None);
     assert_eq!(listed(objects).len(), 1);
     block_on(objects.put("one", pieces(&[3]))).expect("the name is free again");

@@ -1,4 +1,5 @@
-//! Torn ends and flipped bits: cut only what may be cut, refuse the rest, never serve a wrong byte.
+//! Torn writes and flipped bits: recovery truncates only a torn tail, refuses all other damage and
+//! never returns wrong data.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use crate::history::{DIR, History, SEGMENT, open, open_files, read_all};
 
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
-/// A log of several segments, as it stands while it is open, and as it stands after closing.
+/// Returns the files of a multi-segment log while open and after closing, and its records.
 fn logs(seed: u64) -> (Files, Files, Vec<Record>) {
     let mut history = History::new(seed);
     let (journal, _) = open(&history.disk).expect("open");
@@ -30,7 +31,7 @@ fn logs(seed: u64) -> (Files, Files, Vec<Record>) {
     let running = segments();
     drop(journal);
     let closed = segments();
-    assert!(closed.len() > 2, "one segment proves little");
+    assert!(closed.len() > 2, "the test needs several segments");
     assert!(running != closed, "closing leaves a mark");
     (running, closed, records)
 }
@@ -43,14 +44,14 @@ fn end_of(contents: &[u8]) -> usize {
     contents.iter().rposition(|byte| *byte != 0).expect("bytes") + 1
 }
 
-fn opened(files: Files, what: &str) -> (FileJournal, Opening, Vec<Record>) {
+fn opened(files: Files, case: &str) -> (FileJournal, Opening, Vec<Record>) {
     let (_, opened) = open_files(files);
-    let (journal, opening) = opened.unwrap_or_else(|error| panic!("{what}: {error}"));
-    let records = read_all(&journal, opening.first).unwrap_or_else(|e| panic!("{what}: {e}"));
+    let (journal, opening) = opened.unwrap_or_else(|error| panic!("{case}: {error}"));
+    let records = read_all(&journal, opening.first).unwrap_or_else(|e| panic!("{case}: {e}"));
     (journal, opening, records)
 }
 
-/// Where the frames of a file end, beside its header.
+/// Returns the end offsets of the segment header and of each frame.
 fn frame_ends(contents: &[u8]) -> Vec<usize> {
     let mut ends = vec![4096];
     loop {
@@ -76,7 +77,7 @@ fn every_torn_byte_of_the_last_frames_is_cut_and_reported() {
         let noise: Vec<u8> =
             (offset..end_of(contents)).map(|_| random.below(255) as u8 + 1).collect();
         for (how, tear) in [("zeros", zeros), ("noise", noise)] {
-            let what = format!("{how} from byte {offset}");
+            let case = format!("{how} from byte {offset}");
             let mut files = running.clone();
             let torn = files.get_mut(&name).expect("the last file");
             torn[offset..offset + tear.len()].copy_from_slice(&tear);
@@ -85,14 +86,14 @@ fn every_torn_byte_of_the_last_frames_is_cut_and_reported() {
             let whole = (0..ends.len() - 1).take_while(same).count();
             let kept = records.len() - (ends.len() - 1 - whole);
             let (kept_to, left) = (ends[whole], end_of(torn));
-            let (_, opening, found) = opened(files, &what);
-            assert!(found == records[..kept], "{what}: {} of {kept}", found.len());
+            let (_, opening, found) = opened(files, &case);
+            assert!(found == records[..kept], "{case}: {} of {kept}", found.len());
             match opening.cut {
-                None => assert!(left <= kept_to, "{what}: cut and not reported"),
+                None => assert!(left <= kept_to, "{case}: cut and not reported"),
                 Some(cut) => {
-                    assert_eq!(cut.file, name, "{what}");
-                    assert_eq!(cut.offset as usize, kept_to, "{what}");
-                    assert_eq!((cut.offset + cut.bytes) as usize, left, "{what}");
+                    assert_eq!(cut.file, name, "{case}");
+                    assert_eq!(cut.offset as usize, kept_to, "{case}");
+                    assert_eq!((cut.offset + cut.bytes) as usize, left, "{case}");
                 }
             }
         }
@@ -106,7 +107,7 @@ fn a_file_cut_short_is_refused() {
         for length in [0, 1, 4095, 4096, end_of(contents), contents.len() - 1] {
             let mut files = closed.clone();
             files.get_mut(name).expect("file").truncate(length);
-            refused(files, name, &format!("{} bytes long", length));
+            assert_refused(files, name, &format!("{} bytes long", length));
         }
     }
 }
@@ -130,15 +131,15 @@ fn a_file_of_a_newer_version_is_refused_and_not_called_damaged() {
     }
 }
 
-fn refused(files: Files, name: &Path, what: &str) {
+fn assert_refused(files: Files, name: &Path, case: &str) {
     match open_files(files.clone()) {
-        (disk, Err(JournalError::Damaged(said))) => {
+        (disk, Err(JournalError::Damaged(message))) => {
             let name = name.file_name().expect("name").to_str().expect("text");
-            assert!(said.contains(name), "{what}: {said}");
-            assert!(said.contains("at byte"), "{what}: {said}");
-            assert!(disk.files() == files, "{what}: a refused log was changed");
+            assert!(message.contains(name), "{case}: {message}");
+            assert!(message.contains("at byte"), "{case}: {message}");
+            assert!(disk.files() == files, "{case}: a refused log was changed");
         }
-        (_, other) => panic!("{what}: {other:?}"),
+        (_, other) => panic!("{case}: {other:?}"),
     }
 }
 
@@ -157,19 +158,19 @@ fn no_flipped_bit_goes_unnoticed() {
         for offset in header.chain((4096..(frames + 64).min(contents.len())).step_by(2)) {
             let mut files = closed.clone();
             files.get_mut(name).expect("file")[offset] ^= 1 << random.below(8);
-            let what = format!("{} flipped at byte {offset}", name.display());
+            let case = format!("{} flipped at byte {offset}", name.display());
             if offset < mark {
-                refused(files, name, &what);
+                assert_refused(files, name, &case);
                 seen += 1;
             } else {
                 let (_, opened) = open_files(files);
                 let damaged = matches!(&opened, Err(JournalError::Damaged(_)));
-                assert!(*name == newest || damaged || opened.is_ok(), "{what}");
+                assert!(*name == newest || damaged || opened.is_ok(), "{case}");
                 if let Ok((journal, opening)) = opened {
                     let found = read_all(&journal, opening.first).expect("read");
-                    assert!(found == records, "{what}: the records are whole");
+                    assert!(found == records, "{case}: the records are whole");
                 } else {
-                    assert!(damaged, "{what}");
+                    assert!(damaged, "{case}");
                 }
             }
         }
@@ -177,7 +178,7 @@ fn no_flipped_bit_goes_unnoticed() {
     assert!(seen > 1500, "only {seen} flips");
 }
 
-/// While it runs, what later batches declare durable is just as safe.
+/// In an open log, frames that a later batch declares durable are protected too.
 #[test]
 fn a_flip_before_the_last_batch_is_refused() {
     let (running, _, _) = logs(24);
@@ -187,7 +188,7 @@ fn a_flip_before_the_last_batch_is_refused() {
     for offset in 4096..ends[ends.len() - 5] {
         let mut files = running.clone();
         files.get_mut(&name).expect("file")[offset] ^= 0x40;
-        refused(files, &name, &format!("flipped at byte {offset}"));
+        assert_refused(files, &name, &format!("flipped at byte {offset}"));
     }
 }
 
@@ -203,13 +204,13 @@ fn a_missing_file_is_refused_except_at_the_front() {
             let (_, opening, found) = opened(files, "without the first");
             assert!(found[..] == records[opening.first.0 as usize - 1..], "a trimmed log");
         } else {
-            refused(files, &names[at - 1], &format!("without {}", name.display()));
+            assert_refused(files, &names[at - 1], &format!("without {}", name.display()));
         }
     }
 }
 
 #[test]
-fn a_file_of_another_log_or_place_is_refused() {
+fn foreign_or_misnamed_segment_is_refused() {
     let (_, closed, _) = logs(26);
     let (_, other, _) = logs(27);
     let names: Vec<_> = closed.keys().cloned().collect();
@@ -223,16 +224,16 @@ fn a_file_of_another_log_or_place_is_refused() {
     assert!(matches!(open_files(moved).1, Err(JournalError::Damaged(_))), "a renamed file");
     // The greatest number would leave none for the slot after it.
     for name in ["oops.journal", "18446744073709551615.journal"] {
-        let mut strange = closed.clone();
+        let mut misnamed = closed.clone();
         let wrong = Path::new(DIR).join(name);
-        strange.insert(wrong.clone(), closed[&names[0]].clone());
-        refused(strange, &wrong, "a file with a strange name");
+        misnamed.insert(wrong.clone(), closed[&names[0]].clone());
+        assert_refused(misnamed, &wrong, "a file with a strange name");
     }
 }
 
-/// A value may hold anything, a piece of another journal too: it proves nothing about this one.
+/// A value may contain frames of another journal, which recovery must not mistake for its own.
 #[test]
-fn another_logs_frames_in_a_body_prove_nothing() {
+fn foreign_frames_in_a_body_are_ignored() {
     let foreign = {
         let mut history = History::new(30);
         let (journal, _) = open(&history.disk).expect("open");

@@ -1,4 +1,4 @@
-//! A disk in memory that remembers every operation, and gives the images a crash could leave.
+//! An in-memory disk that records every operation and produces the images that a crash could leave.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,21 +8,21 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use journal::file::{Disk, DiskFile, Lock};
 
-/// What a device writes whole or not at all.
+/// The unit that a device writes atomically.
 const SECTOR: usize = 512;
 
-/// What the journal writes whole.
+/// The unit of the journal's writes.
 const BLOCK: usize = 4096;
 
 pub(crate) type Names = BTreeMap<PathBuf, usize>;
 
-/// One operation, as it was asked for. Files are known by number; names come and go.
+/// A recorded operation. Files are identified by number, because names change.
 #[derive(Clone)]
 enum Op {
     Create(PathBuf, usize),
     Write(usize, usize, Vec<u8>),
-    /// A write that a failed sync has given up: it reads well, and no later sync writes it.
-    GivenUp(usize, usize, Vec<u8>),
+    /// A write dropped by a failed sync: it stays readable, but no later sync persists it.
+    Dropped(usize, usize, Vec<u8>),
     Sync(usize),
     Rename(PathBuf, PathBuf, usize),
     Remove(PathBuf),
@@ -31,19 +31,19 @@ enum Op {
 
 #[derive(Clone, Default)]
 struct State {
-    /// What stood there in the beginning, durably.
+    /// The initial, durable files.
     base: (Names, Vec<Vec<u8>>),
-    /// What a reader sees now.
+    /// The files as reads see them.
     now: (Names, Vec<Vec<u8>>),
     ops: Vec<Op>,
 }
 
-/// What a crash keeps of the operations that had not been synced.
+/// The unsynced operations that survive a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keeps {
     Nothing,
     Everything,
-    /// Each sector of each write, and each name, by the toss of a coin.
+    /// Each sector and directory change survives at random, from this seed.
     Some(u64),
 }
 
@@ -55,12 +55,12 @@ pub(crate) struct Recorder {
     pub(crate) faults: Arc<Faults>,
 }
 
-/// What goes wrong, until it is switched off.
+/// Faults that stay active until they are reset.
 pub(crate) struct Faults {
     pub(crate) sync_fails: AtomicBool,
     pub(crate) write_fails: AtomicBool,
     pub(crate) syncs_failed: AtomicUsize,
-    /// The bytes all files together may have.
+    /// The limit on the total size of all files.
     pub(crate) capacity: AtomicU64,
 }
 
@@ -76,7 +76,7 @@ impl Default for Faults {
 }
 
 impl Recorder {
-    /// A disk on which these files stand durably.
+    /// Creates a disk with these durable files.
     pub(crate) fn with(files: BTreeMap<PathBuf, Vec<u8>>) -> Self {
         let (names, contents): (Vec<_>, Vec<_>) = files.into_iter().unzip();
         let names: Names = names.into_iter().enumerate().map(|(at, name)| (name, at)).collect();
@@ -85,8 +85,8 @@ impl Recorder {
         Self { state: Arc::new(Mutex::new(state)), ..Self::default() }
     }
 
-    /// The same disk at an earlier moment, with all that was written and not synced still on its
-    /// way: what a killed process leaves.
+    /// Copies the disk after `at` operations with unsynced writes still cached, as a killed process
+    /// leaves it.
     pub(crate) fn fork(&self, at: usize) -> Self {
         let mut state = self.state.lock().unwrap().clone();
         state.ops.truncate(at);
@@ -94,17 +94,17 @@ impl Recorder {
         Self { state: Arc::new(Mutex::new(state)), ..Self::default() }
     }
 
-    /// How many operations there have been.
+    /// The number of operations so far.
     pub(crate) fn ops(&self) -> usize {
         self.state.lock().unwrap().ops.len()
     }
 
-    /// No write gets on while this is held, so that offers gather in one batch.
+    /// Blocks writes while the guard is held, so that appends collect in one batch.
     pub(crate) fn hold(&self) -> MutexGuard<'_, ()> {
         self.gate.lock().unwrap()
     }
 
-    /// The files after a crash behind the first `at` operations.
+    /// Returns the files after a crash that follows the first `at` operations.
     pub(crate) fn crash(&self, at: usize, keeps: Keeps) -> BTreeMap<PathBuf, Vec<u8>> {
         let (names, contents) = self.state.lock().unwrap().image(at, keeps);
         names.into_iter().map(|(name, file)| (name, contents[file].clone())).collect()
@@ -115,23 +115,23 @@ impl Recorder {
         self.crash(self.ops(), Keeps::Everything)
     }
 
-    /// Looks at every write behind a segment's header: it is whole blocks, and changes no byte that
-    /// was not zero. Says how many there were, and how many went into a block that held something.
+    /// Asserts that each write after a segment header is block-aligned and changes only zero bytes.
+    /// Returns the number of writes, and of those into a partly filled block.
     pub(crate) fn writes_to_segments(&self) -> (usize, usize) {
         let state = self.state.lock().unwrap();
         let mut contents = state.base.1.clone();
-        let (mut writes, mut again) = (0, 0);
+        let (mut writes, mut rewrites) = (0, 0);
         for op in &state.ops {
             match op {
                 Op::Create(_, file) => contents.resize(contents.len().max(file + 1), Vec::new()),
                 Op::Write(file, offset, bytes) => {
-                    let held = contents[*file].get(*offset..offset + bytes.len());
-                    if let Some(held) = held.filter(|_| *offset >= BLOCK) {
+                    let existing = contents[*file].get(*offset..offset + bytes.len());
+                    if let Some(existing) = existing.filter(|_| *offset >= BLOCK) {
                         writes += 1;
-                        again += usize::from(held.iter().any(|byte| *byte != 0));
-                        let same = held.iter().zip(bytes).all(|(a, b)| *a == 0 || a == b);
-                        assert!(same, "what stood at {offset} was changed");
-                        let recovery = held == bytes;
+                        rewrites += usize::from(existing.iter().any(|byte| *byte != 0));
+                        let same = existing.iter().zip(bytes).all(|(a, b)| *a == 0 || a == b);
+                        assert!(same, "existing data at {offset} was changed");
+                        let recovery = existing == bytes;
                         let whole = (offset | bytes.len()).is_multiple_of(BLOCK);
                         assert!(whole || recovery, "{} bytes at {offset}", bytes.len());
                     }
@@ -140,10 +140,10 @@ impl Recorder {
                 _ => {}
             }
         }
-        (writes, again)
+        (writes, rewrites)
     }
 
-    /// Changes a byte behind everybody's back.
+    /// Flips bits of a byte without recording an operation.
     pub(crate) fn corrupt(&self, name: &Path, offset: usize, flip: u8) {
         let mut state = self.state.lock().unwrap();
         let file = state.now.0[name];
@@ -152,13 +152,13 @@ impl Recorder {
 }
 
 impl State {
-    /// What a kernel does when it could not write: the pages count as clean.
-    fn give_up(&mut self, file: usize) {
+    /// Marks unsynced pages clean, as the kernel does after a failed writeback.
+    fn drop_dirty_pages(&mut self, file: usize) {
         for op in self.ops.iter_mut().rev() {
             match op {
                 Op::Sync(synced) if *synced == file => break,
                 Op::Write(written, offset, bytes) if *written == file => {
-                    *op = Op::GivenUp(file, *offset, std::mem::take(bytes));
+                    *op = Op::Dropped(file, *offset, std::mem::take(bytes));
                 }
                 _ => {}
             }
@@ -200,7 +200,7 @@ impl State {
                         }
                     }
                 }
-                Op::GivenUp(file, offset, bytes) => {
+                Op::Dropped(file, offset, bytes) => {
                     for (offset, sector) in sectors(*offset, bytes) {
                         if coin.toss() {
                             write(&mut contents[*file], offset, sector);
@@ -347,7 +347,7 @@ impl DiskFile for Recorded {
     fn sync(&self) -> io::Result<()> {
         if self.disk.faults.sync_fails.load(Ordering::SeqCst) {
             self.disk.faults.syncs_failed.fetch_add(1, Ordering::SeqCst);
-            self.disk.state.lock().unwrap().give_up(self.file);
+            self.disk.state.lock().unwrap().drop_dirty_pages(self.file);
             return Err(io::Error::other("injected sync error"));
         }
         self.disk.state.lock().unwrap().ops.push(Op::Sync(self.file));

@@ -16,7 +16,7 @@ fn append(journal: &FileJournal, slot: u64, size: usize) -> Append {
     block_on(journal.append(Slot(slot), Nonce(slot.into()), Bytes::from(vec![1; size])))
 }
 
-/// Appends 1000-byte records from `slot` on until one is refused; says at which.
+/// Appends 1000-byte records from `slot` on and returns the first slot that is refused.
 fn fill(journal: &FileJournal, mut slot: u64) -> u64 {
     loop {
         match append(journal, slot, 1000) {
@@ -28,7 +28,7 @@ fn fill(journal: &FileJournal, mut slot: u64) -> u64 {
 }
 
 #[test]
-fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
+fn full_disk_refuses_appends_until_there_is_space() {
     let disk = Recorder::default();
     let (journal, _) = open(&disk).expect("open");
     disk.faults.capacity.store(3 * SEGMENT + 100, Ordering::SeqCst);
@@ -38,9 +38,9 @@ fn a_full_disk_refuses_and_goes_on_when_there_is_room() {
     assert_eq!(block_on(journal.tail()), Ok(Slot(slot)));
     assert_eq!(read_all(&journal, Slot(1)).expect("reads go on").len() as u64, slot - 1);
     let names: Vec<_> = disk.files().into_keys().collect();
-    assert_eq!(names.len(), 3, "nothing half-made is left: {names:?}");
+    assert_eq!(names.len(), 3, "a partial file remains: {names:?}");
 
-    // What fits the last segment still goes in; then room comes back.
+    // A record that fits in the last segment is still accepted.
     assert!(matches!(append(&journal, slot, 10), Append::Committed), "a small one fits");
     let slot = fill(&journal, slot + 1);
     disk.faults.capacity.store(5 * SEGMENT, Ordering::SeqCst);
@@ -59,18 +59,18 @@ fn a_full_disk_makes_room_by_trimming() {
     disk.faults.capacity.store(3 * SEGMENT, Ordering::SeqCst);
     let slot = fill(&journal, 1);
     block_on(journal.trim(Slot(slot))).expect("trim");
-    assert!(fill(&journal, slot) > slot + 3, "no room was won");
+    assert!(fill(&journal, slot) > slot + 3, "the trim freed no space");
 }
 
 #[test]
-fn nobody_waits_behind_a_refused_slot() {
+fn appends_waiting_for_a_refused_slot_are_refused() {
     let disk = Recorder::default();
     let (journal, _) = open(&disk).expect("open");
     disk.faults.capacity.store(SEGMENT, Ordering::SeqCst);
     assert!(matches!(append(&journal, 1, 10), Append::Committed));
-    let offers = [4, 3, 2, 5]
+    let appends = [4, 3, 2, 5]
         .map(|slot| journal.append(Slot(slot), Nonce(99), Bytes::from(vec![2; SEGMENT as usize])));
-    for outcome in block_on(join_all(offers)) {
+    for outcome in block_on(join_all(appends)) {
         assert!(matches!(outcome, Append::Refused(JournalError::Full(_))), "{outcome:?}");
     }
     disk.faults.capacity.store(u64::MAX, Ordering::SeqCst);
@@ -91,9 +91,9 @@ fn a_new_log_without_room_is_refused_and_begins_later() {
 
 fn failing() -> (Recorder, FileJournal, Arc<Mutex<Vec<String>>>) {
     let disk = Recorder::default();
-    let said = Arc::new(Mutex::new(Vec::new()));
-    let heard = Arc::clone(&said);
-    let on_fault = Arc::new(move |what: &str| heard.lock().unwrap().push(what.into()));
+    let messages = Arc::new(Mutex::new(Vec::new()));
+    let sink = Arc::clone(&messages);
+    let on_fault = Arc::new(move |message: &str| sink.lock().unwrap().push(message.into()));
     // Large enough that no spare is prepared meanwhile.
     let options = FileOptions { on_fault, segment_bytes: 8 * SEGMENT, ..options() };
     let opened = FileJournal::open_on(Arc::new(disk.clone()), Path::new(DIR), options);
@@ -101,11 +101,12 @@ fn failing() -> (Recorder, FileJournal, Arc<Mutex<Vec<String>>>) {
     for slot in 1..=5 {
         assert!(matches!(append(&journal, slot, 100), Append::Committed));
     }
-    (disk, journal, said)
+    (disk, journal, messages)
 }
 
-/// After the fault nothing is promised and nothing is written; a restart finds a whole log.
-fn stays_down(disk: &Recorder, journal: FileJournal, said: &Mutex<Vec<String>>) {
+/// Asserts that the failed journal acknowledges and writes nothing, and that a restart finds an
+/// intact log.
+fn assert_stopped(disk: &Recorder, journal: FileJournal, messages: &Mutex<Vec<String>>) {
     let ops = disk.ops();
     disk.faults.sync_fails.store(false, Ordering::SeqCst);
     disk.faults.write_fails.store(false, Ordering::SeqCst);
@@ -118,9 +119,9 @@ fn stays_down(disk: &Recorder, journal: FileJournal, said: &Mutex<Vec<String>>) 
     assert_eq!(block_on(journal.read(Slot(1), 10_000)).map(|found| found.len()), Ok(5));
     drop(journal);
     assert_eq!(disk.ops(), ops, "something was written after the fault");
-    let said = said.lock().unwrap();
-    assert_eq!(said.len(), 1, "{said:?}");
-    assert!(said[0].contains(".journal") && said[0].contains("injected"), "{said:?}");
+    let messages = messages.lock().unwrap();
+    assert_eq!(messages.len(), 1, "{messages:?}");
+    assert!(messages[0].contains(".journal") && messages[0].contains("injected"), "{messages:?}");
     for keeps in [Keeps::Nothing, Keeps::Everything, Keeps::Some(1)] {
         let image = Recorder::with(disk.crash(ops, keeps));
         let (_, opening) = open(&image).expect("open");
@@ -129,45 +130,45 @@ fn stays_down(disk: &Recorder, journal: FileJournal, said: &Mutex<Vec<String>>) 
 }
 
 #[test]
-fn a_failed_sync_is_the_end_and_is_not_tried_again() {
-    let (disk, journal, said) = failing();
+fn failed_sync_stops_the_journal_and_is_not_retried() {
+    let (disk, journal, messages) = failing();
     disk.faults.sync_fails.store(true, Ordering::SeqCst);
     assert!(matches!(append(&journal, 6, 100), Append::Unknown(_)));
     assert_eq!(disk.faults.syncs_failed.load(Ordering::SeqCst), 1);
-    stays_down(&disk, journal, &said);
+    assert_stopped(&disk, journal, &messages);
 }
 
-/// After a failed sync the pages read well, count as clean, and are not on the disk: whoever opens
-/// the log next must write them again before showing them.
+/// After a failed sync, pages are readable and clean but not on the disk. The next open must
+/// rewrite them before it returns them.
 #[test]
-fn what_a_failed_sync_left_in_memory_is_written_again() {
+fn open_rewrites_pages_left_by_a_failed_sync() {
     let (disk, journal, _) = failing();
     disk.faults.sync_fails.store(true, Ordering::SeqCst);
     assert!(matches!(append(&journal, 6, 100), Append::Unknown(_)));
     drop(journal);
     disk.faults.sync_fails.store(false, Ordering::SeqCst);
     let (_journal, opening) = open(&disk).expect("open");
-    assert_eq!(opening.tail, Slot(7), "it reads well");
+    assert_eq!(opening.tail, Slot(7), "the record is in the page cache");
     let (_, opening) = open(&Recorder::with(disk.crash(disk.ops(), Keeps::Nothing))).expect("open");
-    assert_eq!(opening.tail, Slot(7), "and was shown without being durable");
+    assert_eq!(opening.tail, Slot(7), "the record was visible but not durable");
 }
 
 #[test]
-fn a_failed_write_is_the_end() {
-    let (disk, journal, said) = failing();
+fn failed_write_stops_the_journal() {
+    let (disk, journal, messages) = failing();
     disk.faults.write_fails.store(true, Ordering::SeqCst);
     assert!(matches!(append(&journal, 6, 100), Append::Unknown(_)));
-    stays_down(&disk, journal, &said);
+    assert_stopped(&disk, journal, &messages);
 }
 
 #[test]
-fn those_who_wait_learn_of_the_end() {
-    let (disk, journal, said) = failing();
+fn waiting_appends_fail_when_the_journal_stops() {
+    let (disk, journal, messages) = failing();
     let waiting = journal.append(Slot(8), Nonce(8), Bytes::new());
     disk.faults.sync_fails.store(true, Ordering::SeqCst);
     assert!(matches!(append(&journal, 6, 100), Append::Unknown(_)));
     assert!(matches!(block_on(waiting), Append::Unknown(_)));
-    stays_down(&disk, journal, &said);
+    assert_stopped(&disk, journal, &messages);
 }
 
 #[test]

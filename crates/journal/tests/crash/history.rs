@@ -1,4 +1,4 @@
-//! A run of the journal on a recording disk, and what must be true after any crash of it.
+//! A workload for the journal on a recording disk, and the check of its crash images.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -56,13 +56,14 @@ pub(crate) fn read_all(journal: &FileJournal, first: Slot) -> Result<Vec<Record>
     Ok(records)
 }
 
-/// What was offered, and when what was acknowledged.
+/// The appends, trims and seal of a run, timed in disk operations.
 pub(crate) struct History {
     pub(crate) disk: Recorder,
-    offered: HashMap<(Slot, Nonce), Bytes>,
-    /// Slot, nonce, and the number of operations when it was Won at the latest.
+    submitted: HashMap<(Slot, Nonce), Bytes>,
+    /// The slot and nonce of each committed append, and the operation count by which it was
+    /// acknowledged.
     pub(crate) acked: Vec<(Slot, Nonce, usize)>,
-    /// Trims: what was asked, and the number of operations before it.
+    /// The argument of each trim and the operation count before it.
     trims: Vec<(Slot, usize)>,
     sealed: Option<(Successor, usize)>,
     random: Random,
@@ -72,7 +73,7 @@ impl History {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             disk: Recorder::default(),
-            offered: HashMap::new(),
+            submitted: HashMap::new(),
             acked: Vec::new(),
             trims: Vec::new(),
             sealed: None,
@@ -80,24 +81,24 @@ impl History {
         }
     }
 
-    /// Bursts of appends, in several lives of the journal, with trims; a seal at the end.
+    /// Runs bursts of appends across restarts and trims, and then seals the log.
     pub(crate) fn run(seed: u64) -> Self {
         let mut history = Self::new(seed);
-        for life in 0..3 {
+        for run in 0..3 {
             let (journal, opening) = open(&history.disk).expect("open");
             assert_eq!(opening.cut, None);
             for _ in 0..6 {
                 let count = 1 + history.random.below(8);
                 history.burst(&journal, count, 700);
             }
-            if life > 0 {
+            if run > 0 {
                 // Far enough to remove several files at once.
-                let before = Slot(25 * life + history.random.below(15));
+                let before = Slot(25 * run + history.random.below(15));
                 history.trims.push((before, history.disk.ops()));
                 block_on(journal.trim(before)).expect("trim");
                 history.burst(&journal, 4, 700);
             }
-            if life == 2 {
+            if run == 2 {
                 let successor = Successor("the next one".into());
                 block_on(journal.seal(successor.clone())).expect("seal");
                 history.sealed = Some((successor, history.disk.ops()));
@@ -106,7 +107,7 @@ impl History {
         history
     }
 
-    /// Appends that overlap, most of them in one batch; one of them twice, one with a rival.
+    /// Submits overlapping appends, mostly in one batch. Some slots get two competing appends.
     pub(crate) fn burst(&mut self, journal: &FileJournal, count: u64, size: u64) {
         let tail = block_on(journal.tail()).expect("tail").0;
         let hold = self.disk.hold();
@@ -118,7 +119,7 @@ impl History {
                     (0..self.random.below(size)).map(|_| self.random.below(256) as u8).collect();
                 let (slot, body) = (Slot(slot), Bytes::from(body));
                 let nonce = Nonce(u128::from(self.random.below(u64::MAX)) | 1 << 100);
-                self.offered.insert((slot, nonce), body.clone());
+                self.submitted.insert((slot, nonce), body.clone());
                 let append = journal.append(slot, nonce, body);
                 let disk = self.disk.clone();
                 futures.push(async move { (slot, nonce, append.await, disk.ops()) });
@@ -134,19 +135,35 @@ impl History {
         }
     }
 
-    /// Whether a log found after a crash behind `at` operations is one that this history allows.
-    pub(crate) fn allows(&self, at: usize, opening: &Opening, records: &[Record], what: &str) {
+    /// Asserts that a log recovered from a crash after `at` operations is consistent with this
+    /// history.
+    pub(crate) fn assert_allows(
+        &self,
+        at: usize,
+        opening: &Opening,
+        records: &[Record],
+        what: &str,
+    ) {
         for record in records {
-            let offered = self.offered.get(&(record.slot, record.nonce));
-            assert_eq!(offered, Some(&record.body), "{what}: slot {} holds it", record.slot);
+            let submitted = self.submitted.get(&(record.slot, record.nonce));
+            assert_eq!(
+                submitted,
+                Some(&record.body),
+                "{what}: slot {} was never appended",
+                record.slot
+            );
         }
         assert_eq!(records.len() as u64, opening.tail.0 - opening.first.0, "{what}");
         let trim = self.trims.iter().filter(|(_, ops)| *ops <= at).map(|(before, _)| *before);
         assert!(opening.first <= trim.max().unwrap_or(Slot(1)), "{what}: trimmed too far");
         for (slot, nonce, _) in self.acked.iter().filter(|(_, _, ops)| *ops <= at) {
             if *slot >= opening.first {
-                let held = records.get((slot.0 - opening.first.0) as usize);
-                assert_eq!(held.map(|held| held.nonce), Some(*nonce), "{what}: slot {slot} lost");
+                let stored = records.get((slot.0 - opening.first.0) as usize);
+                assert_eq!(
+                    stored.map(|stored| stored.nonce),
+                    Some(*nonce),
+                    "{what}: slot {slot} lost"
+                );
             }
         }
         match &self.sealed {

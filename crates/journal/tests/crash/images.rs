@@ -1,5 +1,4 @@
-//! Every crash at every operation: what was acknowledged is there, and nothing that was not
-//! offered.
+//! Crashes after every disk operation: the log has all acknowledged entries and only appended ones.
 
 use bytes::Bytes;
 use futures::executor::block_on;
@@ -19,45 +18,50 @@ fn keeps(at: usize) -> [Keeps; 5] {
     ]
 }
 
-/// Opens a crash image, judges it, and checks that the log goes on from there.
-fn survives(history: &History, at: usize, keeps: Keeps, what: &str) {
+/// Recovers a crash image, checks it, and checks that appends work afterwards.
+fn assert_recovers(history: &History, at: usize, keeps: Keeps, case: &str) {
     let (disk, opened) = open_files(history.disk.crash(at, keeps));
-    let (journal, opening) = opened.unwrap_or_else(|error| panic!("{what}: {error}"));
+    let (journal, opening) = opened.unwrap_or_else(|error| panic!("{case}: {error}"));
     let records = read_all(&journal, opening.first).expect("read");
-    history.allows(at, &opening, &records, what);
+    history.assert_allows(at, &opening, &records, case);
     drop(journal);
-    goes_on(&disk, &opening, what);
+    assert_appendable(&disk, &opening, case);
 }
 
-fn goes_on(disk: &Recorder, found: &Opening, what: &str) {
+fn assert_appendable(disk: &Recorder, found: &Opening, case: &str) {
     let nonce = Nonce(7);
     for again in [false, true] {
-        let (journal, opening) = open(disk).unwrap_or_else(|error| panic!("{what}: {error}"));
-        assert_eq!(opening.cut, None, "{what}: one open cuts all there is to cut");
+        let (journal, opening) = open(disk).unwrap_or_else(|error| panic!("{case}: {error}"));
+        assert_eq!(opening.cut, None, "{case}: the first open must truncate the whole torn tail");
         if found.sealed.is_some() {
-            assert_eq!((opening.tail, &opening.sealed), (found.tail, &found.sealed), "{what}");
+            assert_eq!((opening.tail, &opening.sealed), (found.tail, &found.sealed), "{case}");
             return;
         }
         let expected = if again { found.tail.next() } else { found.tail };
-        assert_eq!(opening.tail, expected, "{what}");
+        assert_eq!(opening.tail, expected, "{case}");
         let append = block_on(journal.append(found.tail, nonce, Bytes::from_static(b"more")));
-        assert!(matches!(append, Append::Committed), "{what}: {append:?}");
+        assert!(matches!(append, Append::Committed), "{case}: {append:?}");
     }
 }
 
 #[test]
 fn every_crash_image_holds_what_was_acknowledged() {
-    let mut cuts = 0;
+    let mut images = 0;
     for seed in 0..2 {
         let history = History::run(seed);
         for at in 0..=history.disk.ops() {
             for keeps in keeps(at) {
-                survives(&history, at, keeps, &format!("seed {seed}, operation {at}, {keeps:?}"));
-                cuts += 1;
+                assert_recovers(
+                    &history,
+                    at,
+                    keeps,
+                    &format!("seed {seed}, operation {at}, {keeps:?}"),
+                );
+                images += 1;
             }
         }
     }
-    assert!(cuts > 1000, "only {cuts} images");
+    assert!(images > 1000, "only {images} images");
 }
 
 #[test]
@@ -69,11 +73,11 @@ fn a_crash_during_recovery_loses_nothing_either() {
         drop(open(&disk).expect("open"));
         for second in 0..=disk.ops() {
             for keeps in [Keeps::Nothing, Keeps::Some(second as u64)] {
-                let what = format!("operation {at}, then {second} of the recovery, {keeps:?}");
+                let case = format!("operation {at}, then {second} of the recovery, {keeps:?}");
                 let (_, opened) = open_files(disk.crash(second, keeps));
-                let (journal, opening) = opened.unwrap_or_else(|error| panic!("{what}: {error}"));
+                let (journal, opening) = opened.unwrap_or_else(|error| panic!("{case}: {error}"));
                 let records = read_all(&journal, opening.first).expect("read");
-                history.allows(at, &opening, &records, &what);
+                history.assert_allows(at, &opening, &records, &case);
                 images += 1;
             }
         }
@@ -81,10 +85,10 @@ fn a_crash_during_recovery_loses_nothing_either() {
     assert!(images > 100, "only {images} images");
 }
 
-/// A killed process leaves pages that read well and are not on the disk. What the next process
-/// shows of them, and what it appends behind them, must be there after a power cut.
+/// A killed process leaves readable pages that are not on the disk. Those that the next process
+/// returns, and its own appends, must survive a power loss.
 #[test]
-fn what_an_opened_journal_shows_is_durable() {
+fn entries_visible_after_open_are_durable() {
     let history = History::run(5);
     for at in 0..=history.disk.ops() {
         let killed = history.disk.fork(at);
@@ -95,9 +99,9 @@ fn what_an_opened_journal_shows_is_durable() {
         let (before, appended) = (killed.ops(), more(&journal));
         let after = killed.ops();
         drop(journal);
-        let won = matches!(appended, Append::Committed);
-        assert!(won || shown.sealed.is_some(), "operation {at}: {appended:?}");
-        if won {
+        let committed = matches!(appended, Append::Committed);
+        assert!(committed || shown.sealed.is_some(), "operation {at}: {appended:?}");
+        if committed {
             let (_, opened) = open_files(killed.crash(after, Keeps::Nothing));
             let (journal, opening) = opened.expect("open after the power cut");
             assert_eq!(opening.tail, shown.tail.next(), "operation {at}");
@@ -108,7 +112,7 @@ fn what_an_opened_journal_shows_is_durable() {
         assert!(opening.tail >= shown.tail, "operation {at}: {shown:?}, then {opening:?}");
         assert_eq!(opening.sealed, shown.sealed, "operation {at}");
         let records = read_all(&journal, opening.first).expect("read");
-        history.allows(at, &opening, &records, &format!("operation {at}"));
+        history.assert_allows(at, &opening, &records, &format!("operation {at}"));
     }
 }
 
@@ -121,16 +125,16 @@ fn a_lost_record_would_be_noticed() {
         let (_, opened) = open_files(history.disk.crash(*at, Keeps::Nothing));
         let (journal, opening) = opened.expect("open");
         let records = read_all(&journal, opening.first).expect("read");
-        let judged = || history.allows(last_ack, &opening, &records, "planted");
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(judged)).is_err()
+        let check = || history.assert_allows(last_ack, &opening, &records, "planted");
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(check)).is_err()
     });
-    assert!(unsynced.is_some(), "the judge is blind");
+    assert!(unsynced.is_some(), "the check cannot detect a lost record");
 }
 
-/// A batch is written in whole blocks, and what was acknowledged in the first of them is written
-/// again as it stands.
+/// A batch is written in whole blocks, and acknowledged bytes in the first block are rewritten
+/// unchanged.
 #[test]
-fn blocks_are_whole_and_keep_what_they_held() {
+fn writes_are_block_aligned_and_preserve_existing_bytes() {
     for seed in 0..3 {
         let history = History::run(seed);
         let (blocks, again) = history.disk.writes_to_segments();

@@ -1,4 +1,4 @@
-//! The operating system's disk: the lock, an etcd's directory, the end of the process.
+//! Tests on the real file system: locking, etcd's data directory, and aborting the process.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,13 +16,13 @@ fn small() -> FileOptions {
 }
 
 #[test]
-fn a_second_opener_is_told_who_has_it() {
+fn second_open_reports_the_lock_holder() {
     let dir = tempfile::tempdir().expect("a directory");
     let (journal, opening) = FileJournal::open(dir.path(), small()).expect("open");
     assert!(opening.created);
     match FileJournal::open(dir.path(), small()) {
-        Err(JournalError::Occupied(said)) => {
-            assert!(said.contains(&std::process::id().to_string()), "{said}");
+        Err(JournalError::Occupied(message)) => {
+            assert!(message.contains(&std::process::id().to_string()), "{message}");
         }
         other => panic!("{other:?}"),
     }
@@ -31,12 +31,14 @@ fn a_second_opener_is_told_who_has_it() {
 }
 
 #[test]
-fn an_etcds_directory_is_left_alone() {
+fn etcd_data_directory_is_left_untouched() {
     for part in ["snap", "wal"] {
         let dir = tempfile::tempdir().expect("a directory");
         std::fs::create_dir_all(dir.path().join("member").join(part)).expect("member");
         match FileJournal::open(dir.path(), small()) {
-            Err(JournalError::Occupied(said)) => assert!(said.contains("--data-dir"), "{said}"),
+            Err(JournalError::Occupied(message)) => {
+                assert!(message.contains("--data-dir"), "{message}")
+            }
             other => panic!("{other:?}"),
         }
         let names: Vec<_> = std::fs::read_dir(dir.path()).expect("list").collect();
@@ -45,7 +47,7 @@ fn an_etcds_directory_is_left_alone() {
 }
 
 #[test]
-fn directories_are_made_on_the_way() {
+fn open_creates_missing_directories() {
     let dir = tempfile::tempdir().expect("a directory");
     let deep = dir.path().join("a/b/c");
     assert_eq!(FileJournal::open(&deep, small()).expect("open").1.tail, Slot(1));
@@ -70,8 +72,8 @@ fn by_default_a_failed_sync_ends_the_process() {
     let mut child = Command::new(own);
     child.args(["--exact", test, "--nocapture"]).env(CHILD, "1");
     let output = child.output().expect("run");
-    assert!(!output.status.success(), "the process went on");
-    let said = String::from_utf8_lossy(&output.stderr);
-    let line = said.lines().find(|line| line.contains("injected")).unwrap_or_default();
-    assert!(line.contains("the journal's disk failed") && line.contains(".journal"), "{said}");
+    assert!(!output.status.success(), "the process did not abort");
+    let message = String::from_utf8_lossy(&output.stderr);
+    let line = message.lines().find(|line| line.contains("injected")).unwrap_or_default();
+    assert!(line.contains("the journal's disk failed") && line.contains(".journal"), "{message}");
 }
