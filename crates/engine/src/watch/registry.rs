@@ -8,9 +8,9 @@ use slab::Slab;
 use state::{KeyRange, Revision, View};
 
 use super::change::Batch;
-use super::entry::{UnsyncedWatcher, WatchSpec, Watcher, WatcherHandle};
 use super::index::{Index, IndexPosition};
 use super::queue::Queue;
+use super::watcher::{UnsyncedWatcher, WatchSpec, Watcher, WatcherHandle};
 
 /// The work after which the hub releases the lock and yields.
 const REVISIONS_AT_ONCE: usize = 512;

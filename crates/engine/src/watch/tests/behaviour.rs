@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use state::{KeyValue, Revision};
 
-use super::store::{Store, assert_quiet, created, on, recv, what};
+use super::store::{Store, assert_quiet, created, events_of, on, recv};
 use crate::watch::{Create, Options, Response};
 
 fn put(key: &str, value: &str) -> (String, Option<String>) {
