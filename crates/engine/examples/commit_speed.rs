@@ -1,7 +1,8 @@
-//! How many puts a second go through `Engine::commit`, and what each costs in CPU, for so many callers
-//! at once: `cargo run --release -p engine --example commit_speed [callers] [seconds] [file|memory]`.
+//! Measures puts per second through `Engine::commit` and the CPU time per put: `cargo run --release
+//! -p engine --example commit_speed [callers] [seconds] [file|memory]`.
 //!
-//! The writer has a thread of its own, the callers share another. The CPU is the whole process's.
+//! The commit loop has its own thread and the callers share another. CPU time is that of the whole
+//! process.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,10 +18,10 @@ const KEYS: u64 = 100_000;
 const VALUE: usize = 256;
 
 fn main() {
-    let mut words = std::env::args().skip(1);
-    let callers: Option<u64> = words.next().and_then(|word| word.parse().ok()).filter(|n| *n > 0);
-    let seconds: f64 = words.next().and_then(|word| word.parse().ok()).unwrap_or(3.0);
-    let in_memory = words.next().is_some_and(|word| word == "memory");
+    let mut args = std::env::args().skip(1);
+    let callers: Option<u64> = args.next().and_then(|arg| arg.parse().ok()).filter(|n| *n > 0);
+    let seconds: f64 = args.next().and_then(|arg| arg.parse().ok()).unwrap_or(3.0);
+    let in_memory = args.next().is_some_and(|arg| arg == "memory");
     for callers in callers.map_or_else(|| vec![1, 64, 256, 1_000], |callers| vec![callers]) {
         let dir = tempfile::tempdir().expect("a directory");
         measure(dir.path(), callers, Duration::from_secs_f64(seconds), in_memory);
@@ -31,7 +32,7 @@ fn current_thread() -> Runtime {
     Builder::new_current_thread().enable_all().build().expect("a runtime")
 }
 
-fn measure(dir: &Path, callers: u64, lasts: Duration, in_memory: bool) {
+fn measure(dir: &Path, callers: u64, duration: Duration, in_memory: bool) {
     let journal: Arc<dyn Journal> = if in_memory {
         Arc::new(MemoryJournal::default())
     } else {
@@ -48,13 +49,14 @@ fn measure(dir: &Path, callers: u64, lasts: Duration, in_memory: bool) {
         options: Options { quota: None, ..Options::default() },
     };
     let (engine, tasks) = current_thread().block_on(Engine::open(parts)).expect("opens");
-    let writer = std::thread::Builder::new().name("writer".to_owned());
-    let writer = writer.spawn(|| current_thread().block_on(tasks.commit_loop)).expect("a thread");
-    let (cpu, started, puts) = (cpu_seconds(), Instant::now(), load(&engine, callers, lasts));
+    let commit_thread = std::thread::Builder::new().name("writer".to_owned());
+    let commit_thread =
+        commit_thread.spawn(|| current_thread().block_on(tasks.commit_loop)).expect("a thread");
+    let (cpu, started, puts) = (cpu_seconds(), Instant::now(), load(&engine, callers, duration));
     let (took, cpu) = (started.elapsed().as_secs_f64(), cpu_seconds() - cpu);
     let status = engine.status();
     engine.stop();
-    writer.join().expect("the writer ends well");
+    commit_thread.join().expect("the commit loop does not panic");
     eprintln!(
         "{callers:>5} callers: {:>8.0} puts/s, {:>6.2} µs CPU a put, {:>6.1} puts a batch",
         puts as f64 / took,
@@ -63,7 +65,7 @@ fn measure(dir: &Path, callers: u64, lasts: Duration, in_memory: bool) {
     );
 }
 
-fn load(engine: &Engine, callers: u64, lasts: Duration) -> u64 {
+fn load(engine: &Engine, callers: u64, duration: Duration) -> u64 {
     let (stop, puts) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     current_thread().block_on(async {
         let callers: Vec<_> = (0..callers)
@@ -84,14 +86,14 @@ fn load(engine: &Engine, callers: u64, lasts: Duration) -> u64 {
                 })
             })
             .collect();
-        tokio::time::sleep(lasts).await;
+        tokio::time::sleep(duration).await;
         stop.store(true, Ordering::Relaxed);
         futures::future::join_all(callers).await;
     });
     puts.load(Ordering::Relaxed)
 }
 
-/// What the process has used of the processors, in seconds; Linux only.
+/// The CPU time of the process in seconds. Linux only.
 fn cpu_seconds() -> f64 {
     let Ok(tasks) = std::fs::read_dir("/proc/self/task") else { return f64::NAN };
     let nanoseconds: f64 = tasks

@@ -1,4 +1,5 @@
-//! `export KEYS BYTES [FILE]`: how quickly a state becomes etcd's database, into nothing and into a file.
+//! `export KEYS BYTES [FILE]`: measures the export of a state as an etcd database, to a null sink
+//! and to a file.
 
 use std::env;
 use std::error::Error;
@@ -15,15 +16,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [keys, bytes, ..] = &arguments[..] else { return Err("export KEYS BYTES [FILE]".into()) };
     let state = filled(keys.parse()?, bytes.parse()?);
     let began = Instant::now();
-    let image = state.checkpoint();
+    let checkpoint = state.checkpoint();
     let pinned = began.elapsed();
-    let export = Export::new(image, Member { id: 1, ..Member::default() })?;
+    let export = Export::new(checkpoint, Member { id: 1, ..Member::default() })?;
     let planned = began.elapsed();
     let mut out = io::stdout();
     writeln!(out, "{} bytes; pinned in {pinned:?}, planned in {planned:?}", export.bytes())?;
     let began = Instant::now();
     export.write(io::sink())?;
-    report(&mut out, "into nothing", export.bytes(), began.elapsed())?;
+    report(&mut out, "into a null sink", export.bytes(), began.elapsed())?;
     if let Some(path) = arguments.get(2) {
         let began = Instant::now();
         let mut file = export.write(io::BufWriter::with_capacity(1 << 18, File::create(path)?))?;
@@ -34,9 +35,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn report(out: &mut impl Write, what: &str, bytes: u64, took: Duration) -> io::Result<()> {
+fn report(out: &mut impl Write, label: &str, bytes: u64, took: Duration) -> io::Result<()> {
     let rate = bytes as f64 / 1e6 / took.as_secs_f64();
-    writeln!(out, "{what}: {took:?}, {rate:.0} MB/s")
+    writeln!(out, "{label}: {took:?}, {rate:.0} MB/s")
 }
 
 fn filled(keys: usize, bytes: usize) -> State {
@@ -44,7 +45,7 @@ fn filled(keys: usize, bytes: usize) -> State {
     let value = Bytes::from(vec![b'v'; bytes]);
     for first in (0..keys).step_by(1000) {
         let put = |n: usize| {
-            // In no order, as keys come.
+            // Keys in pseudo-random order, as in real workloads.
             let key =
                 Bytes::from(format!("registry/{:012x}", n.wrapping_mul(0x9e37_79b9) % (1 << 40)));
             Command::Put(Put { key, value: value.clone(), ..Put::default() })

@@ -1,6 +1,5 @@
-//! What watching costs: CPU of the hub's thread for each event and each delivery, CPU of the
-//! readers, and the time from a view's publication to the reader's hand. `cargo run --release
-//! --example watch_speed`
+//! Measures the CPU time of the watch hub and of readers per event and per delivery, and the
+//! latency from publishing a view to delivery: `cargo run --release --example watch_speed`.
 #![allow(clippy::print_stdout)]
 
 use std::sync::Arc;
@@ -26,33 +25,33 @@ struct Plan {
     name: &'static str,
     streams: usize,
     watchers: usize,
-    /// Which range watcher `n` of all has.
+    /// Returns the key range of the nth watcher.
     range: fn(usize) -> KeyRange,
     start: Revision,
     /// Keys written in turn.
     keys: usize,
-    /// Revisions before anybody watches.
+    /// Revisions written before the watchers are created.
     before: usize,
     events: usize,
-    /// Revisions a view.
+    /// Revisions per view.
     batch: usize,
-    /// Waiting between views; without it the readers may fall behind.
+    /// The pause between views; without it the readers may fall behind.
     pause: Duration,
 }
 
 impl Plan {
-    /// How many events there are to be seen.
-    fn seen(&self) -> u64 {
+    /// The number of distinct events that watchers can receive.
+    fn total_events(&self) -> u64 {
         let past = if self.start.0 > 0 { self.before } else { 0 };
         (self.events + past) as u64
     }
 
-    /// How often one of them reaches a watcher.
+    /// The total number of events that all watchers receive.
     fn deliveries(&self) -> u64 {
         let all = self.streams * self.watchers;
         let probe = key(0);
         let each = (0..all).filter(|number| (self.range)(*number).contains(&probe)).count();
-        self.seen() * each as u64
+        self.total_events() * each as u64
     }
 }
 
@@ -73,8 +72,8 @@ fn own_key(number: usize) -> KeyRange {
     KeyRange::point(key(number))
 }
 
-/// Where the readers note what they got.
-struct Gauge {
+/// The measurements of one run.
+struct Stats {
     begun: Instant,
     /// When each revision was published.
     published: Vec<AtomicU64>,
@@ -83,7 +82,7 @@ struct Gauge {
     reader_cpu: AtomicU64,
 }
 
-impl Gauge {
+impl Stats {
     fn now(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
@@ -98,7 +97,6 @@ fn write(mvcc: &mut Mvcc, plan: &Plan, number: usize) {
     mvcc.commit();
 }
 
-/// Opens the plan's streams.
 async fn open(hub: &Hub, plan: &Plan) -> Vec<Stream> {
     let mut streams = Vec::new();
     for stream_number in 0..plan.streams {
@@ -116,30 +114,30 @@ async fn open(hub: &Hub, plan: &Plan) -> Vec<Stream> {
 }
 
 /// Reads a stream to its end; latencies in nanoseconds.
-async fn read(mut stream: Stream, gauge: Arc<Gauge>) -> Vec<u64> {
+async fn read(mut stream: Stream, stats: Arc<Stats>) -> Vec<u64> {
     let mut latencies = Vec::new();
     while let Some(response) = stream.next().await {
         let revision = usize::try_from(response.revision.0).expect("positive");
-        let published = gauge.published[revision].load(Ordering::Relaxed);
-        latencies.push(gauge.now().saturating_sub(published));
-        gauge.events.fetch_add(response.events.len() as u64, Ordering::Relaxed);
+        let published = stats.published[revision].load(Ordering::Relaxed);
+        latencies.push(stats.now().saturating_sub(published));
+        stats.events.fetch_add(response.events.len() as u64, Ordering::Relaxed);
     }
     latencies
 }
 
-/// All readers on this thread. Says when they are ready, and when they have all that is expected.
-fn read_all(hub: &Hub, plan: &Plan, gauge: &Arc<Gauge>, say: &Sender<()>) -> Vec<u64> {
+/// Runs all readers on this thread. Signals when they are ready and when they have all events.
+fn read_all(hub: &Hub, plan: &Plan, stats: &Arc<Stats>, signal: &Sender<()>) -> Vec<u64> {
     runtime().block_on(async {
         let streams = open(hub, plan).await;
-        say.send(()).expect("somebody waits");
+        signal.send(()).expect("the main thread is running");
         let before = thread_cpu();
         let readers: Vec<_> =
-            streams.into_iter().map(|stream| tokio::spawn(read(stream, gauge.clone()))).collect();
-        while gauge.events.load(Ordering::Relaxed) < plan.deliveries() {
+            streams.into_iter().map(|stream| tokio::spawn(read(stream, stats.clone()))).collect();
+        while stats.events.load(Ordering::Relaxed) < plan.deliveries() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
-        gauge.reader_cpu.store(thread_cpu() - before, Ordering::Relaxed);
-        say.send(()).expect("somebody waits");
+        stats.reader_cpu.store(thread_cpu() - before, Ordering::Relaxed);
+        signal.send(()).expect("the main thread is running");
         let mut latencies = Vec::new();
         for reader in readers {
             latencies.extend(reader.await.expect("a reader"));
@@ -155,44 +153,44 @@ fn measure(plan: &Plan) {
     let (sender, receiver) = watch::channel(Arc::new(mvcc.view()));
     let (hub, run) = Hub::new(receiver, Options::default());
     let total = plan.before + plan.events + 2;
-    let gauge = Arc::new(Gauge {
+    let stats = Arc::new(Stats {
         begun: Instant::now(),
         published: (0..total).map(|_| AtomicU64::new(0)).collect(),
         events: AtomicU64::new(0),
         hub_cpu: AtomicU64::new(0),
         reader_cpu: AtomicU64::new(0),
     });
-    let hub_gauge = gauge.clone();
+    let hub_stats = stats.clone();
     let hub_thread = std::thread::spawn(move || {
         runtime().block_on(run);
-        hub_gauge.hub_cpu.store(thread_cpu(), Ordering::Relaxed);
+        hub_stats.hub_cpu.store(thread_cpu(), Ordering::Relaxed);
     });
-    let (say, said) = std::sync::mpsc::channel();
+    let (signal, signals) = std::sync::mpsc::channel();
     let latencies = std::thread::scope(|scope| {
-        let reader = scope.spawn(|| read_all(&hub, plan, &gauge, &say));
-        said.recv().expect("readers that are ready");
-        publish_all(&mut mvcc, plan, &gauge, &sender);
-        said.recv().expect("readers that are done");
+        let reader = scope.spawn(|| read_all(&hub, plan, &stats, &signal));
+        signals.recv().expect("readers that are ready");
+        publish_all(&mut mvcc, plan, &stats, &sender);
+        signals.recv().expect("readers that are done");
         while hub.seen() < mvcc.revision() {
             std::thread::sleep(Duration::from_millis(1));
         }
-        // The hub's end is the end of the streams.
+        // Stopping the hub ends the streams.
         drop(sender);
         reader.join().expect("the readers")
     });
     hub_thread.join().expect("the hub");
-    report(plan, &gauge, &latencies);
+    report(plan, &stats, &latencies);
 }
 
-fn publish_all(mvcc: &mut Mvcc, plan: &Plan, gauge: &Gauge, sender: &watch::Sender<Arc<View>>) {
+fn publish_all(mvcc: &mut Mvcc, plan: &Plan, stats: &Stats, sender: &watch::Sender<Arc<View>>) {
     for first in (0..plan.events).step_by(plan.batch) {
         let count = plan.batch.min(plan.events - first);
         let begun = mvcc.revision();
         (first..first + count).for_each(|number| write(mvcc, plan, number));
-        let now = gauge.now();
+        let now = stats.now();
         for revision in begun.0 + 1..=mvcc.revision().0 {
             let revision = usize::try_from(revision).expect("positive");
-            gauge.published[revision].store(now, Ordering::Relaxed);
+            stats.published[revision].store(now, Ordering::Relaxed);
         }
         sender.send_replace(Arc::new(mvcc.view()));
         if !plan.pause.is_zero() {
@@ -201,10 +199,10 @@ fn publish_all(mvcc: &mut Mvcc, plan: &Plan, gauge: &Gauge, sender: &watch::Send
     }
 }
 
-fn report(plan: &Plan, gauge: &Gauge, latencies: &[u64]) {
-    let (events, deliveries) = (plan.seen() as f64, plan.deliveries());
-    let hub = gauge.hub_cpu.load(Ordering::Relaxed) as f64;
-    let readers = gauge.reader_cpu.load(Ordering::Relaxed) as f64;
+fn report(plan: &Plan, stats: &Stats, latencies: &[u64]) {
+    let (events, deliveries) = (plan.total_events() as f64, plan.deliveries());
+    let hub = stats.hub_cpu.load(Ordering::Relaxed) as f64;
+    let readers = stats.reader_cpu.load(Ordering::Relaxed) as f64;
     println!("{}", plan.name);
     println!(
         "  {events:.0} events, {deliveries} deliveries: hub {:.0} ns/event, {:.0} ns/delivery; \
@@ -222,7 +220,7 @@ fn report(plan: &Plan, gauge: &Gauge, latencies: &[u64]) {
 fn main() {
     let paced = Duration::from_millis(2);
     let plan = Plan {
-        name: "nobody watches, one revision a view",
+        name: "no watchers, one revision a view",
         streams: 1,
         watchers: 0,
         range: everything,

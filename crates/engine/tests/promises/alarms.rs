@@ -1,4 +1,4 @@
-//! The quota: announced, and undone in one step (pitfall t).
+//! An exceeded quota raises the NOSPACE alarm, and a single action clears it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +18,8 @@ fn options(quota: u64) -> Options {
     Options { quota: Some(quota), ..Options::default() }
 }
 
-/// As the server does it.
-async fn guarded(node: &Node, command: Command) -> Result<Outcome, EngineError> {
+/// Checks the quota before committing, as the server does.
+async fn commit_with_quota(node: &Node, command: Command) -> Result<Outcome, EngineError> {
     if node.engine.check_quota(command.cost()).await? {
         return node.engine.commit(command).await;
     }
@@ -31,18 +31,18 @@ fn alarmed(node: &Node) -> bool {
     !node.engine.status().alarms.is_empty()
 }
 
-/// Puts until there is no more room. Each key is new if `spread`.
+/// Puts until the quota is exceeded, to distinct keys if `spread`.
 async fn fill(node: &Node, spread: bool) -> usize {
     let value = "v".repeat(10_000);
     for n in 0..1_000 {
         let key = if spread { format!("k{n}") } else { "k".to_owned() };
-        let outcome = guarded(node, put(&key, &value)).await.unwrap();
+        let outcome = commit_with_quota(node, put(&key, &value)).await.unwrap();
         if outcome.result == Err(Refusal::NoSpace) {
             return n;
         }
         outcome.result.unwrap();
     }
-    panic!("the quota never ends");
+    panic!("the quota was never exceeded");
 }
 
 fn delete_all() -> Command {
@@ -51,13 +51,13 @@ fn delete_all() -> Command {
 }
 
 #[tokio::test(start_paused = true)]
-async fn out_of_quota_is_announced_and_undone_by_a_delete() {
+async fn exceeded_quota_raises_an_alarm_that_a_delete_clears() {
     let node = Node::start(memory(), options(QUOTA)).await;
     let puts = fill(&node, true).await;
     assert!((80..=110).contains(&puts), "{puts}");
-    let noted = Alarm { member: MemberId(1), alarm: AlarmType::NoSpace };
-    assert_eq!(node.engine.status().alarms, [noted]);
-    // Writes are refused, by the machine as well; deletes and compactions pass.
+    let expected = Alarm { member: MemberId(1), alarm: AlarmType::NoSpace };
+    assert_eq!(node.engine.status().alarms, [expected]);
+    // The state machine refuses writes too; deletes and compactions pass.
     assert_eq!(node.put("x", "v").await.unwrap().result, Err(Refusal::NoSpace));
     assert_eq!(node.engine.check_quota(100).await, Ok(false));
     assert_eq!(node.engine.check_quota(0).await, Ok(true));
@@ -67,15 +67,15 @@ async fn out_of_quota_is_announced_and_undone_by_a_delete() {
     assert!(alarmed(&node));
     assert!(node.engine.commit(delete_all()).await.unwrap().result.is_ok());
     until("the alarm ends by itself", || !alarmed(&node)).await;
-    assert!(guarded(&node, put("x", "v")).await.unwrap().result.is_ok());
+    assert!(commit_with_quota(&node, put("x", "v")).await.unwrap().result.is_ok());
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_that_are_refused_at_once_raise_one_alarm() {
+async fn concurrent_refusals_raise_one_alarm() {
     let node = Node::start(memory(), options(QUOTA)).await;
     let value = "v".repeat(1 << 20);
-    let commands = (0..50).map(|n| guarded(&node, put(&format!("k{n}"), &value)));
+    let commands = (0..50).map(|n| commit_with_quota(&node, put(&format!("k{n}"), &value)));
     let before = node.engine.status().committed;
     for outcome in futures::future::join_all(commands).await {
         assert_eq!(outcome.unwrap().result, Err(Refusal::NoSpace));
@@ -85,37 +85,37 @@ async fn many_that_are_refused_at_once_raise_one_alarm() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn out_of_quota_is_undone_by_a_larger_quota() {
+async fn larger_quota_clears_the_alarm() {
     let journal = memory();
     let node = Node::start(Arc::<MemoryJournal>::clone(&journal), options(QUOTA)).await;
     fill(&node, true).await;
     node.stop().await;
     let node = Node::start(Arc::<MemoryJournal>::clone(&journal), options(QUOTA)).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let again = guarded(&node, put("x", &"v".repeat(10_000))).await.unwrap();
+    let again = commit_with_quota(&node, put("x", &"v".repeat(10_000))).await.unwrap();
     assert_eq!(again.result, Err(Refusal::NoSpace), "with the same quota nothing has changed");
     node.stop().await;
     let node = Node::start(journal, options(2 * QUOTA)).await;
     until("the alarm ends", || !alarmed(&node)).await;
-    assert!(guarded(&node, put("x", "v")).await.unwrap().result.is_ok());
+    assert!(commit_with_quota(&node, put("x", "v")).await.unwrap().result.is_ok());
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn out_of_quota_is_undone_by_a_compaction() {
+async fn compaction_clears_the_alarm() {
     let node = Node::start(memory(), options(QUOTA)).await;
     fill(&node, false).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(alarmed(&node), "nobody has deleted anything: history is not taken away");
+    assert!(alarmed(&node), "history must not be compacted without a delete");
     let revision = node.engine.view().revision();
     node.engine.commit(Command::Compact { revision }).await.unwrap().result.unwrap();
     until("the alarm ends", || !alarmed(&node)).await;
-    assert!(guarded(&node, put("x", "v")).await.unwrap().result.is_ok());
+    assert!(commit_with_quota(&node, put("x", "v")).await.unwrap().result.is_ok());
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alarm_raised_by_hand_stays() {
+async fn manually_raised_alarm_stays() {
     let node = Node::start(memory(), options(QUOTA)).await;
     let alarm = |action| {
         node.engine.commit(Command::Alarm {
@@ -138,9 +138,9 @@ async fn an_alarm_raised_by_hand_stays() {
     node.stop().await;
 }
 
-/// What we propose ourselves is not proposed for ever when the machine refuses it.
+/// The engine must not keep proposing a command that the state machine refuses.
 #[tokio::test(start_paused = true)]
-async fn a_relief_that_is_refused_does_not_spin() {
+async fn refused_quota_recovery_does_not_spin() {
     let node = Node::start(memory(), options(QUOTA)).await;
     fill(&node, true).await;
     node.engine.commit(delete_all()).await.unwrap();

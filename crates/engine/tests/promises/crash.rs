@@ -1,4 +1,4 @@
-//! Invariant 5: acknowledged means kept, whatever happens to the process.
+//! Invariant 5: acknowledged writes survive any crash of the process.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -18,59 +18,56 @@ use crate::support::{Node, memory, put, reopen, replay};
 
 const CLIENTS: usize = 16;
 
-/// What the clients know of what they did. Each writes its own key, numbered from 1.
+/// The puts of one client, which writes the numbers from 1 to its own key.
 #[derive(Clone, Copy, Debug, Default)]
-struct Known {
+struct ClientLog {
     sent: i64,
-    /// The greatest number acknowledged, and at what revision.
+    /// The highest acknowledged number; `revision` is its revision.
     acked: i64,
     revision: i64,
-    /// How many were acknowledged.
+    /// The number of acknowledged puts.
     acks: i64,
-    /// How many surely did not take effect.
+    /// The number of puts that certainly had no effect.
     refused: i64,
 }
 
-type Book = Arc<Mutex<HashMap<usize, Known>>>;
+type ClientLogs = Arc<Mutex<HashMap<usize, ClientLog>>>;
 
-async fn client(engine: Engine, book: Book, client: usize) {
+async fn client(engine: Engine, logs: ClientLogs, client: usize) {
     loop {
         let number = {
-            let mut book = book.lock();
-            let known = book.entry(client).or_default();
-            known.sent += 1;
-            known.sent
+            let mut logs = logs.lock();
+            let log = logs.entry(client).or_default();
+            log.sent += 1;
+            log.sent
         };
         let outcome = engine.commit(put(&format!("client{client}"), &number.to_string())).await;
-        let mut book = book.lock();
-        let known = book.entry(client).or_default();
+        let mut logs = logs.lock();
+        let log = logs.entry(client).or_default();
         match outcome {
             Ok(outcome) => {
-                assert!(outcome.revision.0 > known.revision, "revisions go forward");
-                (known.acked, known.revision) = (number, outcome.revision.0);
-                known.acks += 1;
+                assert!(outcome.revision.0 > log.revision, "revisions go forward");
+                (log.acked, log.revision) = (number, outcome.revision.0);
+                log.acks += 1;
             }
-            Err(EngineError::NoSpace) => known.refused += 1,
+            Err(EngineError::NoSpace) => log.refused += 1,
             Err(_) => return,
         }
     }
 }
 
-fn check(engine: &Engine, book: &Book) {
-    for (client, known) in &*book.lock() {
+fn check(engine: &Engine, logs: &ClientLogs) {
+    for (client, log) in &*logs.lock() {
         let found = crate::support::get(engine, &format!("client{client}"));
         let Some(kv) = found else {
-            assert_eq!(known.acks, 0, "client {client}: {known:?}, but no key");
+            assert_eq!(log.acks, 0, "client {client}: {log:?}, but no key");
             continue;
         };
         let value: i64 = std::str::from_utf8(&kv.value).unwrap().parse().unwrap();
-        assert!(value >= known.acked && value <= known.sent, "{value}: {known:?}");
-        assert!(kv.mod_revision.0 >= known.revision, "{kv:?}: {known:?}");
-        assert!(kv.version >= known.acks, "an acknowledged put is gone: {kv:?}: {known:?}");
-        assert!(
-            kv.version <= known.sent - known.refused,
-            "one took effect twice: {kv:?} {known:?}"
-        );
+        assert!(value >= log.acked && value <= log.sent, "{value}: {log:?}");
+        assert!(kv.mod_revision.0 >= log.revision, "{kv:?}: {log:?}");
+        assert!(kv.version >= log.acks, "an acknowledged put is gone: {kv:?}: {log:?}");
+        assert!(kv.version <= log.sent - log.refused, "one took effect twice: {kv:?} {log:?}");
     }
 }
 
@@ -79,12 +76,12 @@ async fn rounds(
     folder: &Path,
     mut open: impl FnMut(u64) -> Arc<dyn Journal>,
 ) -> (i64, u64) {
-    let book = Book::default();
+    let logs = ClientLogs::default();
     let mut checkpoint = 0;
     for round in 0..rounds {
         let mut random = StdRng::seed_from_u64(round);
         let journal = open(round);
-        // Reads of a faulty journal may fail for longer than anybody waits; then it is opened again.
+        // Reads of a faulty journal may fail until the open times out, so retry.
         let options = Options { checkpoint_after: 8 << 10, ..Options::default() };
         let mut node = None;
         for _ in 0..20 {
@@ -95,23 +92,23 @@ async fn rounds(
             }
         }
         let node = node.expect("opens in the end");
-        check(&node.engine, &book);
+        check(&node.engine, &logs);
         checkpoint = node.engine.status().checkpoint.0.max(checkpoint);
         let load: Vec<_> = (0..CLIENTS)
-            .map(|n| tokio::spawn(client(node.engine.clone(), Arc::clone(&book), n)))
+            .map(|n| tokio::spawn(client(node.engine.clone(), Arc::clone(&logs), n)))
             .collect();
         tokio::time::sleep(Duration::from_micros(random.random_range(500..60_000))).await;
         node.kill().await;
         drop(journal);
         for client in load {
-            client.await.expect("every client is told");
+            client.await.expect("every client gets a response");
         }
     }
     let node = Node::try_start(open(rounds), Some(folder.to_path_buf()), Options::default()).await;
     let node = node.unwrap();
-    check(&node.engine, &book);
+    check(&node.engine, &logs);
     node.stop().await;
-    let acks = book.lock().values().map(|known| known.acks).sum();
+    let acks = logs.lock().values().map(|log| log.acks).sum();
     (acks, checkpoint)
 }
 
@@ -193,8 +190,9 @@ async fn a_killed_process_loses_nothing() {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let lives = Duration::from_millis(30 + StdRng::seed_from_u64(round).random_range(0..150));
-        let mut note = |line: &str| {
+        let lifetime =
+            Duration::from_millis(30 + StdRng::seed_from_u64(round).random_range(0..150));
+        let mut record_ack = |line: &str| {
             let mut words = line.split(' ');
             if words.next() != Some("acked") {
                 return false;
@@ -206,14 +204,14 @@ async fn a_killed_process_loses_nothing() {
             }
             true
         };
-        while lines.next().is_some_and(|line| !note(&line.unwrap())) {}
+        while lines.next().is_some_and(|line| !record_ack(&line.unwrap())) {}
         let killer = std::thread::spawn(move || {
-            std::thread::sleep(lives);
+            std::thread::sleep(lifetime);
             child.kill().unwrap();
             child.wait().unwrap();
         });
         lines.map_while(Result::ok).for_each(|line| {
-            note(&line);
+            record_ack(&line);
         });
         killer.join().unwrap();
         let journal = reopen(&dir.path().join("log"));

@@ -1,4 +1,5 @@
-//! A journal without room: said so, reads go on, writes resume, nothing is half done.
+//! A full journal: writes fail with no partial effect, reads continue, and writes resume when there
+//! is space.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,33 +11,33 @@ use journal::faulty::{AppendFault, Effect, Reported};
 use journal::{Faulty, Journal, MemoryJournal, Successor};
 use state::LeaseId;
 
-use crate::support::{Gauge, Node, memory, put_on, replay, until};
+use crate::support::{Node, TestJournal, memory, put_on, replay, until};
 
 #[tokio::test(start_paused = true)]
 async fn a_full_journal_refuses_writes_until_there_is_room() {
-    let gauge = Arc::new(Gauge::memory());
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     node.put("a", "1").await.unwrap();
-    gauge.full.store(true, Ordering::SeqCst);
+    backend.full.store(true, Ordering::SeqCst);
     for _ in 0..3 {
         assert_eq!(node.put("a", "2").await, Err(EngineError::NoSpace));
         assert_eq!(node.get("a").unwrap().value, "1");
         assert_eq!(node.engine.linearizable_view().await.unwrap().revision().0, 2);
     }
-    gauge.full.store(false, Ordering::SeqCst);
+    backend.full.store(false, Ordering::SeqCst);
     assert_eq!(node.put("a", "3").await.unwrap().revision.0, 3);
     let (position, digest) = node.digest().await;
-    assert_eq!(replay(&*gauge.inner, position).await.digest(), digest);
+    assert_eq!(replay(&*backend.inner, position).await.digest(), digest);
     node.stop().await;
 }
 
-/// Several batches on their way when the room ends, all refused: each is told so at once.
+/// Several batches are in flight when the journal fills up; all must fail promptly.
 #[tokio::test(start_paused = true)]
 async fn a_pipeline_that_is_refused_starts_again_at_its_first_slot() {
-    let gauge = Arc::new(Gauge::memory());
+    let backend = Arc::new(TestJournal::memory());
     let options = Options { max_batch_bytes: 256 << 10, ..Options::default() };
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), options).await;
-    gauge.full.store(true, Ordering::SeqCst);
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), options).await;
+    backend.full.store(true, Ordering::SeqCst);
     let value = "v".repeat(256 << 10);
     let puts: Vec<_> = (0..10).map(|_| node.put("k", &value).boxed()).collect();
     let started = tokio::time::Instant::now();
@@ -44,14 +45,14 @@ async fn a_pipeline_that_is_refused_starts_again_at_its_first_slot() {
         assert_eq!(outcome, Err(EngineError::NoSpace));
     }
     assert!(started.elapsed() < Duration::from_secs(1));
-    gauge.full.store(false, Ordering::SeqCst);
+    backend.full.store(false, Ordering::SeqCst);
     assert_eq!(node.put("k", "now").await.unwrap().revision.0, 2);
     node.stop().await;
 }
 
-/// The first batch is refused and those behind it wait for its slot: an empty entry lets them through.
+/// The first batch is refused and later ones wait for its slot, which an empty entry then fills.
 #[tokio::test(start_paused = true)]
-async fn a_gap_is_filled() {
+async fn empty_entry_fills_a_refused_slot() {
     let refused = AppendFault { effect: Effect::NotWritten, reported: Reported::Refused, stall: 0 };
     let script = [
         AppendFault::NONE,
@@ -67,26 +68,26 @@ async fn a_gap_is_filled() {
     let value = "v".repeat(256 << 10);
     let puts: Vec<_> = (0..8).map(|n| node.put(&format!("k{n}"), &value).boxed()).collect();
     let outcomes = futures::future::join_all(puts).await;
-    let told: Vec<_> = outcomes.iter().map(Result::is_ok).collect();
-    assert_eq!(told, [false, true, true, true, true, true, true, true]);
-    assert!(node.get("k0").is_none(), "nothing of what was refused took effect");
+    let succeeded: Vec<_> = outcomes.iter().map(Result::is_ok).collect();
+    assert_eq!(succeeded, [false, true, true, true, true, true, true, true]);
+    assert!(node.get("k0").is_none(), "the refused put took effect");
     let (position, digest) = node.digest().await;
     assert_eq!(replay(journal.inner(), position).await.digest(), digest);
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_could_not_be_ended_is_ended_later() {
-    let gauge = Arc::new(Gauge::memory());
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
+async fn refused_lease_expiry_is_retried() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     node.grant(7, 10).await;
     node.engine.commit(put_on("a", 7)).await.unwrap();
-    gauge.full.store(true, Ordering::SeqCst);
-    node.clock.go(Duration::from_secs(11));
+    backend.full.store(true, Ordering::SeqCst);
+    node.clock.advance(Duration::from_secs(11));
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(node.get("a").is_some());
-    gauge.full.store(false, Ordering::SeqCst);
-    node.clock.go(Duration::from_secs(4));
+    backend.full.store(false, Ordering::SeqCst);
+    node.clock.advance(Duration::from_secs(4));
     until("the lease ends", || node.engine.leases().by_expiry().is_empty()).await;
     assert!(node.get("a").is_none());
     assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(0));
@@ -94,7 +95,7 @@ async fn a_lease_that_could_not_be_ended_is_ended_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sealed_journal_ends_the_engine_and_everybody_is_told() {
+async fn sealed_journal_stops_the_engine_and_fails_requests() {
     let journal = memory();
     let node = Node::start(Arc::<MemoryJournal>::clone(&journal), Options::default()).await;
     node.put("a", "1").await.unwrap();

@@ -1,4 +1,5 @@
-//! Invariant 8, the writer's part of it: what is accepted and not settled is bounded, wherever it waits.
+//! Invariant 8 on the commit path: accepted and uncommitted requests are bounded, wherever they
+//! wait.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,15 +8,15 @@ use std::time::Duration;
 use engine::{EngineError, Options};
 use futures::FutureExt;
 
-use crate::support::{Gauge, Node, put, until};
+use crate::support::{Node, TestJournal, put, until};
 
 #[tokio::test(start_paused = true)]
 async fn the_inbox_is_bounded() {
-    let gauge = Arc::new(Gauge::memory());
+    let backend = Arc::new(TestJournal::memory());
     let request_timeout = Duration::from_secs(3600);
     let options = Options { max_waiting: 100, request_timeout, ..Options::default() };
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), options).await;
-    gauge.stuck.send_replace(true);
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), options).await;
+    backend.stuck.send_replace(true);
     let mut accepted = Vec::new();
     let mut refused = 0;
     for n in 0..400 {
@@ -25,16 +26,16 @@ async fn the_inbox_is_bounded() {
             Some(Err(EngineError::TooManyRequests)) => refused += 1,
             Some(other) => panic!("{other:?}"),
         }
-        // The writer takes what it can: that must not make room.
+        // Moving requests from the inbox to the commit loop must not free capacity.
         tokio::task::yield_now().await;
     }
     assert_eq!((accepted.len(), refused), (100, 300));
     assert!(node.engine.status().pending <= 101);
-    gauge.stuck.send_replace(false);
+    backend.stuck.send_replace(false);
     for commit in accepted {
         commit.await.unwrap();
     }
-    // There is room again, all of it.
+    // The full capacity is available again.
     tokio::time::sleep(Duration::from_millis(1)).await;
     let again: Vec<_> =
         (0..100).map(|n| node.put(if n == 0 { "x" } else { "y" }, "v").boxed()).collect();
@@ -46,10 +47,10 @@ async fn the_inbox_is_bounded() {
 
 #[tokio::test(start_paused = true)]
 async fn the_inbox_is_bounded_in_bytes() {
-    let gauge = Arc::new(Gauge::memory());
+    let backend = Arc::new(TestJournal::memory());
     let options = Options { max_waiting_bytes: 10_000, ..Options::default() };
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), options).await;
-    gauge.stuck.send_replace(true);
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), options).await;
+    backend.stuck.send_replace(true);
     let value = "v".repeat(900);
     let mut accepted = Vec::new();
     for _ in 0..40 {
@@ -60,58 +61,57 @@ async fn the_inbox_is_bounded_in_bytes() {
         tokio::task::yield_now().await;
     }
     assert_eq!(accepted.len(), 10);
-    gauge.stuck.send_replace(false);
+    backend.stuck.send_replace(false);
     for commit in accepted {
         commit.await.unwrap();
     }
-    // One alone may be larger than the limit.
+    // A single request may exceed the limit.
     node.put("k", &"v".repeat(20_000)).await.unwrap();
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_too_long_is_told_and_order_is_kept() {
-    let gauge = Arc::new(Gauge::memory());
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
-    gauge.stuck.send_replace(true);
-    let offered = node.put("k", "offered").boxed();
-    let (mut offered, mut waits) = (offered, node.put("k", "waits").boxed());
-    assert!(offered.as_mut().now_or_never().is_none());
-    until("it is offered", || gauge.under_way.load(Ordering::SeqCst) == 1).await;
-    assert!(waits.as_mut().now_or_never().is_none());
-    node.clock.go(Duration::from_secs(8));
-    assert_eq!(offered.await, Err(EngineError::Timeout));
-    assert_eq!(waits.await, Err(EngineError::Timeout), "in the backlog time counts as well");
+async fn waiting_requests_time_out_and_keep_their_order() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
+    backend.stuck.send_replace(true);
+    let appended = node.put("k", "offered").boxed();
+    let (mut appended, mut queued) = (appended, node.put("k", "waits").boxed());
+    assert!(appended.as_mut().now_or_never().is_none());
+    until("the append is in flight", || backend.in_flight.load(Ordering::SeqCst) == 1).await;
+    assert!(queued.as_mut().now_or_never().is_none());
+    node.clock.advance(Duration::from_secs(8));
+    assert_eq!(appended.await, Err(EngineError::Timeout));
+    assert_eq!(queued.await, Err(EngineError::Timeout), "queued requests time out too");
     let mut late = node.put("k", "late").boxed();
     assert!(late.as_mut().now_or_never().is_none());
-    gauge.stuck.send_replace(false);
+    backend.stuck.send_replace(false);
     let outcome = late.await.unwrap();
-    // What was offered took effect, what was not is forgotten.
+    // The appended put took effect; the queued one was dropped.
     assert_eq!(outcome.revision.0, 3);
     assert_eq!(node.get("k").unwrap().value, "late");
     assert_eq!(node.engine.status().pending, 0);
     node.stop().await;
 }
 
-/// Pitfall ab: a client that goes away leaves nothing behind.
 #[tokio::test(start_paused = true)]
 async fn a_dropped_request_leaves_nothing_behind() {
-    let gauge = Arc::new(Gauge::memory());
+    let backend = Arc::new(TestJournal::memory());
     let options = Options { max_waiting: 50, ..Options::default() };
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), options).await;
-    gauge.stuck.send_replace(true);
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), options).await;
+    backend.stuck.send_replace(true);
     let mut first = node.put("first", "v").boxed();
     assert!(first.as_mut().now_or_never().is_none());
-    until("it is offered", || gauge.under_way.load(Ordering::SeqCst) == 1).await;
+    until("the append is in flight", || backend.in_flight.load(Ordering::SeqCst) == 1).await;
     for n in 0..49 {
-        let mut gone = node.put(&format!("gone{n}"), "v").boxed();
-        assert!(gone.as_mut().now_or_never().is_none());
+        let mut cancelled = node.put(&format!("gone{n}"), "v").boxed();
+        assert!(cancelled.as_mut().now_or_never().is_none());
     }
-    gauge.stuck.send_replace(false);
+    backend.stuck.send_replace(false);
     first.await.unwrap();
     tokio::time::sleep(Duration::from_millis(1)).await;
     assert_eq!(node.engine.status().pending, 0);
-    assert_eq!(node.engine.view().revision().0, 2, "queued requests went with their clients");
+    assert_eq!(node.engine.view().revision().0, 2, "cancelled requests must not be committed");
     let many: Vec<_> = (0..50).map(|_| node.put("k", "v").boxed()).collect();
     for commit in futures::future::join_all(many).await {
         commit.unwrap();
@@ -119,21 +119,22 @@ async fn a_dropped_request_leaves_nothing_behind() {
     node.stop().await;
 }
 
-/// While one batch is made durable the next one fills and is offered.
+/// The next batch is filled and appended while one becomes durable.
 #[tokio::test(start_paused = true)]
 async fn batches_overlap_and_keep_their_order() {
-    let gauge = Arc::new(Gauge { delay: Duration::from_millis(100), ..Gauge::memory() });
+    let backend =
+        Arc::new(TestJournal { delay: Duration::from_millis(100), ..TestJournal::memory() });
     let options = Options { max_batch_bytes: 256 << 10, ..Options::default() };
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), options).await;
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), options).await;
     let value = "v".repeat(256 << 10);
     let started = tokio::time::Instant::now();
     let puts: Vec<_> = (0..20).map(|n| node.put("k", &format!("{n}{value}")).boxed()).collect();
     let outcomes = futures::future::join_all(puts).await;
     let took = started.elapsed();
     for (n, outcome) in outcomes.into_iter().enumerate() {
-        assert_eq!(outcome.unwrap().revision.0, 2 + n as i64, "in the order they were asked");
+        assert_eq!(outcome.unwrap().revision.0, 2 + n as i64, "submission order");
     }
-    assert_eq!(gauge.most_under_way.load(Ordering::SeqCst), 4, "as many as the pipeline takes");
+    assert_eq!(backend.max_in_flight.load(Ordering::SeqCst), 4, "the pipeline depth");
     assert!(took < Duration::from_millis(700), "20 batches of 100 ms, 4 at once: {took:?}");
     node.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Leases end when they should, as real deletes, and their end does not hold up the traffic.
+//! Leases expire on time, as real deletes, and without blocking other requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +9,10 @@ use journal::MemoryJournal;
 use state::{Command, LeaseId, Reply, Revision};
 use tokio::time::Instant;
 
-use crate::support::{Gauge, Node, memory, put_on, until};
+use crate::support::{Node, TestJournal, memory, put_on, until};
 
-/// Pitfall d: the end of a lease is a delete with its own revision.
 #[tokio::test(start_paused = true)]
-async fn the_end_of_a_lease_is_a_delete_with_its_own_revision() {
+async fn lease_expiry_is_a_delete_with_its_own_revision() {
     let node = Node::start(memory(), Options::default()).await;
     for lease in [7, 8] {
         node.grant(lease, 10).await;
@@ -21,7 +20,7 @@ async fn the_end_of_a_lease_is_a_delete_with_its_own_revision() {
         node.engine.commit(put_on(&format!("b{lease}"), lease)).await.unwrap();
     }
     assert_eq!(node.engine.view().revision().0, 5);
-    node.clock.go(Duration::from_millis(10_001));
+    node.clock.advance(Duration::from_millis(10_001));
     until("both end", || node.engine.leases().by_expiry().is_empty()).await;
     let view = node.engine.view();
     assert_eq!(view.revision().0, 7, "one revision for each lease");
@@ -37,15 +36,15 @@ async fn the_end_of_a_lease_is_a_delete_with_its_own_revision() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_keep_alive_extends() {
+async fn keep_alive_extends_the_lease() {
     let node = Node::start(memory(), Options::default()).await;
     node.grant(7, 10).await;
     for _ in 0..5 {
-        node.clock.go(Duration::from_secs(9));
+        node.clock.advance(Duration::from_secs(9));
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(10));
     }
-    node.clock.go(Duration::from_secs(4));
+    node.clock.advance(Duration::from_secs(4));
     let status = node.engine.leases().time_to_live(LeaseId(7), true).await.unwrap().unwrap();
     assert_eq!((status.ttl, status.granted_ttl, status.keys.len()), (6, 10, 0));
     node.engine.commit(put_on("a", 7)).await.unwrap();
@@ -57,53 +56,53 @@ async fn a_keep_alive_extends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_keep_alive_of_a_due_lease_waits_for_its_end() {
-    let gauge = Arc::new(Gauge::memory());
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
+async fn keep_alive_of_an_expired_lease_waits_for_the_revoke() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     node.grant(7, 10).await;
-    gauge.stuck.send_replace(true);
-    node.clock.go(Duration::from_secs(11));
+    backend.stuck.send_replace(true);
+    node.clock.advance(Duration::from_secs(11));
     let engine = node.engine.clone();
-    let waits = tokio::spawn(async move { engine.leases().keep_alive(LeaseId(7)).await });
+    let renewal = tokio::spawn(async move { engine.leases().keep_alive(LeaseId(7)).await });
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(!waits.is_finished());
-    gauge.stuck.send_replace(false);
-    assert_eq!(waits.await.unwrap(), Ok(0));
-    // If the end does not become durable, the client is told in time.
+    assert!(!renewal.is_finished());
+    backend.stuck.send_replace(false);
+    assert_eq!(renewal.await.unwrap(), Ok(0));
+    // If the revoke does not become durable, the keep-alive times out.
     node.grant(8, 10).await;
-    gauge.stuck.send_replace(true);
-    node.clock.go(Duration::from_secs(11));
+    backend.stuck.send_replace(true);
+    node.clock.advance(Duration::from_secs(11));
     assert_eq!(node.engine.leases().keep_alive(LeaseId(8)).await, Err(EngineError::Timeout));
-    gauge.stuck.send_replace(false);
+    backend.stuck.send_replace(false);
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_gives_every_lease_its_full_time() {
+async fn restart_resets_leases_to_their_full_ttl() {
     let journal = memory();
     let node = Node::start(Arc::<MemoryJournal>::clone(&journal), Options::default()).await;
     node.grant(7, 100).await;
-    node.clock.go(Duration::from_secs(90));
+    node.clock.advance(Duration::from_secs(90));
     node.stop().await;
     let node = Node::start(journal, Options::default()).await;
-    node.clock.go(Duration::from_secs(99));
+    node.clock.advance(Duration::from_secs(99));
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(node.engine.leases().by_expiry(), [LeaseId(7)]);
-    node.clock.go(Duration::from_secs(2));
+    node.clock.advance(Duration::from_secs(2));
     until("it ends", || node.engine.leases().by_expiry().is_empty()).await;
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn leases_are_listed_by_their_end() {
+async fn leases_are_listed_by_expiry() {
     let node = Node::start(memory(), Options::default()).await;
     for (id, ttl) in [(1, 30), (2, 10), (3, 20)] {
         node.grant(id, ttl).await;
     }
     assert_eq!(node.engine.leases().by_expiry(), [LeaseId(2), LeaseId(3), LeaseId(1)]);
-    node.clock.go(Duration::from_secs(5));
+    node.clock.advance(Duration::from_secs(5));
     node.engine.leases().keep_alive(LeaseId(2)).await.unwrap();
-    node.clock.go(Duration::from_secs(4));
+    node.clock.advance(Duration::from_secs(4));
     node.engine.leases().keep_alive(LeaseId(3)).await.unwrap();
     assert_eq!(node.engine.leases().by_expiry(), [LeaseId(2), LeaseId(3), LeaseId(1)]);
     node.engine.leases().keep_alive(LeaseId(2)).await.unwrap();
@@ -113,33 +112,34 @@ async fn leases_are_listed_by_their_end() {
     node.stop().await;
 }
 
-/// A journal that stalls gathers no second proposal, which would end a new lease of the same name.
+/// A second revoke queued during the stall would delete a new lease with the same id.
 #[tokio::test(start_paused = true)]
-async fn a_stalled_journal_does_not_end_a_lease_twice() {
-    let gauge = Arc::new(Gauge::memory());
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
+async fn stalled_journal_does_not_expire_a_lease_twice() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     node.grant(7, 10).await;
-    gauge.stuck.send_replace(true);
-    node.clock.go(Duration::from_secs(11));
+    backend.stuck.send_replace(true);
+    node.clock.advance(Duration::from_secs(11));
     for _ in 0..20 {
-        node.clock.go(Duration::from_secs(1));
+        node.clock.advance(Duration::from_secs(1));
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
     assert_eq!(node.engine.status().pending, 1);
     let mut grant = node.engine.commit(Command::LeaseGrant { id: LeaseId(7), ttl: 60 }).boxed();
     assert!(grant.as_mut().now_or_never().is_none());
-    gauge.stuck.send_replace(false);
+    backend.stuck.send_replace(false);
     assert!(grant.await.unwrap().result.is_ok());
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(60));
     node.stop().await;
 }
 
-/// Pitfall r: mass expiry shares the journal with the traffic. Time is virtual: an append takes a millisecond of it.
+/// Mass expiry shares the journal with other requests. An append takes 1 ms of virtual time.
 #[tokio::test(start_paused = true)]
 async fn a_mass_expiry_does_not_stop_the_traffic() {
-    let gauge = Arc::new(Gauge { delay: Duration::from_millis(1), ..Gauge::memory() });
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
+    let backend =
+        Arc::new(TestJournal { delay: Duration::from_millis(1), ..TestJournal::memory() });
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     let engine = &node.engine;
     let grants = (1..=10_000).map(|n| async move {
         engine.commit(Command::LeaseGrant { id: LeaseId(n), ttl: 10 }).await?;
@@ -148,12 +148,12 @@ async fn a_mass_expiry_does_not_stop_the_traffic() {
     for granted in futures::future::join_all(grants).await {
         assert!(granted.unwrap().result.is_ok());
     }
-    node.clock.go(Duration::from_secs(11));
+    node.clock.advance(Duration::from_secs(11));
     let (mut worst, mut puts) = (Duration::ZERO, 0);
     while engine.status().leases > 0 {
-        let asked = Instant::now();
+        let started = Instant::now();
         node.put("traffic", "v").await.unwrap();
-        worst = worst.max(asked.elapsed());
+        worst = worst.max(started.elapsed());
         puts += 1;
         assert!(puts < 100_000, "leases do not end");
     }

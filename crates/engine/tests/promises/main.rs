@@ -1,20 +1,20 @@
-//! What the engine promises, one theme a file.
+//! Tests of the engine's guarantees, one topic per file.
 
 mod alarms;
 mod applied;
+mod auth;
+mod availability;
 mod checkpoints;
-mod compacting;
+mod compaction;
+mod contention;
 mod crash;
-mod crowds;
-mod ending;
 mod full;
 mod inbox;
 mod leases;
-mod power;
-mod replicas;
-mod rights;
-mod rivals;
-mod steady;
+mod power_loss;
+mod replication;
+mod scale;
+mod shutdown;
 mod support;
 mod unknown;
 

@@ -1,4 +1,4 @@
-//! A node to test: an engine over some journal, with a clock that the test moves.
+//! Test fixtures: an engine with a manual clock, and an instrumented journal.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,19 +18,19 @@ use state::{
 };
 use tokio::task::JoinHandle;
 
-/// A clock that stands still unless told to go.
+/// A clock that only the test advances.
 #[derive(Default)]
-pub(crate) struct HandClock {
+pub(crate) struct ManualClock {
     now: AtomicU64,
 }
 
-impl HandClock {
-    pub(crate) fn go(&self, by: Duration) {
+impl ManualClock {
+    pub(crate) fn advance(&self, by: Duration) {
         self.now.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 }
 
-impl Clock for HandClock {
+impl Clock for ManualClock {
     fn wall(&self) -> Timestamp {
         Timestamp(self.now.load(Ordering::SeqCst))
     }
@@ -40,10 +40,10 @@ impl Clock for HandClock {
     }
 }
 
-/// An engine and what drives it.
+/// An engine with its clock and tasks.
 pub(crate) struct Node {
     pub(crate) engine: Engine,
-    pub(crate) clock: Arc<HandClock>,
+    pub(crate) clock: Arc<ManualClock>,
     tasks: JoinHandle<()>,
 }
 
@@ -53,11 +53,11 @@ impl Node {
         checkpoints: Option<PathBuf>,
         options: Options,
     ) -> Result<Self, OpenError> {
-        let clock = Arc::new(HandClock::default());
+        let clock = Arc::new(ManualClock::default());
         let parts = Parts {
             journal,
             checkpoints,
-            clock: Arc::<HandClock>::clone(&clock),
+            clock: Arc::<ManualClock>::clone(&clock),
             spawner: Arc::new(Threads),
             member: MemberId(1),
             cluster: None,
@@ -73,13 +73,13 @@ impl Node {
         Self::try_start(journal, None, options).await.expect("opens")
     }
 
-    /// Stops as a process that is killed: nothing is finished, nobody is answered.
+    /// Stops like a killed process, without finishing any request.
     pub(crate) async fn kill(self) {
         self.tasks.abort();
         drop(self.tasks.await);
     }
 
-    /// Stops in good order.
+    /// Stops gracefully.
     pub(crate) async fn stop(self) {
         self.engine.stop();
         self.tasks.await.expect("the tasks end by themselves");
@@ -102,7 +102,7 @@ impl Node {
         assert_eq!(granted.unwrap().result, Ok(Reply::LeaseGrant { id: LeaseId(id), ttl }));
     }
 
-    /// Where the machine stands and its digest there.
+    /// Returns the applied position and the state's digest.
     pub(crate) async fn digest(&self) -> (Position, Digest) {
         self.engine.inspect(|state| (state.position(), state.digest())).await.unwrap()
     }
@@ -141,7 +141,7 @@ pub(crate) fn file_options() -> FileOptions {
     FileOptions { segment_bytes: 256 << 10, ..FileOptions::default() }
 }
 
-/// Opens the log once whoever had it is gone.
+/// Opens the journal, waiting for its previous owner to release the lock.
 pub(crate) fn reopen(dir: &std::path::Path) -> Arc<FileJournal> {
     for _ in 0..1_000 {
         match FileJournal::open(dir, file_options()) {
@@ -150,10 +150,10 @@ pub(crate) fn reopen(dir: &std::path::Path) -> Arc<FileJournal> {
             Err(error) => panic!("{error}"),
         }
     }
-    panic!("the log stays occupied");
+    panic!("the journal stays locked");
 }
 
-/// The state that the journal's entries up to `end` add up to.
+/// Replays the journal up to `end` on a new state.
 pub(crate) async fn replay(journal: &dyn Journal, end: Position) -> State {
     let mut state = State::new();
     while state.position() < end {
@@ -165,27 +165,27 @@ pub(crate) async fn replay(journal: &dyn Journal, end: Position) -> State {
     state
 }
 
-/// A journal that can be slow, full or stuck on demand, and notes what it was asked.
-pub(crate) struct Gauge {
+/// A journal that can be made slow, full or stuck, and that counts its appends.
+pub(crate) struct TestJournal {
     pub(crate) inner: Arc<dyn Journal>,
     pub(crate) delay: Duration,
     pub(crate) full: AtomicBool,
-    /// What is stuck is not written either.
+    /// If set, a stuck append is not written until it is released.
     pub(crate) unwritten: AtomicBool,
-    /// While set, appends do not come to an end.
+    /// While set, appends do not complete.
     pub(crate) stuck: Arc<tokio::sync::watch::Sender<bool>>,
-    pub(crate) under_way: Arc<AtomicU64>,
-    pub(crate) most_under_way: AtomicU64,
+    pub(crate) in_flight: Arc<AtomicU64>,
+    pub(crate) max_in_flight: AtomicU64,
     /// The greatest slot known to be durable.
-    pub(crate) won: Arc<AtomicU64>,
+    pub(crate) committed: Arc<AtomicU64>,
     /// Puts in the slots known to be durable.
     pub(crate) puts: Arc<AtomicU64>,
     pub(crate) on_trim: Box<dyn Fn(Slot) + Send + Sync>,
-    /// Called whenever the tail is asked for, before it is answered.
+    /// Called at the start of each `tail`.
     pub(crate) on_tail: Box<dyn Fn() + Send + Sync>,
 }
 
-impl Gauge {
+impl TestJournal {
     pub(crate) fn over(inner: Arc<dyn Journal>) -> Self {
         Self {
             inner,
@@ -193,9 +193,9 @@ impl Gauge {
             full: AtomicBool::new(false),
             unwritten: AtomicBool::new(false),
             stuck: Arc::new(tokio::sync::watch::Sender::new(false)),
-            under_way: Arc::default(),
-            most_under_way: AtomicU64::new(0),
-            won: Arc::default(),
+            in_flight: Arc::default(),
+            max_in_flight: AtomicU64::new(0),
+            committed: Arc::default(),
             puts: Arc::default(),
             on_trim: Box::new(|_| {}),
             on_tail: Box::new(|| {}),
@@ -207,35 +207,35 @@ impl Gauge {
     }
 }
 
-impl Journal for Gauge {
+impl Journal for TestJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
         if self.full.load(Ordering::SeqCst) {
             return futures::future::ready(Append::Refused(JournalError::Full("test".into())))
                 .boxed();
         }
-        let now = self.under_way.fetch_add(1, Ordering::SeqCst) + 1;
-        self.most_under_way.fetch_max(now, Ordering::SeqCst);
-        let entry = Entry::decode(&body).expect("what is offered can be read");
+        let now = self.in_flight.fetch_add(1, Ordering::SeqCst) + 1;
+        self.max_in_flight.fetch_max(now, Ordering::SeqCst);
+        let entry = Entry::decode(&body).expect("a valid entry");
         let puts = entry.commands.iter().filter(|command| matches!(command, Command::Put(_)));
         let puts = puts.count() as u64;
         let mut stuck = self.stuck.subscribe();
         let append = || self.inner.append(slot, nonce, body.clone());
-        let asked = (!self.unwritten.load(Ordering::SeqCst)).then(append);
+        let started = (!self.unwritten.load(Ordering::SeqCst)).then(append);
         async move {
             if !self.delay.is_zero() {
                 tokio::time::sleep(self.delay).await;
             }
-            stuck.wait_for(|stuck| !stuck).await.expect("the gauge lives");
-            let answer = match asked {
-                Some(asked) => asked.await,
+            stuck.wait_for(|stuck| !stuck).await.expect("the sender is alive");
+            let outcome = match started {
+                Some(started) => started.await,
                 None => self.inner.append(slot, nonce, body).await,
             };
-            if matches!(answer, Append::Committed) {
+            if matches!(outcome, Append::Committed) {
                 self.puts.fetch_add(puts, Ordering::SeqCst);
-                self.won.fetch_max(slot.0, Ordering::SeqCst);
+                self.committed.fetch_max(slot.0, Ordering::SeqCst);
             }
-            self.under_way.fetch_sub(1, Ordering::SeqCst);
-            answer
+            self.in_flight.fetch_sub(1, Ordering::SeqCst);
+            outcome
         }
         .boxed()
     }
@@ -267,10 +267,10 @@ impl Journal for Gauge {
     }
 }
 
-/// Waits until it is so; time passes meanwhile, real or paused.
-pub(crate) async fn until(what: &str, mut so: impl FnMut() -> bool) {
+/// Polls a condition in real or virtual time, and panics after a minute.
+pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     for _ in 0..12_000 {
-        if so() {
+        if condition() {
             return;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;

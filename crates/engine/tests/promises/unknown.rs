@@ -42,7 +42,7 @@ async fn an_unknown_append_takes_effect_once() {
         let odds = Odds { append: 600, ..Odds::default() };
         let journal = Arc::new(Faulty::seeded(MemoryJournal::default(), seed, odds));
         let faulty = Arc::<Faulty<MemoryJournal>>::clone(&journal);
-        // Tiny batches, all of them eager, so that several slots are unsettled at once.
+        // Tiny batches, so that several appends are in flight at once.
         let options = Options { max_batch_bytes: 100, ..Options::default() };
         let node = Node::try_start(faulty, None, options).await;
         let Ok(node) = node else { continue };
@@ -54,7 +54,7 @@ async fn an_unknown_append_takes_effect_once() {
     }
 }
 
-/// Written, but the answer got lost; then written only long after it was given up for lost.
+/// One append is written but its response is lost; another is written only after several retries.
 #[tokio::test(start_paused = true)]
 async fn an_append_that_lands_late_is_not_repeated() {
     let unknown = |effect| AppendFault { effect, reported: Reported::Unknown, stall: 0 };

@@ -1,4 +1,4 @@
-//! Who writes, and what happens when that changes.
+//! Forwarding to the leader, failover and leadership transfer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use state::{MemberId, Reply};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, Replica, agree, writer};
+use super::cluster::{Cluster, TestMember, assert_agree, wait_for_leader};
 use crate::support::{get, put};
 
-/// Clients that count up keys of their own at a replica. A put that timed out may have taken effect
-/// once, and no other may.
-fn clients(at: &Replica, clients: usize, puts: i64) -> Vec<JoinHandle<i64>> {
+/// Starts clients that each update one key through a member. A put that timed out may take effect
+/// at most once.
+fn clients(at: &TestMember, clients: usize, puts: i64) -> Vec<JoinHandle<i64>> {
     let client = |n: usize| {
         let (engine, member) = (at.engine.clone(), at.member);
         tokio::spawn(async move {
@@ -34,7 +34,7 @@ fn clients(at: &Replica, clients: usize, puts: i64) -> Vec<JoinHandle<i64>> {
                         (least, most) = (before + 1, before + 1);
                     }
                     Err(EngineError::Timeout | EngineError::Unavailable(_)) => most += 1,
-                    Err(fault) => panic!("{fault}"),
+                    Err(error) => panic!("{error}"),
                 }
                 tokio::time::sleep(Duration::from_millis(3)).await;
             }
@@ -53,21 +53,21 @@ async fn finish(all: Vec<JoinHandle<i64>>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commands_are_handed_to_the_writer_and_take_effect_once() {
+async fn forwarded_commands_take_effect_once() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let epoch = first.engine.epoch();
     let all = [&first, &second, &third].map(|one| clients(one, 4, 100));
     finish(all.into_iter().flatten().collect()).await;
-    assert_eq!(first.engine.epoch(), epoch, "nobody has taken the journal");
+    assert_eq!(first.engine.epoch(), epoch, "the leader must not change");
     let roles = [&first, &second, &third].map(|one| one.engine.cluster().role());
     assert_eq!(roles, [Role::Leader, Role::Follower, Role::Follower]);
     assert_eq!(third.engine.status().leader, MemberId(1));
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_that_dies_is_replaced_within_a_second() {
+async fn dead_leader_is_replaced_within_a_second() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let all = [&second, &third].map(|one| clients(one, 4, 400));
@@ -79,12 +79,12 @@ async fn a_writer_that_dies_is_replaced_within_a_second() {
     finish(all.into_iter().flatten().collect()).await;
     let again = cluster.start(1).await;
     assert_eq!(again.member, MemberId(1));
-    agree(&[&again, &second, &third]).await;
-    assert_ne!(writer(&[&again, &second, &third]).await, MemberId(1));
+    assert_agree(&[&again, &second, &third]).await;
+    assert_ne!(wait_for_leader(&[&again, &second, &third]).await, MemberId(1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_that_is_cut_off_appends_beside_the_next() {
+async fn partitioned_leader_appends_as_a_detached_member() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let all = [&first, &second, &third].map(|one| clients(one, 3, 3_000));
@@ -96,18 +96,18 @@ async fn a_writer_that_is_cut_off_appends_beside_the_next() {
     first.engine.commit(put("from", "outside")).await.unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(first.engine.cluster().role(), Role::Detached);
-    assert_eq!(second.engine.epoch(), epoch, "they do not take it from one another in turn");
+    assert_eq!(second.engine.epoch(), epoch, "leadership must not flap");
     for other in [2, 3] {
         cluster.network.cut(MemberId(1), MemberId(other), false);
     }
     finish(all.into_iter().flatten().collect()).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(first.engine.cluster().role(), Role::Follower);
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_journal_is_handed_over_without_a_pause() {
+async fn leadership_transfer_causes_no_pause() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let all = [&first, &second, &third].map(|one| clients(one, 4, 500));
@@ -118,23 +118,23 @@ async fn the_journal_is_handed_over_without_a_pause() {
             from.engine.cluster().transfer_leadership(Some(MemberId(to))).await,
             Ok(MemberId(to))
         );
-        let handed = began.elapsed();
+        let transferred = began.elapsed();
         from.engine.commit(put("handed", "over")).await.unwrap();
         assert!(
             began.elapsed() < Duration::from_millis(50),
-            "{to} {handed:?} {:?}",
+            "{to} {transferred:?} {:?}",
             began.elapsed()
         );
     }
     finish(all.into_iter().flatten().collect()).await;
-    assert_eq!(writer(&[&first, &second, &third]).await, MemberId(1));
+    assert_eq!(wait_for_leader(&[&first, &second, &third]).await, MemberId(1));
     let refused = second.engine.cluster().transfer_leadership(None).await;
     assert_eq!(refused, Err(EngineError::Unavailable("this replica is not the writer".to_owned())));
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_that_stops_hands_over_what_waits() {
+async fn stopping_leader_transfers_pending_commands() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let all = [&second, &third].map(|one| clients(one, 4, 200));
@@ -142,11 +142,11 @@ async fn a_writer_that_stops_hands_over_what_waits() {
     first.engine.cluster().transfer_leadership(None).await.unwrap();
     first.stop().await;
     finish(all.into_iter().flatten().collect()).await;
-    agree(&[&second, &third]).await;
+    assert_agree(&[&second, &third]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_over_a_faulty_journal_agree() {
+async fn members_agree_under_rotating_partitions() {
     for seed in 0..8 {
         let odds = Odds { append: 0, other: 200, stall: 3 };
         let journal = Arc::new(Faulty::seeded(MemoryJournal::default(), seed, odds));
@@ -161,7 +161,7 @@ async fn replicas_over_a_faulty_journal_agree() {
             cluster.network.cut(one, other, false);
         }
         finish(all.into_iter().flatten().collect()).await;
-        agree(&[&first, &second, &third]).await;
+        assert_agree(&[&first, &second, &third]).await;
         for one in [first, second, third] {
             one.stop().await;
         }
@@ -170,7 +170,7 @@ async fn replicas_over_a_faulty_journal_agree() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn replicas_on_many_threads_agree() {
+async fn members_on_many_threads_agree() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let all = [&first, &second, &third].map(|one| clients(one, 4, 200));
@@ -179,5 +179,5 @@ async fn replicas_on_many_threads_agree() {
     cluster.network.cut(MemberId(2), MemberId(3), true);
     finish(all.into_iter().flatten().collect()).await;
     cluster.network.cut(MemberId(2), MemberId(3), false);
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }

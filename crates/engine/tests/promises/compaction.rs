@@ -1,4 +1,4 @@
-//! Auto-compaction, on a clock that the test moves.
+//! Compaction: automatic, on virtual time, and under load.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ fn options(auto_compaction: AutoCompaction) -> Options {
 }
 
 #[tokio::test(start_paused = true)]
-async fn periodic_compaction_keeps_its_time() {
+async fn periodic_compaction_respects_the_retention() {
     let retention = Duration::from_secs(600);
     let node = Node::start(memory(), options(AutoCompaction::Periodic(retention))).await;
     for minute in 0..40 {
         let view = node.engine.view();
-        // One put a minute: what is older than the retention goes, what is younger stays.
+        // With one put per minute, the number of kept revisions is the kept time in minutes.
         let kept = view.revision().0 - view.compact_revision().0.max(0);
         assert!(kept >= minute.min(10), "minute {minute}: only {kept} kept");
         assert!(kept <= 22, "minute {minute}: {kept} kept");
@@ -28,7 +28,7 @@ async fn periodic_compaction_keeps_its_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn compaction_by_revision_keeps_so_many() {
+async fn revision_compaction_keeps_the_configured_count() {
     let node = Node::start(memory(), options(AutoCompaction::Revision(100))).await;
     for n in 0..300 {
         node.put("k", &n.to_string()).await.unwrap();
@@ -42,9 +42,8 @@ async fn compaction_by_revision_keeps_so_many() {
     node.stop().await;
 }
 
-/// Compaction is carried out although the writer never rests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_busy_writer_carries_out_compaction() {
+async fn compaction_finishes_under_continuous_writes() {
     let node = Node::start(memory(), Options { quota: None, ..Options::default() }).await;
     let value = "v".repeat(100);
     for round in 0..30 {
@@ -63,7 +62,7 @@ async fn a_busy_writer_carries_out_compaction() {
     node.engine.commit(state::Command::Compact { revision }).await.unwrap();
     tokio::time::timeout(Duration::from_secs(30), node.engine.wait_for_compaction())
         .await
-        .expect("it comes to an end")
+        .expect("the compaction finishes")
         .unwrap();
     assert!(node.engine.status().in_use_bytes < before / 2);
     node.stop().await;

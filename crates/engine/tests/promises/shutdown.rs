@@ -1,4 +1,5 @@
-//! The end: what was accepted is answered, what comes later is refused, and a dead writer is noticed.
+//! Shutdown: accepted requests get a response, later ones are refused, and a dead commit loop is
+//! detected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,23 +10,24 @@ use journal::faulty::{AppendFault, Effect, Reported};
 use journal::{Faulty, Journal, MemoryJournal};
 use state::LeaseId;
 
-use crate::support::{Gauge, Node, memory, put, reopen};
+use crate::support::{Node, TestJournal, memory, put, reopen};
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_answers_everything_accepted() {
-    let gauge = Arc::new(Gauge { delay: Duration::from_millis(10), ..Gauge::memory() });
+    let backend =
+        Arc::new(TestJournal { delay: Duration::from_millis(10), ..TestJournal::memory() });
     let options = Options { max_batch_bytes: 300, ..Options::default() };
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), options).await;
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), options).await;
     let engine = node.engine.clone();
     let mut commits: Vec<_> =
         (0..500).map(|n| engine.commit(put(&format!("k{n}"), "v")).boxed()).collect();
     for commit in &mut commits {
         assert!(commit.as_mut().now_or_never().is_none());
     }
-    let question = engine.inspect(|state| state.position());
+    let inspection = engine.inspect(|state| state.position());
     let stopped = node.stop();
     let (outcomes, answer, ()) =
-        futures::future::join3(futures::future::join_all(commits), question, stopped).await;
+        futures::future::join3(futures::future::join_all(commits), inspection, stopped).await;
     assert!(answer.is_ok());
     for outcome in outcomes {
         outcome.unwrap();
@@ -37,14 +39,14 @@ async fn a_stop_answers_everything_accepted() {
     assert_eq!(engine.view().revision().0, 501);
 }
 
-/// The entry may still become durable: the next start finds out.
+/// The entry may still become durable; the next start recovers it.
 #[tokio::test(start_paused = true)]
 async fn a_stop_does_not_wait_for_a_journal_that_does_not_answer() {
     let never = AppendFault { effect: Effect::NotWritten, reported: Reported::Unknown, stall: 0 };
     let script = std::iter::once(AppendFault::NONE).chain(std::iter::repeat_n(never, 10_000));
-    let silent = Arc::new(Gauge::memory());
+    let silent = Arc::new(TestJournal::memory());
     let lost = Arc::new(Faulty::scripted(MemoryJournal::default(), script));
-    for journal in [Arc::<Gauge>::clone(&silent) as Arc<dyn Journal>, lost] {
+    for journal in [Arc::<TestJournal>::clone(&silent) as Arc<dyn Journal>, lost] {
         let node = Node::start(journal, Options::default()).await;
         silent.stuck.send_replace(true);
         let engine = node.engine.clone();
@@ -54,21 +56,21 @@ async fn a_stop_does_not_wait_for_a_journal_that_does_not_answer() {
         let time = async {
             loop {
                 tokio::time::sleep(Duration::from_millis(100)).await;
-                clock.go(Duration::from_millis(100));
+                clock.advance(Duration::from_millis(100));
             }
         };
         tokio::select! {
             () = node.stop() => {}
             () = time => {}
-            () = tokio::time::sleep(Duration::from_secs(4)) => panic!("it still waits"),
+            () = tokio::time::sleep(Duration::from_secs(4)) => panic!("the stop is still waiting"),
         }
         assert!(matches!(commit.await, Err(EngineError::Unavailable(_))));
     }
 }
 
-/// Requests and the stop on different threads: each request is answered, one way or the other.
+/// Requests race with the stop on other threads; each must succeed or fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn a_stop_in_the_middle_of_traffic_leaves_nobody_waiting() {
+async fn stop_under_load_answers_every_request() {
     for _ in 0..200 {
         let node = Node::start(memory(), Options::default()).await;
         let clients: Vec<_> = (0..4)
@@ -91,16 +93,18 @@ async fn a_stop_in_the_middle_of_traffic_leaves_nobody_waiting() {
         tokio::time::timeout(Duration::from_secs(20), node.stop()).await.expect("it stops");
         for client in clients {
             let last = tokio::time::timeout(Duration::from_secs(20), client).await;
-            assert!(last.expect("everybody is answered").unwrap() <= engine.view().revision().0);
+            assert!(
+                last.expect("every client gets a response").unwrap() <= engine.view().revision().0
+            );
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_writer_leaves_nobody_waiting() {
-    let gauge = Arc::new(Gauge::memory());
-    let node = Node::start(Arc::<Gauge>::clone(&gauge), Options::default()).await;
-    gauge.stuck.send_replace(true);
+async fn dead_commit_loop_fails_pending_requests() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
+    backend.stuck.send_replace(true);
     let engine = node.engine.clone();
     let mut commits: Vec<_> = (0..10).map(|_| engine.commit(put("k", "v")).boxed()).collect();
     for commit in &mut commits {

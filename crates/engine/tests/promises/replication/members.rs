@@ -1,4 +1,4 @@
-//! Who belongs to the cluster.
+//! Cluster membership.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,19 +9,19 @@ use journal::{MemoryJournal, Objects};
 use state::{Command, Epoch, Level, MemberId, Refusal};
 use tokio::time::{Instant, timeout};
 
-use super::cluster::{Cluster, agree};
-use super::distant::Distant;
-use super::sleeper::Sleeper;
+use super::cluster::{Cluster, assert_agree};
+use super::pausable_journal::PausableJournal;
+use super::slow_journal::SlowJournal;
 use crate::support::put;
 
 #[tokio::test(start_paused = true)]
-async fn the_founders_find_themselves_and_a_fourth_joins() {
+async fn initial_members_get_their_ids_and_a_fourth_joins() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     assert_eq!([first.member, second.member, third.member], [1, 2, 3].map(MemberId));
     let fourth = cluster.start(4).await;
     fourth.engine.commit(put("from", "the fourth")).await.unwrap();
-    agree(&[&first, &second, &third, &fourth]).await;
+    assert_agree(&[&first, &second, &third, &fourth]).await;
     let known = first.engine.status().cluster;
     let names: Vec<_> = known.members().values().map(|member| member.name.as_str()).collect();
     assert_eq!(names.len(), 4);
@@ -30,7 +30,7 @@ async fn the_founders_find_themselves_and_a_fourth_joins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_was_removed_stops_and_is_refused_with_its_old_id() {
+async fn removed_member_stops_and_cannot_be_removed_again() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let remove = Command::MemberRemove { member: third.member };
@@ -39,21 +39,21 @@ async fn who_was_removed_stops_and_is_refused_with_its_old_id() {
     assert_eq!(again.result, Err(Refusal::MemberNotFound));
     let refused = loop {
         match third.engine.commit(put("too", "late")).await {
-            Err(fault) => break fault.to_string(),
+            Err(error) => break error.to_string(),
             Ok(_) => tokio::task::yield_now().await,
         }
     };
     assert!(refused.contains("stopping") || refused.contains("removed"), "{refused}");
-    agree(&[&first, &second]).await;
+    assert_agree(&[&first, &second]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_that_is_removed_is_replaced() {
+async fn removed_leader_is_replaced() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     assert_eq!(first.engine.cluster().role(), Role::Leader);
     let began = Instant::now();
-    // Wherever it is asked for, also at the one that goes.
+    // The request may also go to the member that is removed.
     let remove = Command::MemberRemove { member: first.member };
     first.engine.commit(remove).await.unwrap().result.unwrap();
     for left in [&second, &third] {
@@ -65,9 +65,9 @@ async fn a_writer_that_is_removed_is_replaced() {
     second.engine.commit(remove).await.unwrap().result.unwrap();
     let last = if next == second.member { &third } else { &second };
     last.engine.commit(put("key", "value")).await.unwrap();
-    assert_eq!(last.engine.epoch(), Epoch(3), "nobody had to take it");
+    assert_eq!(last.engine.epoch(), Epoch(3), "one epoch for each leadership transfer");
     assert!(began.elapsed() < Duration::from_millis(100), "{:?}", began.elapsed());
-    // The last one cannot go, and nothing moves for it.
+    // The last member cannot be removed and keeps serving.
     let remove = Command::MemberRemove { member: last.member };
     let refused = last.engine.commit(remove).await.unwrap().result;
     assert!(refused.is_err(), "{refused:?}");
@@ -75,7 +75,7 @@ async fn a_writer_that_is_removed_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn who_comes_late_begins_from_a_checkpoint_that_is_shared() {
+async fn late_member_starts_from_a_shared_checkpoint() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     cluster.folder = Some(folder.path().to_owned());
@@ -83,8 +83,8 @@ async fn who_comes_late_begins_from_a_checkpoint_that_is_shared() {
     let [first, second, third] = cluster.three().await;
     let trimmed = async |before: u64| {
         loop {
-            let there = cluster.journal.read(journal::Slot(before), 1).await;
-            if matches!(there, Err(journal::JournalError::Trimmed { .. })) {
+            let read = cluster.journal.read(journal::Slot(before), 1).await;
+            if matches!(read, Err(journal::JournalError::Trimmed { .. })) {
                 return;
             }
             second.engine.commit(put("key", &"v".repeat(1_000))).await.unwrap();
@@ -92,69 +92,69 @@ async fn who_comes_late_begins_from_a_checkpoint_that_is_shared() {
     };
     trimmed(1).await;
     let fourth = cluster.start(4).await;
-    agree(&[&first, &second, &third, &fourth]).await;
-    // One that was away, and one that has lost its disk.
-    let away = third.member;
+    assert_agree(&[&first, &second, &third, &fourth]).await;
+    // One member was down during a trim, and one has lost its disk.
+    let third_id = third.member;
     third.stop().await;
-    let stood = second.engine.status().applied.0;
-    trimmed(stood + 1).await;
+    let applied = second.engine.status().applied.0;
+    trimmed(applied + 1).await;
     let third = cluster.start(3).await;
-    assert_eq!(third.member, away);
+    assert_eq!(third.member, third_id);
     fourth.stop().await;
     std::fs::remove_dir_all(folder.path().join("4")).unwrap();
     let fourth = cluster.start(4).await;
-    agree(&[&first, &second, &third, &fourth]).await;
+    assert_agree(&[&first, &second, &third, &fourth]).await;
     let kept = cluster.objects.list().await.unwrap().len();
     assert!((1..=2).contains(&kept), "{kept} are kept");
-    // One that looks for them in another place.
+    // A member with a different archive.
     cluster.objects = journal::MemoryObjects::default();
-    let refused = cluster.try_start(5).await.err().expect("it cannot know the beginning");
-    let told = refused.to_string();
-    assert!(told.contains("all replicas must name the same --archive"), "{told}");
+    let refused = cluster.try_start(5).await.err().expect("no checkpoint is available");
+    let message = refused.to_string();
+    assert!(message.contains("all replicas must name the same --archive"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn who_slept_until_the_journal_was_trimmed_begins_anew_from_a_checkpoint() {
+async fn member_paused_past_a_trim_restarts_from_a_checkpoint() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     cluster.folder = Some(folder.path().to_owned());
     cluster.options.checkpoint_after = 20_000;
     let (first, second) = (cluster.start(1).await, cluster.start(2).await);
-    let asleep = Arc::new(Sleeper::over(&cluster.journal));
-    let third = cluster.try_start_on(Arc::<Sleeper>::clone(&asleep), 3).await.unwrap();
+    let pausable = Arc::new(PausableJournal::over(&cluster.journal));
+    let third = cluster.try_start_on(Arc::<PausableJournal>::clone(&pausable), 3).await.unwrap();
     third.engine.commit(put("key", "before")).await.unwrap();
-    asleep.sleeps.send_replace(true);
+    pausable.paused.send_replace(true);
     for other in [first.member, second.member] {
         cluster.network.cut(third.member, other, true);
     }
-    let stood = third.engine.status().applied;
-    while cluster.journal.read(journal::Slot(stood.0 + 1), 1).await.is_ok() {
+    let applied = third.engine.status().applied;
+    while cluster.journal.read(journal::Slot(applied.0 + 1), 1).await.is_ok() {
         second.engine.commit(put("key", &"v".repeat(1_000))).await.unwrap();
     }
-    // By now it has begun to take over.
+    // Wait until the paused member tries to take over.
     while third.engine.cluster().role() != Role::Candidate {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    asleep.sleeps.send_replace(false);
+    pausable.paused.send_replace(false);
     while third.engine.status().stop_reason.is_none() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert_eq!(third.engine.status().stop_reason, Some(StopReason::Overtaken));
-    // It does nothing more, wherever the journal stands by now.
+    // The member stays stopped regardless of the journal.
     tokio::time::sleep(Duration::from_millis(200)).await;
     for other in [first.member, second.member] {
         cluster.network.cut(third.member, other, false);
     }
     third.stop().await;
     let third = cluster.start(3).await;
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
     third.engine.commit(put("key", "after")).await.unwrap();
     assert_eq!(third.engine.status().stop_reason, None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_joins_and_changes_while_the_writer_leaves_no_slot_free() {
-    let mut cluster = Cluster::new(Arc::new(Distant::default()));
+async fn member_joins_and_publishes_while_the_leader_fills_every_slot() {
+    let mut cluster = Cluster::new(Arc::new(SlowJournal::default()));
     cluster.options.level = Level::FIRST;
     let [first, second, third] = cluster.three().await;
     let client = |n: u64, engine: engine::Engine| async move {
@@ -165,17 +165,17 @@ async fn a_member_joins_and_changes_while_the_writer_leaves_no_slot_free() {
     let busy = [&first, &second].into_iter().flat_map(|one| (0..4).map(|_| one.engine.clone()));
     let busy: Vec<_> = (0..).zip(busy).map(|(n, engine)| tokio::spawn(client(n, engine))).collect();
     tokio::time::sleep(Duration::from_millis(500)).await;
-    let patience = Duration::from_secs(3);
-    // Without a way to the writer it gets no slot: this is what a line is for.
+    let limit = Duration::from_secs(3);
+    // Without a peer connection to the leader, the new member never gets a slot.
     cluster.network.cut(first.member, MemberId(4), true);
-    timeout(patience, cluster.start(4)).await.err().expect("it waits");
+    timeout(limit, cluster.start(4)).await.err().expect("it waits");
     cluster.network.cut(first.member, MemberId(4), false);
-    let fourth = timeout(patience, cluster.start(4)).await.expect("it joins");
-    // One that says something else of itself than before.
+    let fourth = timeout(limit, cluster.start(4)).await.expect("it joins");
+    // A member that publishes changed attributes.
     third.stop().await;
-    let third = timeout(patience, cluster.start_at(3, Level(2))).await.expect("it publishes");
+    let third = timeout(limit, cluster.start_at(3, Level(2))).await.expect("it publishes");
     busy.iter().for_each(tokio::task::JoinHandle::abort);
-    agree(&[&first, &second, &third, &fourth]).await;
+    assert_agree(&[&first, &second, &third, &fourth]).await;
     let known = first.engine.status().cluster;
     assert_eq!((known.members().len(), known.members()[&third.member].level), (4, Level(2)));
 }
@@ -191,7 +191,7 @@ async fn a_learner_follows_and_never_takes_over() {
         let add = Command::MemberAdd { member: MemberId(2), peer_urls, learner: true };
         first.engine.commit(add).await.unwrap().result.unwrap();
         let second = cluster.start(2).await;
-        assert_eq!(second.member, MemberId(2), "it is found by where it is reached");
+        assert_eq!(second.member, MemberId(2), "a member is identified by its peer URL");
         second.engine.commit(put("key", "value")).await.unwrap();
         assert!(first.engine.cluster().transfer_leadership(Some(MemberId(2))).await.is_err());
         first.kill().await;

@@ -1,4 +1,4 @@
-//! Leases, whose time only the writer knows.
+//! Leases in a cluster, where only the leader tracks their deadlines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,15 +7,15 @@ use engine::replication::Role;
 use journal::MemoryJournal;
 use state::{Command, LeaseId, MemberId};
 
-use super::cluster::{Cluster, Replica};
+use super::cluster::{Cluster, TestMember};
 use crate::support::{get, put_on};
 
-async fn grant(at: &Replica, id: i64, ttl: i64) {
+async fn grant(at: &TestMember, id: i64, ttl: i64) {
     at.engine.commit(Command::LeaseGrant { id: LeaseId(id), ttl }).await.unwrap().result.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_is_renewed_and_looked_at_on_any_replica() {
+async fn any_member_serves_keep_alive_and_time_to_live() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     grant(&third, 7, 10).await;
@@ -37,12 +37,12 @@ async fn a_lease_is_renewed_and_looked_at_on_any_replica() {
     tokio::time::sleep(Duration::from_secs(12)).await;
     for one in [&first, &second, &third] {
         one.engine.linearizable_view().await.unwrap();
-        assert_eq!(get(&one.engine, "key"), None, "it has ended everywhere");
+        assert_eq!(get(&one.engine, "key"), None, "the lease has expired on every member");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_of_writer_gives_every_lease_its_full_time_again() {
+async fn leader_change_resets_leases_to_their_full_ttl() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     grant(&first, 7, 10).await;
@@ -55,7 +55,7 @@ async fn a_change_of_writer_gives_every_lease_its_full_time_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_cut_off_renews_through_the_journal() {
+async fn detached_member_renews_through_the_journal() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     grant(&first, 7, 5).await;
@@ -64,7 +64,7 @@ async fn who_is_cut_off_renews_through_the_journal() {
     }
     for n in 0..20 {
         tokio::time::sleep(Duration::from_secs(2)).await;
-        // Somebody is at work, so that the one outside need not take over.
+        // Keep the leader active, so that the detached member does not take over.
         second.engine.commit(crate::support::put("key", &n.to_string())).await.unwrap();
         let renewed = first.engine.leases().keep_alive(LeaseId(7)).await;
         assert_eq!(renewed, Ok(5), "round {n}");
@@ -73,7 +73,7 @@ async fn who_is_cut_off_renews_through_the_journal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_was_granted_elsewhere_is_known_to_who_is_behind() {
+async fn lagging_member_finds_a_newly_granted_lease() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     cluster.network.cut(MemberId(1), MemberId(3), true);
@@ -87,7 +87,7 @@ async fn a_lease_that_was_granted_elsewhere_is_known_to_who_is_behind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_does_not_deny_what_another_has_granted_beside_it() {
+async fn leader_renews_a_lease_granted_by_a_detached_member() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     cluster.network.cut(MemberId(1), MemberId(3), true);
@@ -106,7 +106,7 @@ async fn a_writer_does_not_deny_what_another_has_granted_beside_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_renewal_counts_though_its_writer_is_none_any_more() {
+async fn renewal_by_a_stale_leader_counts() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     grant(&first, 7, 10).await;
@@ -117,9 +117,9 @@ async fn a_renewal_counts_though_its_writer_is_none_any_more() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
-    assert_eq!(first.engine.cluster().role(), Role::Leader, "it does not know yet");
+    assert_eq!(first.engine.cluster().role(), Role::Leader, "the old leader is stale");
     assert_eq!(first.engine.leases().keep_alive(LeaseId(7)).await, Ok(10));
     tokio::time::sleep(Duration::from_millis(9_900)).await;
     let found = third.engine.leases().time_to_live(LeaseId(7), false).await.unwrap();
-    assert!(found.is_some(), "it had its full time a moment ago");
+    assert!(found.is_some(), "the renewal must give the full TTL");
 }

@@ -1,4 +1,4 @@
-//! Many at once: questions do not hold up writes, and a start takes in a million leases.
+//! Scale: many queued inspections do not block writes, and a start handles a million leases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,22 +11,22 @@ use state::{Command, Entry, Epoch, LeaseId, Timestamp};
 use crate::support::{Node, memory};
 
 #[tokio::test(start_paused = true)]
-async fn questions_do_not_hold_up_writes() {
+async fn inspections_do_not_block_writes() {
     let node = Node::start(memory(), Options::default()).await;
-    let asked = node.engine.clone();
-    let mut questions: Vec<_> =
-        (0..9_000).map(|_| asked.inspect(|state| state.position()).boxed()).collect();
-    for question in &mut questions {
-        assert!(question.as_mut().now_or_never().is_none());
+    let engine = node.engine.clone();
+    let mut inspections: Vec<_> =
+        (0..9_000).map(|_| engine.inspect(|state| state.position()).boxed()).collect();
+    for inspection in &mut inspections {
+        assert!(inspection.as_mut().now_or_never().is_none());
     }
     node.put("a", "1").await.unwrap();
-    let waiting = questions.iter_mut().filter_map(|question| question.now_or_never());
+    let waiting = inspections.iter_mut().filter_map(|inspection| inspection.now_or_never());
     let answered = waiting.filter(Result::is_ok).count();
-    assert!(answered < 9_000, "the put was answered before the last question");
+    assert!(answered < 9_000, "the put must complete before the last inspection");
     node.stop().await;
 }
 
-/// A million leases whose cost grew with their number squared would take days, not the limit.
+/// Generous: with quadratic cost, a million leases would take days.
 const LIMIT: Duration = Duration::from_secs(600);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,4 +1,4 @@
-//! Three replicas in one process, with lines that a test can cut.
+//! A cluster in one process, with peer connections that a test can cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Virtual time, if the test's is.
+/// Follows Tokio's clock, so it is virtual in tests with paused time.
 struct TestClock(Instant);
 
 impl Clock for TestClock {
@@ -29,7 +29,7 @@ impl Clock for TestClock {
     }
 }
 
-/// Who can be reached by whom.
+/// The running members and the partitions between them.
 #[derive(Default)]
 pub(crate) struct Network {
     engines: Mutex<BTreeMap<MemberId, Engine>>,
@@ -38,7 +38,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Cuts or heals the way between two, both directions.
+    /// Cuts or restores the link between two members in both directions.
     pub(crate) fn cut(&self, one: MemberId, other: MemberId, cut: bool) {
         let mut set = self.cut.lock();
         for pair in [(one, other), (other, one)] {
@@ -73,12 +73,12 @@ impl Peers for PeerClient {
         async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
             let engine = network.engines.lock().get(&member).cloned();
-            let engine = engine.ok_or("nobody there")?;
+            let engine = engine.ok_or("the member is not running")?;
             if network.is_cut(me, member) {
                 return Err("cut".to_owned());
             }
             if engine.cluster().role() != Role::Leader {
-                return Err("not the writer".to_owned());
+                return Err("not the leader".to_owned());
             }
             let (orders, taken) = mpsc::channel(8_192);
             let (told, news) = mpsc::channel(8_192);
@@ -98,16 +98,16 @@ impl Peers for PeerClient {
     }
 }
 
-/// One replica.
-pub(crate) struct Replica {
+/// A running member.
+pub(crate) struct TestMember {
     pub(crate) engine: Engine,
     pub(crate) member: MemberId,
     network: Arc<Network>,
     tasks: JoinHandle<()>,
 }
 
-impl Replica {
-    /// Stops as a process that is killed.
+impl TestMember {
+    /// Stops like a killed process.
     pub(crate) async fn kill(self) {
         self.network.engines.lock().remove(&self.member);
         self.network.changed.send_modify(|n| *n += 1);
@@ -126,7 +126,7 @@ impl Replica {
     }
 }
 
-/// A cluster that is being tested.
+/// The journal, network and settings with which members are started.
 pub(crate) struct Cluster {
     pub(crate) network: Arc<Network>,
     pub(crate) journal: Arc<dyn Journal>,
@@ -134,7 +134,7 @@ pub(crate) struct Cluster {
     pub(crate) version: ClusterVersion,
     pub(crate) initial_members: u64,
     pub(crate) objects: MemoryObjects,
-    /// Where each keeps its checkpoints, if any.
+    /// The parent of the members' checkpoint directories.
     pub(crate) folder: Option<PathBuf>,
 }
 
@@ -146,17 +146,17 @@ impl Cluster {
         Self { network, journal, options, version, initial_members: 3, objects, folder: None }
     }
 
-    pub(crate) async fn try_start(&self, n: u64) -> Result<Replica, OpenError> {
+    pub(crate) async fn try_start(&self, n: u64) -> Result<TestMember, OpenError> {
         self.try_start_on(Arc::clone(&self.journal), n).await
     }
 
-    /// As a program of this level, or one that is held there.
-    pub(crate) async fn try_start_at(&self, n: u64, level: Level) -> Result<Replica, OpenError> {
+    /// Starts a member that supports, or is held at, this level.
+    pub(crate) async fn try_start_at(&self, n: u64, level: Level) -> Result<TestMember, OpenError> {
         let options = Options { level, ..self.options.clone() };
         self.try_start_with(Arc::clone(&self.journal), n, options).await
     }
 
-    pub(crate) async fn start_at(&self, n: u64, level: Level) -> Replica {
+    pub(crate) async fn start_at(&self, n: u64, level: Level) -> TestMember {
         self.try_start_at(n, level).await.expect("starts")
     }
 
@@ -164,7 +164,7 @@ impl Cluster {
         &self,
         journal: Arc<dyn Journal>,
         n: u64,
-    ) -> Result<Replica, OpenError> {
+    ) -> Result<TestMember, OpenError> {
         self.try_start_with(journal, n, self.options.clone()).await
     }
 
@@ -173,11 +173,11 @@ impl Cluster {
         journal: Arc<dyn Journal>,
         n: u64,
         options: Options,
-    ) -> Result<Replica, OpenError> {
+    ) -> Result<TestMember, OpenError> {
         let url = |n: u64| vec![format!("http://replica{n}:2380")];
-        let caller = PeerClient { me: MemberId(n), network: Arc::clone(&self.network) };
+        let client = PeerClient { me: MemberId(n), network: Arc::clone(&self.network) };
         let replicas = ClusterOptions {
-            peers: Arc::new(caller),
+            peers: Arc::new(client),
             objects: Arc::new(self.objects.clone()),
             local: LocalMember {
                 member: None,
@@ -204,15 +204,15 @@ impl Cluster {
         let tasks = tokio::spawn(engine::run(tasks));
         let member = engine.status().member;
         self.network.engines.lock().insert(member, engine.clone());
-        Ok(Replica { engine, member, network: Arc::clone(&self.network), tasks })
+        Ok(TestMember { engine, member, network: Arc::clone(&self.network), tasks })
     }
 
-    pub(crate) async fn start(&self, n: u64) -> Replica {
+    pub(crate) async fn start(&self, n: u64) -> TestMember {
         self.try_start(n).await.expect("starts")
     }
 
-    /// Three that follow the first.
-    pub(crate) async fn three(&self) -> [Replica; 3] {
+    /// Starts three members, of which the first is the leader.
+    pub(crate) async fn three(&self) -> [TestMember; 3] {
         let all = [self.start(1).await, self.start(2).await, self.start(3).await];
         all[2].engine.commit(crate::support::put("started", "")).await.unwrap();
         all[1].engine.commit(crate::support::put("started", "")).await.unwrap();
@@ -220,21 +220,21 @@ impl Cluster {
     }
 }
 
-/// The one that takes itself for the writer, once there is just one.
-pub(crate) async fn writer(of: &[&Replica]) -> MemberId {
+/// Waits until exactly one member is the leader and returns it.
+pub(crate) async fn wait_for_leader(of: &[&TestMember]) -> MemberId {
     for _ in 0..10_000 {
-        let writers: Vec<_> =
+        let leaders: Vec<_> =
             of.iter().filter(|one| one.engine.cluster().role() == Role::Leader).collect();
-        if let [one] = writers[..] {
+        if let [one] = leaders[..] {
             return one.member;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("there is no writer");
+    panic!("there is no leader");
 }
 
-/// Waits until all have applied the same, and holds their digests against one another.
-pub(crate) async fn agree(of: &[&Replica]) {
+/// Waits until all members have applied the same slot and asserts that their digests are equal.
+pub(crate) async fn assert_agree(of: &[&TestMember]) {
     for _ in 0..2_000 {
         for one in of {
             one.engine.linearizable_view().await.unwrap();
@@ -249,5 +249,5 @@ pub(crate) async fn agree(of: &[&Replica]) {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("they never stood at the same place");
+    panic!("the members never reached the same slot");
 }

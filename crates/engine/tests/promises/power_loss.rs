@@ -1,5 +1,5 @@
-//! Invariant 5 against a loss of power: the engine over a disk that remembers every write, crashed behind every
-//! one of them, with any part of what was not synced.
+//! Invariant 5 under power loss: the engine runs on a recording disk, which is crashed after every
+//! operation with various subsets of the unsynced writes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,60 +28,71 @@ fn open(disk: &Recorder) -> Arc<FileJournal> {
     Arc::new(opened.expect("opens").0)
 }
 
-/// A put that was acknowledged, and how much the disk had done by then.
+/// An acknowledged put and the number of disk operations at that time.
 struct Acknowledged {
     key: String,
     value: String,
     revision: i64,
-    by: usize,
+    disk_ops: usize,
 }
 
 #[derive(Default)]
-struct Book {
+struct Recording {
     disk: Recorder,
     acknowledged: Mutex<Vec<Acknowledged>>,
 }
 
-async fn client(engine: Engine, book: Arc<Book>, life: usize, client: usize) {
+async fn client(engine: Engine, recording: Arc<Recording>, run: usize, client: usize) {
     for number in 0..PUTS {
         let key = format!("client{client}");
-        // Some fill most of a file.
-        let value = format!("{life}.{number}.{}", "v".repeat((client * number * 97) % 4000));
+        // Some values fill most of a segment.
+        let value = format!("{run}.{number}.{}", "v".repeat((client * number * 97) % 4000));
         let outcome = engine.commit(put(&key, &value)).await.expect("taken");
-        let (revision, by) = (outcome.revision.0, book.disk.ops());
-        book.acknowledged.lock().push(Acknowledged { key, value, revision, by });
+        let (revision, disk_ops) = (outcome.revision.0, recording.disk.ops());
+        recording.acknowledged.lock().push(Acknowledged { key, value, revision, disk_ops });
     }
 }
 
-/// Two lives of an engine under load.
-async fn load() -> Arc<Book> {
-    let book = Arc::new(Book::default());
-    for life in 0..2 {
-        let node = Node::start(open(&book.disk), Options::default()).await;
+/// Runs the engine twice under load.
+async fn load() -> Arc<Recording> {
+    let recording = Arc::new(Recording::default());
+    for run in 0..2 {
+        let node = Node::start(open(&recording.disk), Options::default()).await;
         let clients = (0..CLIENTS)
-            .map(|n| tokio::spawn(client(node.engine.clone(), Arc::clone(&book), life, n)));
+            .map(|n| tokio::spawn(client(node.engine.clone(), Arc::clone(&recording), run, n)));
         for ended in futures::future::join_all(clients).await {
             ended.expect("no client fails");
         }
         node.stop().await;
     }
-    book
+    recording
 }
 
-/// Opens what a crash has left, and compares it with what was acknowledged before.
-async fn holds(book: &Book, files: BTreeMap<PathBuf, Vec<u8>>, at: usize, what: &str) {
+/// Opens a crash image and compares it with the puts acknowledged before the crash.
+async fn check_image(
+    recording: &Recording,
+    files: BTreeMap<PathBuf, Vec<u8>>,
+    at: usize,
+    what: &str,
+) {
     let node = Node::start(open(&Recorder::with(files)), Options::default()).await;
     let revision = node.engine.view().revision().0;
-    let acknowledged = book.acknowledged.lock().iter().map(|one| (one.revision, one.by)).max();
-    assert!(revision <= acknowledged.expect("some").0, "{what}: revisions that nobody asked for");
-    let newest =
-        book.acknowledged.lock().iter().filter(|one| one.by <= at).map(|one| one.revision).max();
+    let acknowledged =
+        recording.acknowledged.lock().iter().map(|ack| (ack.revision, ack.disk_ops)).max();
+    assert!(revision <= acknowledged.expect("some").0, "{what}: revisions that no client wrote");
+    let newest = recording
+        .acknowledged
+        .lock()
+        .iter()
+        .filter(|ack| ack.disk_ops <= at)
+        .map(|ack| ack.revision)
+        .max();
     assert!(revision >= newest.unwrap_or(1), "{what}: acknowledged, and lost");
     let mut expected: BTreeMap<String, (i64, String)> = BTreeMap::new();
-    for one in book.acknowledged.lock().iter().filter(|one| one.revision <= revision) {
-        let newest = expected.entry(one.key.clone()).or_default();
-        if one.revision > newest.0 {
-            *newest = (one.revision, one.value.clone());
+    for ack in recording.acknowledged.lock().iter().filter(|ack| ack.revision <= revision) {
+        let newest = expected.entry(ack.key.clone()).or_default();
+        if ack.revision > newest.0 {
+            *newest = (ack.revision, ack.value.clone());
         }
     }
     for (key, (revision, value)) in expected {
@@ -96,27 +107,27 @@ async fn holds(book: &Book, files: BTreeMap<PathBuf, Vec<u8>>, at: usize, what: 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_acknowledged_is_lost_with_the_power() {
-    let book = load().await;
-    let (mut images, ops) = (0, book.disk.ops());
+async fn acknowledged_writes_survive_power_loss() {
+    let recording = load().await;
+    let (mut images, ops) = (0, recording.disk.ops());
     for at in 0..=ops {
         let seed = at as u64;
         for keeps in [Keeps::Nothing, Keeps::Everything, Keeps::Some(seed), Keeps::Some(seed + 1)] {
             let what = format!("operation {at} of {ops}, {keeps:?}");
-            holds(&book, book.disk.crash(at, keeps), at, &what).await;
+            check_image(&recording, recording.disk.crash(at, keeps), at, &what).await;
             images += 1;
         }
     }
     assert!(images > 200, "only {images} images");
 }
 
-/// The images can catch a loss: a disk as it was before the last acknowledgement.
+/// Shows that the check can fail, using images from before the last acknowledgement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[should_panic(expected = "acknowledged, and lost")]
 async fn a_disk_that_lied_is_noticed() {
-    let book = load().await;
-    let ops = book.disk.ops();
+    let recording = load().await;
+    let ops = recording.disk.ops();
     for at in (0..ops).rev() {
-        holds(&book, book.disk.crash(at, Keeps::Nothing), ops, "planted").await;
+        check_image(&recording, recording.disk.crash(at, Keeps::Nothing), ops, "planted").await;
     }
 }

@@ -1,5 +1,5 @@
-//! Users and rights: published before what they are asked about, kept over restarts, and no obstacle
-//! to what the server itself has to do.
+//! Authentication state is published before the data that it guards, survives restarts, and does
+//! not block the server's internal commands.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ async fn user(node: &Node, name: &str) {
     change(node, AuthChange::UserAdd { name: name.into(), password, no_password: false }).await;
 }
 
-async fn guard(node: &Node) {
+async fn enable_auth(node: &Node) {
     user(node, "root").await;
     change(node, AuthChange::UserGrantRole { user: "root".into(), role: "root".into() }).await;
     change(node, AuthChange::Enable).await;
@@ -34,13 +34,13 @@ fn root(node: &Node) -> Identity {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rights_are_never_older_than_the_view_they_are_asked_about() {
+async fn auth_state_is_never_older_than_the_view() {
     let node = Node::start(memory(), Options::default()).await;
     let engine = node.engine.clone();
     let reader = tokio::spawn(async move {
         let mut last = 0;
         while last < 500 {
-            // In this order, as every reader does it.
+            // Every reader takes the view first.
             let view = engine.view();
             let auth = engine.auth();
             if let Some(kv) = view.get(b"revision") {
@@ -53,29 +53,29 @@ async fn rights_are_never_older_than_the_view_they_are_asked_about() {
     });
     for revision in 2..=500u64 {
         let role = AuthChange::RoleAdd { name: format!("r{revision}").into() };
-        let noted = put("revision", &revision.to_string());
-        // At once, so that one publication may show both.
-        let (changed, noted) =
-            tokio::join!(node.engine.commit(Command::Auth(role)), node.engine.commit(noted));
-        assert!(changed.unwrap().result.is_ok() && noted.unwrap().result.is_ok());
+        let marker = put("revision", &revision.to_string());
+        // Concurrently, so that both may be published together.
+        let (changed, marker) =
+            tokio::join!(node.engine.commit(Command::Auth(role)), node.engine.commit(marker));
+        assert!(changed.unwrap().result.is_ok() && marker.unwrap().result.is_ok());
     }
     reader.await.unwrap();
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_servers_own_work_goes_on_with_auth_on() {
+async fn internal_commands_work_with_auth_enabled() {
     let options = Options { quota: Some(1 << 20), ..Options::default() };
     let node = Node::start(memory(), options).await;
-    guard(&node).await;
-    let own = |command: Command| node.engine.commit_internal(command);
+    enable_auth(&node).await;
+    let internal = |command: Command| node.engine.commit_internal(command);
     assert_eq!(node.put("a", "v").await.unwrap().result, Err(Refusal::UserEmpty));
-    own(Command::LeaseGrant { id: LeaseId(7), ttl: 10 }).await.unwrap().result.unwrap();
-    own(put_on("a", 7)).await.unwrap().result.unwrap();
-    node.clock.go(Duration::from_millis(10_001));
+    internal(Command::LeaseGrant { id: LeaseId(7), ttl: 10 }).await.unwrap().result.unwrap();
+    internal(put_on("a", 7)).await.unwrap().result.unwrap();
+    node.clock.advance(Duration::from_millis(10_001));
     until("the lease ends", || node.engine.leases().by_expiry().is_empty()).await;
     assert!(node.get("a").is_none());
-    // The alarm, and what undoes it.
+    // The alarm is raised and cleared by internal commands.
     let large = put("large", &"v".repeat(1 << 19));
     while node.engine.check_quota(large.cost()).await.unwrap() {
         let by_root = large.clone().by(root(&node));
@@ -86,20 +86,20 @@ async fn the_servers_own_work_goes_on_with_auth_on() {
         alarms.iter().any(|alarm| alarm.alarm == AlarmType::NoSpace)
     };
     assert!(alarmed());
-    own(delete("large")).await.unwrap().result.unwrap();
+    internal(delete("large")).await.unwrap().result.unwrap();
     until("the alarm ends by itself", || !alarmed()).await;
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_proposed_before_auth_came_on_is_proposed_again() {
+async fn lease_expires_after_a_revoke_that_auth_refused() {
     let node = Node::start(memory(), Options::default()).await;
     node.grant(7, 10).await;
     node.engine.commit(put_on("a", 7)).await.unwrap().result.unwrap();
     user(&node, "root").await;
     let grant = AuthChange::UserGrantRole { user: "root".into(), role: "root".into() };
     change(&node, grant).await;
-    // As if it had been on its way in nobody's name.
+    // Like an anonymous revoke that was in flight when authentication was enabled.
     let (enabled, revoked) = tokio::join!(
         node.engine.commit(Command::Auth(AuthChange::Enable)),
         node.engine.commit(Command::LeaseRevoke { id: LeaseId(7) }),
@@ -109,25 +109,25 @@ async fn what_was_proposed_before_auth_came_on_is_proposed_again() {
     assert_eq!(
         node.engine.leases().keep_alive(LeaseId(7)).await,
         Ok(10),
-        "it was not taken for ended"
+        "the refused revoke must not end the lease"
     );
-    node.clock.go(Duration::from_secs(30));
+    node.clock.advance(Duration::from_secs(30));
     until("the lease ends", || node.engine.leases().by_expiry().is_empty()).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_and_tokens_come_back() {
+async fn users_and_tokens_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("checkpoints");
     let journal = Arc::new(MemoryJournal::default());
-    let often = Options { checkpoint_after: 4 << 10, ..Options::default() };
+    let options = Options { checkpoint_after: 4 << 10, ..Options::default() };
     let start = || {
         let journal = Arc::<MemoryJournal>::clone(&journal);
-        Node::try_start(journal, Some(folder.clone()), often.clone())
+        Node::try_start(journal, Some(folder.clone()), options.clone())
     };
     let node = start().await.unwrap();
-    guard(&node).await;
+    enable_auth(&node).await;
     let token = |seed: u8| TokenDigest([seed; 32]);
     let issue = async |node: &Node, seed: u8| {
         let (user, digest) = ("root".into(), token(seed));
@@ -145,7 +145,7 @@ async fn users_and_tokens_come_back() {
     let node = start().await.unwrap();
     assert_eq!(*node.engine.auth(), *auth);
     assert_eq!(node.engine.auth().token_user(&token(2)).map(|user| &**user), Some("root"));
-    assert_ne!(node.digest().await, digest, "a claim stands between the two");
+    assert_ne!(node.digest().await, digest, "a restart adds a claim");
     let compact = Command::Compact { revision: Revision(2) };
     assert_eq!(node.engine.commit(compact).await.unwrap().result, Err(Refusal::UserEmpty));
     node.stop().await;

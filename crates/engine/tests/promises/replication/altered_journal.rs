@@ -1,24 +1,24 @@
-//! A journal that does not show what was written.
+//! A journal that alters the entries that it returns.
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 
-/// A journal that shows one reader something else than was written: what no engine may do.
-pub(crate) struct Lying(pub(crate) MemoryJournal, pub(crate) fn(&Bytes) -> Bytes);
+/// Passes each body that is read through a function, in deliberate violation of the contract.
+pub(crate) struct AlteredJournal(pub(crate) MemoryJournal, pub(crate) fn(&Bytes) -> Bytes);
 
-impl Journal for Lying {
+impl Journal for AlteredJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
         self.0.append(slot, nonce, body)
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        let (records, lie) = (self.0.read(from, limit), self.1);
+        let (records, alter) = (self.0.read(from, limit), self.1);
         async move {
             let mut records = records.await?;
             for record in &mut records {
-                record.body = lie(&record.body);
+                record.body = alter(&record.body);
             }
             Ok(records)
         }

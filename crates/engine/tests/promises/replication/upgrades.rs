@@ -1,5 +1,6 @@
-//! One replica after the other is replaced, and the clients of those that are left alone go on: nobody waits for
-//! who leaves, who comes, or the level to rise. Time is virtual, so all that takes any is waited for on purpose.
+//! Rolling upgrades: clients of the other members wait neither for a member that stops or starts,
+//! nor for the level to rise. Time is virtual, so every measured pause comes from a timer or the
+//! journal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,21 +10,21 @@ use state::Level;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Cluster, Replica, agree};
-use super::distant::Distant;
+use super::cluster::{Cluster, TestMember, assert_agree};
+use super::slow_journal::SlowJournal;
 use crate::support::put;
 
-/// A client waits for a batch under way and its own; the level's own entry stands between them once. The rest is
-/// the way to the writer and the client's own pause.
-const ALONE: Duration = Duration::from_millis(15);
-/// The goal of a hand-over.
-const HANDED_OVER: Duration = Duration::from_millis(50);
+/// A client waits for the batch in flight, its own, and once for the entry that raises the level.
+/// The rest is forwarding and the client's own sleep.
+const MAX_PAUSE: Duration = Duration::from_millis(15);
+/// The target for the pause of a leadership transfer.
+const MAX_TRANSFER_PAUSE: Duration = Duration::from_millis(50);
 
-/// A client that writes as often as it is answered; its longest pause until it is asked.
+/// A client that writes in a closed loop and measures its longest pause.
 struct Client(JoinHandle<Duration>, tokio::sync::oneshot::Sender<()>);
 
 impl Client {
-    fn of(replica: &Replica) -> Self {
+    fn of(replica: &TestMember) -> Self {
         let (engine, member) = (replica.engine.clone(), replica.member);
         let (end, mut ended) = tokio::sync::oneshot::channel();
         let client = async move {
@@ -40,7 +41,7 @@ impl Client {
     }
 
     async fn longest(self) -> Duration {
-        self.1.send(()).expect("it is at work");
+        self.1.send(()).expect("the client is running");
         self.0.await.expect("it has not failed")
     }
 }
@@ -50,13 +51,13 @@ async fn longest(clients: [Client; 2]) -> Duration {
     one.longest().await.max(other.longest().await)
 }
 
-fn distant() -> Cluster {
-    Cluster::new(Arc::new(Distant::default()))
+fn slow_cluster() -> Cluster {
+    Cluster::new(Arc::new(SlowJournal::default()))
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_a_follower_that_is_replaced_nor_for_the_level() {
-    let cluster = distant();
+async fn follower_upgrade_and_level_raise_do_not_pause_clients() {
+    let cluster = slow_cluster();
     let [first, mut second, third] = [
         cluster.start_at(1, Level(2)).await,
         cluster.start_at(2, Level(1)).await,
@@ -70,16 +71,16 @@ async fn nobody_waits_for_a_follower_that_is_replaced_nor_for_the_level() {
         second = cluster.start_at(2, Level(to)).await;
         sleep(Duration::from_secs(3)).await;
         let paused = longest(clients).await;
-        assert!(paused <= ALONE, "to level {to}: {paused:?}");
+        assert!(paused <= MAX_PAUSE, "to level {to}: {paused:?}");
         assert_eq!(first.engine.status().cluster.level(), Level(to));
         assert_eq!(first.engine.cluster().role(), Role::Leader);
     }
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_that_is_replaced_is_hardly_missed() {
-    let cluster = distant();
+async fn leader_upgrade_pauses_clients_only_briefly() {
+    let cluster = slow_cluster();
     let [mut first, second, third] = [
         cluster.start_at(1, Level(1)).await,
         cluster.start_at(2, Level(2)).await,
@@ -87,13 +88,13 @@ async fn a_writer_that_is_replaced_is_hardly_missed() {
     ];
     let clients = [&second, &third].map(Client::of);
     sleep(Duration::from_millis(500)).await;
-    first.engine.cluster().transfer_leadership(None).await.expect("another follows");
+    first.engine.cluster().transfer_leadership(None).await.expect("a new leader");
     first.stop().await;
     sleep(Duration::from_millis(500)).await;
     first = cluster.start_at(1, Level(2)).await;
     sleep(Duration::from_secs(3)).await;
     let paused = longest(clients).await;
-    assert!(paused <= HANDED_OVER, "{paused:?}");
+    assert!(paused <= MAX_TRANSFER_PAUSE, "{paused:?}");
     assert_eq!(third.engine.status().cluster.level(), Level(2));
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }

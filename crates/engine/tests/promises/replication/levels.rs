@@ -1,5 +1,5 @@
-//! Programs of different levels over one journal: nothing is written that one of them cannot apply, until
-//! none of them is left, and whoever meets something above its own level stops and says so.
+//! Members of different levels on one journal. No entry is written that some member cannot apply,
+//! and a member that meets an entry above its level stops with an explanation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,26 +13,26 @@ use parking_lot::Mutex;
 use state::{ClusterVersion, Command, Entry, Level, MemberId, Position, Reply, State};
 use tokio::task::JoinHandle;
 
-use super::cluster::{Cluster, Replica, agree};
-use super::distant::Distant;
-use super::lying::Lying;
+use super::altered_journal::AlteredJournal;
+use super::cluster::{Cluster, TestMember, assert_agree};
+use super::slow_journal::SlowJournal;
 use crate::support::{Node, get, put};
 
 const OLD: Level = Level(1);
 const NEW: Level = Level(2);
-/// Milliseconds, within which a member comes and the level rises.
+/// The milliseconds within which a member starts and the level rises.
 const OFFSETS: u64 = 80;
 
 fn memory() -> Cluster {
     Cluster::new(Arc::new(MemoryJournal::default()))
 }
 
-fn level(of: &Replica) -> Level {
+fn level(of: &TestMember) -> Level {
     of.engine.status().cluster.level()
 }
 
-/// Waits for the cluster to be there, on this replica.
-async fn reaches(of: &Replica, wanted: Level) {
+/// Waits until this member sees the cluster at the given level.
+async fn wait_for_level(of: &TestMember, wanted: Level) {
     for _ in 0..1_000 {
         if level(of) == wanted {
             return;
@@ -46,8 +46,8 @@ async fn reaches(of: &Replica, wanted: Level) {
     );
 }
 
-/// Clients that count up a key each, at whichever replica serves. A put of unknown outcome may have taken
-/// effect once, and no other may.
+/// Clients that each update one key through all members in turn. A put of unknown outcome may take
+/// effect at most once.
 struct Load {
     engines: Arc<Mutex<Vec<Engine>>>,
     ended: Arc<AtomicBool>,
@@ -55,7 +55,7 @@ struct Load {
 }
 
 impl Load {
-    fn begin(of: &[&Replica]) -> Self {
+    fn begin(of: &[&TestMember]) -> Self {
         let engines = of.iter().map(|one| one.engine.clone()).collect();
         let (engines, ended) = (Arc::new(Mutex::new(engines)), Arc::new(AtomicBool::new(false)));
         let clients =
@@ -63,11 +63,17 @@ impl Load {
         Self { clients: clients.collect(), engines, ended }
     }
 
-    /// Another program takes the place of the `at`-th.
-    async fn replace(&self, cluster: &Cluster, at: usize, old: Replica, level: Level) -> Replica {
+    /// Restarts the member at index `at` with another level.
+    async fn replace(
+        &self,
+        cluster: &Cluster,
+        at: usize,
+        old: TestMember,
+        level: Level,
+    ) -> TestMember {
         tokio::time::sleep(Duration::from_millis(300)).await;
         if old.engine.cluster().role() == Role::Leader {
-            old.engine.cluster().transfer_leadership(None).await.expect("another follows");
+            old.engine.cluster().transfer_leadership(None).await.expect("a new leader");
         }
         old.stop().await;
         let new = cluster.start_at(at as u64 + 1, level).await;
@@ -78,7 +84,7 @@ impl Load {
     async fn end(self) {
         self.ended.store(true, Ordering::Release);
         for client in self.clients {
-            assert!(client.await.expect("no client has failed") > 20, "they were at work");
+            assert!(client.await.expect("no client has failed") > 20, "too few puts");
         }
     }
 }
@@ -97,7 +103,7 @@ async fn client(n: usize, engines: Arc<Mutex<Vec<Engine>>>, ended: Arc<AtomicBoo
             }
             Err(EngineError::Timeout | EngineError::Unavailable(_)) => most += 1,
             Err(EngineError::Stopped) => {}
-            Err(fault) => panic!("{fault}"),
+            Err(error) => panic!("{error}"),
         }
         tokio::time::sleep(Duration::from_millis(7)).await;
     }
@@ -117,7 +123,7 @@ async fn a_cluster_is_rolled_to_another_level_and_back_under_load() {
         cluster.start_at(3, OLD).await,
     ];
     let load = Load::begin(&[&first, &second, &third]);
-    // Two of three go forward, and back again.
+    // Upgrade two of three members and roll them back.
     for to in [NEW, OLD] {
         second = load.replace(&cluster, 1, second, to).await;
         first = load.replace(&cluster, 0, first, to).await;
@@ -126,26 +132,26 @@ async fn a_cluster_is_rolled_to_another_level_and_back_under_load() {
         assert_eq!([1, 2, 3].map(|id| known.members()[&MemberId(id)].level), [to, to, OLD]);
         assert_eq!(level(&third), OLD);
     }
-    // All go forward: that is for good.
+    // Upgrade all members, which is irreversible.
     third = load.replace(&cluster, 2, third, NEW).await;
     second = load.replace(&cluster, 1, second, NEW).await;
     assert_eq!(level(&third), OLD, "the first holds them back");
     first = load.replace(&cluster, 0, first, NEW).await;
     for one in [&first, &second, &third] {
-        reaches(one, NEW).await;
+        wait_for_level(one, NEW).await;
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
     load.end().await;
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
     third.stop().await;
     let refused = cluster.try_start_at(3, OLD).await.err().expect("it is refused").to_string();
     assert!(refused.contains("takes level 2") && refused.contains("--hold-level"), "{refused}");
     let third = cluster.start(3).await;
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_of_a_lower_level_holds_the_writer_back() {
+async fn member_of_a_lower_level_blocks_the_raise() {
     let cluster = memory();
     let (first, second) = (cluster.start_at(1, NEW).await, cluster.start_at(2, NEW).await);
     let raise = || Command::LevelRaise { level: NEW };
@@ -162,19 +168,19 @@ async fn a_member_of_a_lower_level_holds_the_writer_back() {
         assert_eq!(one.engine.status().cluster.level(), OLD);
     }
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(level(&first), OLD, "and nobody else proposes it");
-    // Neither is it there any more once it is gone for good.
+    assert_eq!(level(&first), OLD, "the level must not rise by itself");
+    // A removed member no longer blocks the raise.
     first.engine.commit(Command::MemberRemove { member: third.member }).await.unwrap();
     for one in [&first, &second] {
-        reaches(one, NEW).await;
+        wait_for_level(one, NEW).await;
         assert_eq!(held_back(&one.engine.status().cluster, NEW), None);
-        one.engine.commit(raise()).await.unwrap().result.expect("it is there");
+        one.engine.commit(raise()).await.unwrap().result.expect("the level is reached");
     }
-    agree(&[&first, &second]).await;
+    assert_agree(&[&first, &second]).await;
 }
 
 #[tokio::test]
-async fn the_one_owner_of_a_journal_goes_by_its_own_level() {
+async fn single_server_is_limited_by_its_own_level() {
     let options = engine::Options { level: OLD, ..engine::Options::default() };
     let node = Node::start(Arc::new(MemoryJournal::default()), options).await;
     let held = node.engine.commit(Command::LevelRaise { level: NEW }).await;
@@ -183,28 +189,28 @@ async fn the_one_owner_of_a_journal_goes_by_its_own_level() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_comes_with_too_low_a_level_is_refused_and_leaves_nothing() {
+async fn joining_member_of_a_lower_level_is_refused_without_a_trace() {
     let cluster = memory();
     let [first, second, third] = cluster.three().await;
-    reaches(&first, NEW).await;
-    agree(&[&first, &second, &third]).await;
+    wait_for_level(&first, NEW).await;
+    assert_agree(&[&first, &second, &third]).await;
     let before = first.engine.status().applied;
     let refused = cluster.try_start_at(4, OLD).await.err().expect("it is refused").to_string();
     let words = ["the journal's entry at slot", "takes level 2", "held at level 1"];
     assert!(words.iter().all(|words| refused.contains(words)), "{refused}");
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
     assert_eq!(first.engine.status().cluster.members().len(), 3);
     assert_eq!(first.engine.status().applied, before, "it has written nothing");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn a_checkpoint_above_ones_level_is_refused() {
+async fn checkpoint_above_the_members_level_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = memory();
     cluster.folder = Some(folder.path().to_owned());
     cluster.options.checkpoint_after = 20_000;
     let [first, second, third] = cluster.three().await;
-    reaches(&first, NEW).await;
+    wait_for_level(&first, NEW).await;
     let raised = first.engine.status().applied.0;
     loop {
         let there = cluster.journal.read(Slot(raised), 1).await;
@@ -213,43 +219,43 @@ async fn a_checkpoint_above_ones_level_is_refused() {
         }
         second.engine.commit(put("key", &"v".repeat(1_000))).await.unwrap();
     }
-    // What took the level is gone from the journal; the checkpoint tells.
+    // The entry that raised the level is trimmed, so the checkpoint must carry it.
     let refused = cluster.try_start_at(4, OLD).await.err().expect("it is refused").to_string();
     assert!(refused.contains("the checkpoint at slot"), "{refused}");
     assert!(refused.contains("takes level 2"), "{refused}");
     let fourth = cluster.start_at(4, NEW).await;
-    agree(&[&first, &second, &third, &fourth]).await;
+    assert_agree(&[&first, &second, &third, &fourth]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_speaks_only_older_versions_is_refused_and_leaves_nothing() {
+async fn joining_member_of_an_older_version_is_refused_without_a_trace() {
     let mut cluster = memory();
     cluster.version = ClusterVersion { major: 3, minor: 8 };
     let [first, second, third] = cluster.three().await;
-    reaches(&first, NEW).await;
+    wait_for_level(&first, NEW).await;
     cluster.version = ClusterVersion { major: 3, minor: 7 };
     let refused = cluster.try_start(4).await.err().expect("it is refused").to_string();
     let words = ["the cluster's version is 3.8.0", "speaks 3.7.0 at most", "start the version"];
     assert!(words.iter().all(|words| refused.contains(words)), "{refused}");
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
     assert_eq!(first.engine.status().cluster.members().len(), 3);
 }
 
-/// As one of a later version would have written it.
-fn with_what_is_unknown(body: &Bytes) -> Bytes {
+/// Replaces marked entries with a command that only a later version could write.
+fn with_unknown_command(body: &Bytes) -> Bytes {
     let marked = body.windows(7).any(|bytes| bytes == b"unknown");
     if marked { Bytes::from_static(b"\xe5\x01\x01\x02\x2b\x00\x01") } else { body.clone() }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entry_that_is_not_known_stops_a_replica_and_the_others_go_on() {
+async fn unknown_entry_stops_only_the_member_that_cannot_apply_it() {
     let journal = MemoryJournal::default();
     let cluster = Cluster::new(Arc::new(journal.clone()));
     let (first, second) = (cluster.start(1).await, cluster.start(2).await);
-    let lying = || Arc::new(Lying(journal.clone(), with_what_is_unknown));
-    let third = cluster.try_start_on(lying(), 3).await.unwrap();
-    reaches(&third, NEW).await;
-    // It reads the journal, and waits for its own command meanwhile.
+    let altered = || Arc::new(AlteredJournal(journal.clone(), with_unknown_command));
+    let third = cluster.try_start_on(altered(), 3).await.unwrap();
+    wait_for_level(&third, NEW).await;
+    // The third member reads the journal while it waits for its own command.
     cluster.network.cut(MemberId(1), MemberId(3), true);
     second.engine.commit(put("unknown", "to some")).await.unwrap();
     let slot = first.engine.status().applied;
@@ -262,26 +268,27 @@ async fn an_entry_that_is_not_known_stops_a_replica_and_the_others_go_on() {
     ];
     assert!(words.iter().all(|words| stopped.contains(words)), "{stopped}");
     assert!(engine.stopping());
-    assert!(get(&engine, "unknown").is_none(), "nothing was guessed");
+    assert!(get(&engine, "unknown").is_none(), "the unknown entry must not be applied");
     third.kill().await;
-    // Nor does it start.
-    let refused = cluster.try_start_on(lying(), 3).await.err().expect("it is refused").to_string();
+    // A restart fails too.
+    let refused =
+        cluster.try_start_on(altered(), 3).await.err().expect("it is refused").to_string();
     assert!(words.iter().all(|words| refused.contains(words)), "{refused}");
-    // The others have not noticed, and one that knows takes its place.
+    // The others are unaffected, and a version that knows the command can replace the member.
     second.engine.commit(put("key", "value")).await.unwrap();
     cluster.network.cut(MemberId(1), MemberId(3), false);
     let third = cluster.start(3).await;
-    agree(&[&first, &second, &third]).await;
+    assert_agree(&[&first, &second, &third]).await;
     assert!(get(&third.engine, "after").is_none());
 }
 
-/// A member that was added and has not started may turn out to be of any level: a raise that stood behind its
-/// addition would be refused, and stop it all the same.
+/// An added member that has not started may be of any level. A raise appended after the addition
+/// would be refused, but would still stop that member.
 #[tokio::test(start_paused = true)]
 async fn a_raise_waits_until_all_before_it_is_applied() {
     let mut raised = 0;
     for offset in 0..OFFSETS {
-        let cluster = Cluster::new(Arc::new(Distant::default()));
+        let cluster = Cluster::new(Arc::new(SlowJournal::default()));
         let (first, second) = (cluster.start(1).await, cluster.start(2).await);
         cluster.start_at(3, OLD).await.stop().await;
         let peer_urls = vec!["http://late:2380".to_owned()];
@@ -292,7 +299,7 @@ async fn a_raise_waits_until_all_before_it_is_applied() {
         };
         let (third, ()) = tokio::join!(cluster.start_at(3, NEW), added);
         tokio::time::sleep(Duration::from_millis(300)).await;
-        agree(&[&first, &second, &third]).await;
+        assert_agree(&[&first, &second, &third]).await;
         let mut state = State::default();
         let tail = cluster.journal.tail().await.unwrap();
         while state.position().0 + 1 < tail.0 {
@@ -309,5 +316,5 @@ async fn a_raise_waits_until_all_before_it_is_applied() {
             }
         }
     }
-    assert!((1..OFFSETS).contains(&raised), "{raised}: before and after it");
+    assert!((1..OFFSETS).contains(&raised), "{raised}: both orders must occur");
 }

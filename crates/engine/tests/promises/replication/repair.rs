@@ -1,4 +1,5 @@
-//! A journal that has lost entries is repaired: one side becomes the state that all members begin with.
+//! Repair of a journal that has lost entries: all members restart from the state of either the
+//! database or one member.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use engine::repair::{Comparison, Keep, Repair, Repaired};
 use journal::{MemoryJournal, Slot};
 use state::{Level, Revision};
 
-use super::cluster::{Cluster, Replica, agree};
+use super::cluster::{Cluster, TestMember, assert_agree};
 use crate::support::put;
 
 /// Members whose journal has lost the last four of ten puts, and one that wrote two others since.
@@ -36,12 +37,12 @@ async fn diverged(dir: &Path) -> (Cluster, MemoryJournal, Revision) {
     (cluster, journal, newest)
 }
 
-async fn start(cluster: &Cluster, journal: &MemoryJournal, n: u64) -> Replica {
+async fn start(cluster: &Cluster, journal: &MemoryJournal, n: u64) -> TestMember {
     cluster.try_start_on(Arc::new(journal.clone()), n).await.expect("starts")
 }
 
 /// Repairs from the first member's directory, and starts all members with the directories they have.
-async fn repaired(keep: Keep) -> (Comparison, Repaired, Vec<Replica>, Revision) {
+async fn repaired(keep: Keep) -> (Comparison, Repaired, Vec<TestMember>, Revision) {
     let dir = tempfile::tempdir().expect("a directory");
     let (cluster, journal, newest) = diverged(dir.path()).await;
     let objects = Arc::new(cluster.objects.clone());
@@ -54,17 +55,17 @@ async fn repaired(keep: Keep) -> (Comparison, Repaired, Vec<Replica>, Revision) 
     for n in 1..=3 {
         all.push(start(&cluster, &journal, n).await);
     }
-    agree(&all.iter().collect::<Vec<_>>()).await;
+    assert_agree(&all.iter().collect::<Vec<_>>()).await;
     (found, done, all, newest)
 }
 
-fn value(of: &Replica, key: &str) -> Option<String> {
+fn value(of: &TestMember, key: &str) -> Option<String> {
     let view = of.engine.view();
     view.get(key.as_bytes()).map(|found| String::from_utf8_lossy(found.value).into_owned())
 }
 
 #[tokio::test]
-async fn the_database_is_gone_on_from() {
+async fn repair_keeps_the_state_of_the_database() {
     let (found, done, all, newest) = repaired(Keep::Database).await;
     assert_eq!((found.lost(Keep::Database), found.lost(Keep::Member)), (4, 2));
     assert_eq!(found.common, Revision(newest.0 - 4));
@@ -78,11 +79,11 @@ async fn the_database_is_gone_on_from() {
         assert!(one.engine.view().compact_revision() >= done.revision);
     }
     all[1].engine.commit(put("after", "")).await.expect("members write again");
-    agree(&all.iter().collect::<Vec<_>>()).await;
+    assert_agree(&all.iter().collect::<Vec<_>>()).await;
 }
 
 #[tokio::test]
-async fn what_a_member_had_applied_is_put_back() {
+async fn repair_keeps_the_state_of_a_member() {
     let (_, done, all, newest) = repaired(Keep::Member).await;
     assert!(done.revision.0 > newest.0 + 100_000);
     for one in &all {
@@ -91,5 +92,5 @@ async fn what_a_member_had_applied_is_put_back() {
         assert_eq!(values, [old(), old(), None]);
     }
     all[2].engine.commit(put("after", "")).await.expect("members write again");
-    agree(&all.iter().collect::<Vec<_>>()).await;
+    assert_agree(&all.iter().collect::<Vec<_>>()).await;
 }

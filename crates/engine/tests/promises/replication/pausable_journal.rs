@@ -1,4 +1,4 @@
-//! A journal whose answers do not come for as long as its opener sleeps.
+//! A journal whose calls block while it is paused, as if its process were suspended.
 
 use std::sync::Arc;
 
@@ -7,25 +7,25 @@ use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 use tokio::sync::watch;
 
-pub(crate) struct Sleeper {
+pub(crate) struct PausableJournal {
     inner: Arc<dyn Journal>,
-    pub(crate) sleeps: watch::Sender<bool>,
+    pub(crate) paused: watch::Sender<bool>,
 }
 
-impl Sleeper {
+impl PausableJournal {
     pub(crate) fn over(inner: &Arc<dyn Journal>) -> Self {
-        Self { inner: Arc::clone(inner), sleeps: watch::channel(false).0 }
+        Self { inner: Arc::clone(inner), paused: watch::channel(false).0 }
     }
 
-    async fn awake(&self) {
-        drop(self.sleeps.subscribe().wait_for(|sleeps| !sleeps).await);
+    async fn resumed(&self) {
+        drop(self.paused.subscribe().wait_for(|paused| !paused).await);
     }
 }
 
-impl Journal for Sleeper {
+impl Journal for PausableJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
         async move {
-            self.awake().await;
+            self.resumed().await;
             self.inner.append(slot, nonce, body).await
         }
         .boxed()
@@ -33,7 +33,7 @@ impl Journal for Sleeper {
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
         async move {
-            self.awake().await;
+            self.resumed().await;
             self.inner.read(from, limit).await
         }
         .boxed()
@@ -45,7 +45,7 @@ impl Journal for Sleeper {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         async move {
-            self.awake().await;
+            self.resumed().await;
             self.inner.tail().await
         }
         .boxed()

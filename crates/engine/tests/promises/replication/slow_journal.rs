@@ -1,4 +1,5 @@
-//! A journal that is as far away as a database: the writer is always one round trip ahead of who comes.
+//! A journal with the latency of a database, so that the leader is always a round trip ahead of a
+//! joining member.
 
 use std::time::Duration;
 
@@ -7,19 +8,18 @@ use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 use tokio::time::sleep;
 
-/// What each call takes.
-const TRIP: Duration = Duration::from_millis(3);
+const ROUND_TRIP: Duration = Duration::from_millis(3);
 
 #[derive(Default)]
-pub(crate) struct Distant(MemoryJournal);
+pub(crate) struct SlowJournal(MemoryJournal);
 
-impl Journal for Distant {
+impl Journal for SlowJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        sleep(TRIP).then(move |()| self.0.append(slot, nonce, body)).boxed()
+        sleep(ROUND_TRIP).then(move |()| self.0.append(slot, nonce, body)).boxed()
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        sleep(TRIP).then(move |()| self.0.read(from, limit)).boxed()
+        sleep(ROUND_TRIP).then(move |()| self.0.read(from, limit)).boxed()
     }
 
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
@@ -27,7 +27,7 @@ impl Journal for Distant {
     }
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        sleep(TRIP).then(move |()| self.0.tail()).boxed()
+        sleep(ROUND_TRIP).then(move |()| self.0.tail()).boxed()
     }
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {

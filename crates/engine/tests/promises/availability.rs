@@ -1,5 +1,5 @@
-//! Pitfalls o and s: readers see what was acknowledged, and no chore holds up the traffic. No time is
-//! measured: what is asserted is that work goes on while a chore is known to be unfinished.
+//! Reads see acknowledged writes, and background work does not block requests. No time is measured:
+//! the tests assert that requests complete while that work is unfinished.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -8,9 +8,9 @@ use std::time::Duration;
 use engine::Options;
 use state::{Command, Revision};
 
-use crate::support::{Gauge, Node, memory, put, until};
+use crate::support::{Node, TestJournal, memory, put, until};
 
-/// Pitfall o: a read is judged when it is answered, not when it was asked.
+/// The view is chosen when the read runs, not when its future is created.
 #[tokio::test(start_paused = true)]
 async fn a_paused_reader_sees_what_was_acknowledged_meanwhile() {
     let node = Node::start(memory(), Options::default()).await;
@@ -24,9 +24,9 @@ async fn a_paused_reader_sees_what_was_acknowledged_meanwhile() {
     node.stop().await;
 }
 
-/// Pitfall o: whoever was answered finds the write in the next read, on whatever thread it asks.
+/// A read on any thread sees a write that was acknowledged before it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_read_is_older_than_an_answer() {
+async fn read_after_write_sees_the_write() {
     let node = Node::start(memory(), Options::default()).await;
     let clients = (0..8).map(|client| {
         let engine = node.engine.clone();
@@ -46,7 +46,7 @@ async fn no_read_is_older_than_an_answer() {
     node.stop().await;
 }
 
-/// Pitfall s: compaction is carried out a step at a time, and puts are answered in between.
+/// Compaction runs in steps, with puts in between.
 #[tokio::test(start_paused = true)]
 async fn puts_are_answered_in_the_middle_of_a_compaction() {
     let node = Node::start(memory(), Options { quota: None, ..Options::default() }).await;
@@ -57,7 +57,7 @@ async fn puts_are_answered_in_the_middle_of_a_compaction() {
     }
     let revision = node.engine.view().revision();
     node.engine.commit(Command::Compact { revision }).await.unwrap().result.unwrap();
-    // It holds, and nearly all of its work is still to do.
+    // The compaction is in effect, but nearly all of its work remains.
     assert_eq!(node.engine.view().compact_revision(), revision);
     for n in 0..10 {
         node.put("beside", &n.to_string()).await.unwrap();
@@ -70,28 +70,28 @@ async fn puts_are_answered_in_the_middle_of_a_compaction() {
     node.stop().await;
 }
 
-/// Pitfall s: while a checkpoint is being written, for however long, puts and reads go on.
+/// Puts continue however long a checkpoint takes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn puts_are_answered_in_the_middle_of_a_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let gate = Arc::new((Mutex::new(false), Condvar::new()));
     let began = Arc::new(AtomicBool::new(false));
     let (held, seen) = (Arc::clone(&gate), Arc::clone(&began));
-    // The journal is trimmed at the end of a checkpoint, by whoever writes it: held up here.
+    // The checkpoint thread ends by trimming the journal; block it there.
     let on_trim = Box::new(move |_| {
         seen.store(true, Ordering::SeqCst);
         let open = held.0.lock().unwrap();
-        let patience = Duration::from_secs(120);
-        drop(held.1.wait_timeout_while(open, patience, |open| !*open).unwrap());
+        let limit = Duration::from_secs(120);
+        drop(held.1.wait_timeout_while(open, limit, |open| !*open).unwrap());
     });
-    let gauge = Arc::new(Gauge { on_trim, ..Gauge::memory() });
+    let backend = Arc::new(TestJournal { on_trim, ..TestJournal::memory() });
     let options = Options { checkpoint_after: 4 << 10, ..Options::default() };
-    let node = Node::try_start(gauge, Some(dir.path().into()), options).await.unwrap();
+    let node = Node::try_start(backend, Some(dir.path().into()), options).await.unwrap();
     let value = "v".repeat(100);
     for _ in 0..100 {
         node.put("k", &value).await.unwrap();
     }
-    until("a checkpoint is under way", || began.load(Ordering::SeqCst)).await;
+    until("a checkpoint is in progress", || began.load(Ordering::SeqCst)).await;
     for n in 0..500 {
         let answered = tokio::time::timeout(Duration::from_secs(30), node.put("k", &value)).await;
         answered.unwrap_or_else(|_| panic!("put {n} waits for the checkpoint")).unwrap();
@@ -99,6 +99,6 @@ async fn puts_are_answered_in_the_middle_of_a_checkpoint() {
     assert_eq!(node.engine.status().checkpoint.0, 0, "it is still being written");
     *gate.0.lock().unwrap() = true;
     gate.1.notify_all();
-    until("it comes to its end", || node.engine.status().checkpoint.0 > 0).await;
+    until("the checkpoint finishes", || node.engine.status().checkpoint.0 > 0).await;
     node.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Reads on every replica.
+//! Reads and watches on every member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ async fn a_linearizable_read_sees_what_was_acknowledged_anywhere() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     for cut in [false, true] {
-        // Cut off, a replica finds in the journal what nobody tells it.
+        // A member without a peer connection reads the entries from the journal.
         cluster.network.cut(MemberId(1), MemberId(3), cut);
         for n in 0..50 {
             let value = format!("{cut} {n}");
@@ -29,21 +29,21 @@ async fn a_linearizable_read_sees_what_was_acknowledged_anywhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_that_was_asleep_does_not_answer_from_the_past() {
+async fn stale_leader_serves_no_stale_linearizable_read() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     for other in [2, 3] {
         cluster.network.cut(MemberId(1), MemberId(other), true);
     }
     third.engine.commit(put("key", "new")).await.unwrap();
-    assert_eq!(get(&first.engine, "key"), None, "it has not heard of it yet");
+    assert_eq!(get(&first.engine, "key"), None, "the old leader has not applied the put");
     let view = first.engine.linearizable_view().await.unwrap();
     assert_eq!(view.get(b"key").unwrap().value, b"new");
     drop(second);
 }
 
 #[tokio::test(start_paused = true)]
-async fn watches_on_every_replica_show_the_same() {
+async fn watches_on_all_members_deliver_the_same_events() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     let mut streams: Vec<_> = [&first, &second, &third]

@@ -1,15 +1,15 @@
-//! A journal whose database loses entries that were acknowledged: by a failover to a standby that lacked them, or by
-//! a backup that was restored.
+//! The journal's database loses acknowledged entries, as after a failover to a lagging standby or a
+//! restore from backup.
 
 use engine::{EngineError, OpenError, StopReason};
 use futures::future::join_all;
 use journal::{JournalError, MemoryJournal, Slot};
 
-use super::cluster::{Cluster, Replica};
+use super::cluster::{Cluster, TestMember};
 use crate::support::put;
 
 /// Three members, each with its own client of the journal, that have applied the same entries.
-async fn three(cluster: &Cluster, journal: &MemoryJournal) -> Vec<Replica> {
+async fn three(cluster: &Cluster, journal: &MemoryJournal) -> Vec<TestMember> {
     let mut all = Vec::new();
     for n in 1..=3 {
         let client = std::sync::Arc::new(journal.clone());
@@ -24,12 +24,12 @@ async fn three(cluster: &Cluster, journal: &MemoryJournal) -> Vec<Replica> {
     all
 }
 
-fn tail(of: &Replica) -> Slot {
+fn tail(of: &TestMember) -> Slot {
     Slot(of.engine.status().applied.0).next()
 }
 
-/// Waits until a member has ended by itself, and checks that it answers nothing that rests on lost entries.
-async fn has_stopped(one: &Replica) {
+/// Waits until a member has stopped by itself, and checks that it refuses reads and writes.
+async fn assert_stopped(one: &TestMember) {
     for _ in 0..10_000 {
         if one.engine.status().stop_reason.is_some() {
             break;
@@ -52,16 +52,16 @@ async fn every_member_stops_before_it_answers_again() {
     let cluster = Cluster::new(std::sync::Arc::new(journal.clone()));
     let all = three(&cluster, &journal).await;
     journal.forget(Slot(tail(&all[0]).0 - 4));
-    // Each is asked at once, and nobody has told it.
+    // Read from all members at once, before any has noticed the loss.
     let reads = join_all(all.iter().map(|one| one.engine.linearizable_view())).await;
-    assert!(reads.iter().all(Result::is_err), "an entry was shown that is lost");
+    assert!(reads.iter().all(Result::is_err), "a read returned a lost entry");
     for one in &all {
-        has_stopped(one).await;
+        assert_stopped(one).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn writes_under_way_fail_and_idle_members_notice() {
+async fn writes_in_flight_fail_and_idle_members_notice_the_loss() {
     let journal = MemoryJournal::default();
     let cluster = Cluster::new(std::sync::Arc::new(journal.clone()));
     let all = three(&cluster, &journal).await;
@@ -71,7 +71,7 @@ async fn writes_under_way_fail_and_idle_members_notice() {
         assert!(written.is_err(), "{written:?}");
     }
     for one in &all {
-        has_stopped(one).await;
+        assert_stopped(one).await;
     }
 }
 
@@ -91,12 +91,12 @@ async fn another_history_of_the_same_length_is_noticed() {
         journal::Journal::append(&other, record.slot, nonce, record.body).await;
     }
     for one in &all {
-        has_stopped(one).await;
+        assert_stopped(one).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_does_not_make_a_member_forget() {
+async fn lost_entries_are_detected_after_a_member_restarts() {
     let dir = tempfile::tempdir().expect("a directory");
     let journal = MemoryJournal::default();
     let mut cluster = Cluster::new(std::sync::Arc::new(journal.clone()));
@@ -113,11 +113,11 @@ async fn a_restart_does_not_make_a_member_forget() {
         let diverged = matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_))));
         assert!(diverged, "member {n}: {refused:?}");
     }
-    // With an empty directory a member goes on from what the database has.
+    // A member with an empty directory starts from the database's state.
     std::fs::remove_dir_all(dir.path().join("1")).expect("removed");
     let one = cluster.try_start_on(std::sync::Arc::new(journal.clone()), 1).await.expect("starts");
     one.engine.commit(put("anew", "")).await.expect("committed");
-    // Now the journal is longer than what the others have applied, and still another.
+    // Now the journal is longer than what the others have applied, but has different entries.
     for n in 0..5 {
         one.engine.commit(put(&format!("anew{n}"), "")).await.expect("committed");
     }

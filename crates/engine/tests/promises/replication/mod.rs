@@ -1,0 +1,17 @@
+//! Several members on one journal: each command takes effect once through any member, all members
+//! agree, and a leader that stops, hangs or is partitioned causes only a pause.
+
+mod altered_journal;
+mod cluster;
+mod digests;
+mod journal_loss;
+mod journal_partition;
+mod leadership;
+mod leases;
+mod levels;
+mod members;
+mod pausable_journal;
+mod reads;
+mod repair;
+mod slow_journal;
+mod upgrades;
