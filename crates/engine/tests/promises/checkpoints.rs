@@ -180,7 +180,7 @@ async fn a_checkpoint_of_a_newer_version_is_refused_and_left_alone() {
     let sum = crc32c::crc32c(block);
     newer_content[12..16].copy_from_slice(&sum.to_le_bytes());
     for (newer, words) in
-        [(newer_file, "its format at byte 7 is 2"), (newer_content, "image format 9")]
+        [(newer_file, "its format at byte 7 is 2"), (newer_content, "checkpoint format 9")]
     {
         std::fs::write(&file, &newer).unwrap();
         let shared: Arc<dyn Journal> = Arc::<MemoryJournal>::clone(&journal);

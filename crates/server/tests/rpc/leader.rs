@@ -9,8 +9,8 @@ use state::MemberId;
 use tokio::time::timeout;
 use tonic::{Code, Streaming};
 
+use super::pausable_journal::PausableJournal;
 use super::replicas::{port, start};
-use super::sleeper::Sleeper;
 use super::support::{Client, eventually, everything, refused, soon};
 
 async fn watch(client: &mut Client) -> Streaming<pb::WatchResponse> {
@@ -29,7 +29,8 @@ async fn who_requires_a_leader_is_told_that_there_is_none() {
     let ports = [port().await, port().await];
     let founders: Vec<_> =
         (1..).map(MemberId).zip(ports.iter().map(|(_, url)| vec![url.clone()])).collect();
-    let [one, other] = [Sleeper::over(&journal), Sleeper::over(&journal)].map(Arc::new);
+    let [one, other] =
+        [PausableJournal::over(&journal), PausableJournal::over(&journal)].map(Arc::new);
     let [first_port, second_port] = ports;
     let first = start(&one, "r1", first_port, founders.clone()).await;
     let second = start(&other, "r2", second_port, founders).await;
@@ -40,7 +41,7 @@ async fn who_requires_a_leader_is_told_that_there_is_none() {
     assert_eq!(soon(strict.range(everything())).await.unwrap().count, 1);
 
     // Nobody writes, and whoever would cannot reach the journal.
-    other.sleeps.send_replace(true);
+    other.paused.send_replace(true);
     drop(first);
     let engine = second.engine.clone();
     eventually("no leader is known", || engine.status().leader.0 == 0).await;
@@ -54,7 +55,7 @@ async fn who_requires_a_leader_is_told_that_there_is_none() {
     assert!(silent.is_err(), "it was not asked to end: {silent:?}");
     assert!(second.http("/health").await.contains("RAFT NO LEADER"));
 
-    other.sleeps.send_replace(false);
+    other.paused.send_replace(false);
     eventually("it writes itself", || engine.status().leader == engine.status().member).await;
     soon(strict.put("key", "again")).await;
     let event = soon(watched.message()).await.unwrap().unwrap();

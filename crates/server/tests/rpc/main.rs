@@ -15,12 +15,12 @@ mod maintenance;
 mod members;
 mod metrics;
 mod pages;
+#[path = "../../../engine/tests/promises/replication/pausable_journal.rs"]
+mod pausable_journal;
 mod pings;
 mod pitfalls;
 mod profiles;
 mod replicas;
-#[path = "../../../engine/tests/promises/replicas/sleeper.rs"]
-mod sleeper;
 mod slow;
 mod snapshot;
 mod spans;
