@@ -55,12 +55,12 @@ func startSample(binary, text string) error {
 	defer server.Kill()
 	return process.Await(context.Background(), 20*time.Second, "serving with the sample file",
 		func(context.Context) (bool, string) {
-			said := process.Tail(log, 1000)
-			return strings.Contains(said, "ready to serve client requests"), process.Tail(log, 1)
+			output := process.Tail(log, 1000)
+			return strings.Contains(output, "ready to serve client requests"), process.Tail(log, 1)
 		}, server)
 }
 
-// pings has a restless client ping both, and compares when and with what words it is let go.
+// pings sends pings too often and compares the GOAWAY frames.
 func (j judge) pings() error {
 	for _, arg := range []string{"--grpc-keepalive-min-time=5s", "--grpc-keepalive-min-time=1ms",
 		"--grpc-keepalive-min-time=0s"} {
@@ -76,13 +76,13 @@ func (j judge) pings() error {
 			}
 		}
 		if j.Compare(arg, ends[0], ends[1]); !strings.Contains(ends[0], "too_many_pings") {
-			j.Wrong("%s: etcd bears all pings: %s", arg, ends[0])
+			j.Wrong("%s: etcd accepts all pings: %s", arg, ends[0])
 		}
 	}
 	return nil
 }
 
-// ping pings, without a call, until it is let go: the last words.
+// ping pings without an open stream until the server sends GOAWAY, and describes that frame.
 func ping(address string) (string, error) {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -154,7 +154,7 @@ func (j judge) profile() error {
 		return err
 	}
 	top, err := process.Run(ctx, "go", "tool", "pprof", "-top", "-nodecount=5000", path)
-	words := []string{"Type: cpu", "engine::writer::", "meridian::grpc::"}
+	words := []string{"Type: cpu", "engine::", "meridian::grpc::"}
 	if j.itself() {
 		words = []string{"Type: cpu", "etcdserver."}
 	}

@@ -16,15 +16,42 @@ import (
 	"conformance/process"
 )
 
-// What no file can set: Go values.
+// Fields that hold Go values, which no file can set.
 var goOnly = map[string]bool{"grpc-additional-server-options": true}
 
-// A flag in a table or in a list of docs/flags.md, then its key if that has another name, or – if there is none; or a
-// key alone.
-var documented = []*regexp.Regexp{
-	regexp.MustCompile("(?m)^\\| `--([a-z0-9-]+)` \\|[^|]*\\|[^|]*\\| (?:`([a-z0-9.-]+)`|(–))? ?\\|"),
-	regexp.MustCompile("`--([a-z0-9-]+)` \\(`[A-Z_0-9]+`(?:, (?:`([a-z0-9.-]+)`|(–)))?\\)"),
-	regexp.MustCompile("(?m)^\\| `([a-z0-9-]+[.][a-z0-9.-]+)`()() \\|"),
+// The parts of docs/flags.md that determine the keys of the configuration file.
+var (
+	flagName    = regexp.MustCompile("`--([a-z0-9-]+)`")
+	tableRow    = regexp.MustCompile(`(?m)^\| .*`)
+	sectionLine = regexp.MustCompile("(?m)^\\* `([a-z.-]+)`: (.*)")
+	sectionKey  = regexp.MustCompile("`([a-z-]+)`(?: \\((?:`--)?([a-z -]+)`?\\))?")
+)
+
+// documentedKeys applies the page's rule: a key is named like its flag, unless it is in a section or listed as absent.
+func documentedKeys(page string) map[string]bool {
+	keys := map[string]bool{}
+	tables, _, _ := strings.Cut(page, "| obsolete")
+	for _, match := range flagName.FindAllStringSubmatch(strings.Join(tableRow.FindAllString(tables, -1), ""), -1) {
+		keys[match[1]] = true
+	}
+	for _, section := range sectionLine.FindAllStringSubmatch(page, -1) {
+		prefix, _, _ := strings.Cut(section[1], "-")
+		for _, match := range sectionKey.FindAllStringSubmatch(section[2], -1) {
+			key, flag := match[1], match[2]
+			if flag == "" && prefix == "client" {
+				flag = key
+			} else if flag == "" {
+				flag = prefix + "-" + key
+			}
+			delete(keys, flag)
+			keys[section[1]+"."+key] = true
+		}
+	}
+	_, absent, _ := strings.Cut(page, "There is no key for")
+	for _, match := range flagName.FindAllStringSubmatch(absent, -1) {
+		delete(keys, match[1])
+	}
+	return keys
 }
 
 func (j judge) keys() error {
@@ -32,16 +59,9 @@ func (j judge) keys() error {
 	if err != nil {
 		return err
 	}
-	ours := map[string]bool{}
-	for _, row := range documented {
-		for _, match := range row.FindAllStringSubmatch(string(page), -1) {
-			if flag, key, none := match[1], match[2], match[3] != ""; key != "" {
-				ours[key] = true
-			} else if !none {
-				ours[flag] = true
-			}
-		}
-	}
+	ours := documentedKeys(string(page))
+	// The first table has Meridian's own flags.
+	meridianOnly, _, _ := strings.Cut(string(page), "\n## Member\n")
 	theirs, err := etcdKeys()
 	if err != nil {
 		return err
@@ -59,14 +79,14 @@ func (j judge) keys() error {
 		if err != nil {
 			return err
 		}
-		if !known && !ofMeridian[key] {
+		if !known && !strings.Contains(meridianOnly, "| `--"+key+"`") {
 			j.Wrong("etcd has no key %s", key)
 		}
 	}
 	return nil
 }
 
-// Types that etcd's package keeps to itself, and the keys in them.
+// The unexported configuration types of etcd's package, and their keys.
 var (
 	private = regexp.MustCompile(`(?ms)^type (configJSON|securityConfig) struct \{$(.*?)^\}$`)
 	tag     = regexp.MustCompile(`json:"([^",]+)`)
@@ -123,7 +143,7 @@ func tagged(section string, of reflect.Type) (found []string) {
 	return found
 }
 
-// isKey asks etcd to read a value that fits no key: it fails at those that it knows.
+// isKey gives etcd a value of an invalid type, which fails only for keys that etcd knows.
 func isKey(key string) (bool, error) {
 	dir, err := os.MkdirTemp("", "flags-")
 	if err != nil {

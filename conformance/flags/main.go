@@ -1,6 +1,6 @@
-// Package flags holds Meridian's flags to etcd's: names, defaults and keys of the config file to
-// etcd's own code, refusals and exit codes to its binary; and what some of them do to what a
-// client, a collector or a profiler sees of it.
+// Package flags compares flag names, defaults and configuration keys with etcd's source, and errors
+// and exit codes with its binary. It also checks the effect of the keepalive, tracing and profiling
+// flags.
 package flags
 
 import (
@@ -12,7 +12,7 @@ import (
 	"conformance/options"
 )
 
-// judge reports what is wrong, or returns why something could not be judged.
+// A judge's checks report differences, and return an error only if they cannot run.
 type judge struct {
 	*beside.Report
 	programs [2]cluster.ServerOptions
@@ -32,7 +32,7 @@ var checks = []struct {
 	{"a profile", judge.profile},
 }
 
-// itself tells whether an etcd is judged.
+// itself reports whether etcd is being compared with itself.
 func (j judge) itself() bool { return j.programs[0].Binary == j.programs[1].Binary }
 
 // Main is the area flags.

@@ -13,7 +13,7 @@ import (
 	"conformance/process"
 )
 
-// What etcd's command adds to the flags of its package embed, with the defaults its help shows.
+// The flags that etcd's command adds to those of its package embed, with the defaults its help shows.
 var ofTheCommand = map[string]string{
 	"config-file":           "",
 	"discovery-fallback":    "exit",
@@ -22,19 +22,20 @@ var ofTheCommand = map[string]string{
 	"version":               "false",
 }
 
-// Flags that are ours alone.
-var ofMeridian = map[string]bool{"journal": true, "archive": true, "hold-level": true}
-
 // Flags that 3.7.1 still shows and no longer has.
 var shownAndGone = map[string]bool{"discovery": true, "discovery-proxy": true}
 
 var helpLine = regexp.MustCompile(`(?m)^  --([a-z0-9-]+)(?: '?([^'\n]*)'?)?$`)
 
-// shown gives the flags in a help text and their defaults; a switch that is off shows none.
+// shown returns the flags of a help text, except Meridian's own, with their defaults. A false boolean shows none.
 func shown(binary string) (map[string]string, error) {
 	out, err := process.Run(context.Background(), binary, "--help")
 	flags := map[string]string{}
+	meridianOnly, _, _ := strings.Cut(out, "\nMember:\n")
 	for _, match := range helpLine.FindAllStringSubmatch(out, -1) {
+		if _, isEtcds := ofTheCommand[match[1]]; !isEtcds && strings.Contains(meridianOnly, match[0]+"\n") {
+			continue
+		}
 		flags[match[1]] = strings.TrimSuffix(match[2], "'")
 	}
 	return flags, err
@@ -72,7 +73,7 @@ func (j judge) names() error {
 		return fmt.Errorf("etcd has %d flags and shows %d: not read", count, len(theirs))
 	}
 	for name := range ours {
-		if set.Lookup(name) == nil && !ofMeridian[name] && !(j.itself() && shownAndGone[name]) {
+		if set.Lookup(name) == nil && !(j.itself() && shownAndGone[name]) {
 			j.Wrong("etcd has no --%s", name)
 		}
 	}

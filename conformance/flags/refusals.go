@@ -17,10 +17,12 @@ import (
 //go:embed scripts
 var files embed.FS
 
-// known are refusals that are etcd's in sense, not in words.
+// known lists errors that have etcd's exit code but a different text.
 var known = []beside.Known{
 	{Request: "^--listen-client-urls=x$", Reason: "which port is missing is told by Go's URL parser"},
 	{Request: "^--listen-client-urls=http://localhost.invalid:1 ", Reason: "the flag is named"},
+	{Want: `parse error$|strconv\.Parse|: time: |^open /`, Got: `^invalid |^cannot read `, Reason: "the text comes from Go's standard library"},
+	{Want: "configurition", Got: "sampling-rate must be from 0 to 1000000", Reason: "the flag and its range are named"},
 }
 
 func (j judge) refusals() error {
@@ -83,7 +85,7 @@ func run(binary string, args []string) (int, string, error) {
 	return command.ProcessState.ExitCode(), string(out), nil
 }
 
-// help holds what scripts read of the two texts.
+// help checks the parts of --help and --version that scripts parse.
 func (j judge) help() error {
 	for arg, want := range map[string]string{"--help": "\nMember:\n", "-h": "\nMember:\n", "--version": version,
 		"-version":       version,

@@ -24,11 +24,11 @@ const (
 	parentSpan  = "b7ad6b7169203331"
 )
 
-// spans is a collector made of OpenTelemetry's own messages. It passes on what is told of calls that were made from our
-// parent.
+// spans is a collector built on OpenTelemetry's own message types. It reports the children of
+// parentSpan.
 type spans struct {
 	collector.UnimplementedTraceServiceServer
-	told chan string
+	received chan string
 }
 
 func (s spans) Export(_ context.Context, request *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
@@ -43,7 +43,7 @@ func (s spans) Export(_ context.Context, request *collector.ExportTraceServiceRe
 		for _, scope := range resource.ScopeSpans {
 			for _, span := range scope.Spans {
 				if span.Kind == trace.Span_SPAN_KIND_SERVER && fmt.Sprintf("%x", span.ParentSpanId) == parentSpan {
-					s.told <- fmt.Sprintf("%s of %x, took time: %v, %s", span.Name, span.TraceId,
+					s.received <- fmt.Sprintf("%s of %x, took time: %v, %s", span.Name, span.TraceId,
 						span.EndTimeUnixNano > span.StartTimeUnixNano, strings.Join(service, " "))
 				}
 			}
@@ -52,27 +52,27 @@ func (s spans) Export(_ context.Context, request *collector.ExportTraceServiceRe
 	return &collector.ExportTraceServiceResponse{}, nil
 }
 
-// traces compares what a collector hears of one put whose client is followed.
+// traces compares the server spans exported for one put with a sampled parent.
 func (j judge) traces() error {
-	var told [2]string
+	var received [2]string
 	err := beside.BothErr(func(side int) (err error) {
-		told[side], err = tell(j.programs[side])
+		received[side], err = exportedSpan(j.programs[side])
 		return err
 	})
 	if err == nil {
-		j.Compare("a trace", told[0], told[1])
+		j.Compare("a trace", received[0], received[1])
 	}
 	return err
 }
 
-func tell(program cluster.ServerOptions) (string, error) {
+func exportedSpan(program cluster.ServerOptions) (string, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", err
 	}
-	hears := spans{told: make(chan string, 16)}
+	sink := spans{received: make(chan string, 16)}
 	service := grpc.NewServer()
-	collector.RegisterTraceServiceServer(service, hears)
+	collector.RegisterTraceServiceServer(service, sink)
 	go service.Serve(listener)
 	defer service.Stop()
 	program.Args = []string{"--enable-distributed-tracing", "--distributed-tracing-instance-id=one",
@@ -93,9 +93,9 @@ func tell(program cluster.ServerOptions) (string, error) {
 		return "", err
 	}
 	select {
-	case span := <-hears.told:
+	case span := <-sink.received:
 		return span, nil
 	case <-time.After(process.Patient(20 * time.Second)):
-		return "", errors.New("the collector hears nothing of the call")
+		return "", errors.New("the collector received no span for the call")
 	}
 }

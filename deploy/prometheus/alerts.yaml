@@ -68,7 +68,7 @@ groups:
       - alert: MeridianMemberMissing
         expr: >-
           sum by (instance) (etcd_network_active_peers{job="meridian"}) < on (instance) meridian_members{job="meridian"} - 1
-          and on (instance) meridian_replica_role{job="meridian", role="writer"} == 1
+          and on (instance) meridian_member_role{job="meridian", role="leader"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -1,5 +1,6 @@
-//! Everything that knows a network, settings or a person.
+//! The Meridian server: networking, configuration, security and admin commands around the engine.
 
+pub mod cli;
 pub mod config;
 pub mod ctl;
 pub mod grpc;

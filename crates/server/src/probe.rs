@@ -1,5 +1,5 @@
-//! `meridian probe URL`: one GET of a health page, for images that hold nothing but this binary. Over https
-//! the files come from the variables of etcdctl: `ETCDCTL_CACERT`, `ETCDCTL_CERT` and `ETCDCTL_KEY`.
+//! `meridian probe URL`: fetches a health endpoint, for images that contain only this binary. For
+//! https it reads etcdctl's `ETCDCTL_CACERT`, `ETCDCTL_CERT` and `ETCDCTL_KEY`.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -10,14 +10,14 @@ use rustls::{ClientConnection, StreamOwned};
 
 use crate::security::calling_from_environment;
 
-const PATIENCE: Duration = Duration::from_secs(5);
-/// No health page is longer.
-const MOST: u64 = 64 << 10;
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Limit on the response size.
+const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
-/// Fetches the page, and returns what stands on it.
+/// Fetches `url` and returns the response body.
 ///
 /// # Errors
-/// Why there is no page, or what the page says when it is not a 200.
+/// If the request fails or the status is not 200.
 pub fn probe(url: &str) -> Result<String, String> {
     let (is_secure, rest) = match (url.strip_prefix("http://"), url.strip_prefix("https://")) {
         (Some(rest), _) => (false, rest),
@@ -26,46 +26,46 @@ pub fn probe(url: &str) -> Result<String, String> {
     };
     let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let path = if path.is_empty() { "/readyz" } else { path };
-    let answer = if is_secure {
-        secure(host).and_then(|stream| fetch(stream, host, path).map_err(no_tls))
+    let response = if is_secure {
+        connect_tls(host).and_then(|stream| fetch(stream, host, path).map_err(describe_tls_error))
     } else {
         connect(host)
             .and_then(|stream| fetch(stream, host, path))
             .map_err(|error| error.to_string())
     };
-    let answer = answer.map_err(|error| format!("{url}: {error}"))?;
-    let status = answer.lines().next().unwrap_or_default().to_owned();
-    let page = answer.split_once("\r\n\r\n").map_or("", |(_, page)| page);
+    let response = response.map_err(|error| format!("{url}: {error}"))?;
+    let status = response.lines().next().unwrap_or_default().to_owned();
+    let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     match status.split(' ').nth(1) {
-        Some("200") => Ok(page.to_owned()),
-        _ => Err(format!("{url}: {status}: {page}")),
+        Some("200") => Ok(body.to_owned()),
+        _ => Err(format!("{url}: {status}: {body}")),
     }
 }
 
-/// What went wrong over TLS, with the usual cause where the other side does not speak it.
-fn no_tls(error: io::Error) -> String {
+/// Formats a TLS error, with a hint if the server seems to use plaintext.
+fn describe_tls_error(error: io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    let is_strange = matches!(inner, Some(rustls::Error::InvalidMessage(_)));
-    if is_strange || error.kind() == io::ErrorKind::UnexpectedEof {
+    let is_not_tls = matches!(inner, Some(rustls::Error::InvalidMessage(_)));
+    if is_not_tls || error.kind() == io::ErrorKind::UnexpectedEof {
         return format!("{error}; does it speak http?");
     }
     error.to_string()
 }
 
 fn fetch(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<String> {
-    // HTTP/1.0 and no keep-alive: the end of the page is the end of the connection, without chunks.
-    let ask = format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-    stream.write_all(ask.as_bytes())?;
-    let mut answer = Vec::new();
-    match stream.take(MOST).read_to_end(&mut answer) {
-        // A server that closes without saying so in TLS has sent its page all the same.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && !answer.is_empty() => {}
+    // With HTTP/1.0 the body is not chunked and ends with the connection.
+    let request = format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes())?;
+    let mut response = Vec::new();
+    match stream.take(MAX_RESPONSE_BYTES).read_to_end(&mut response) {
+        // Tolerate a missing TLS close_notify.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && !response.is_empty() => {}
         read => drop(read?),
     }
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }
 
-fn secure(host: &str) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
+fn connect_tls(host: &str) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
     let config = calling_from_environment()?;
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
@@ -77,10 +77,10 @@ fn secure(host: &str) -> Result<StreamOwned<ClientConnection, TcpStream>, String
 fn connect(host: &str) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "no such host");
     for address in host.to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, PATIENCE) {
+        match TcpStream::connect_timeout(&address, TIMEOUT) {
             Ok(stream) => {
-                stream.set_read_timeout(Some(PATIENCE))?;
-                stream.set_write_timeout(Some(PATIENCE))?;
+                stream.set_read_timeout(Some(TIMEOUT))?;
+                stream.set_write_timeout(Some(TIMEOUT))?;
                 return Ok(stream);
             }
             Err(error) => last = error,

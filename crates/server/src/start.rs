@@ -1,11 +1,11 @@
-//! From a [`Config`] to a running member: data directory, journal, engine, sockets.
+//! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
+mod cluster;
 mod cosmos;
 mod directory;
 mod journal;
 mod listen;
 mod postgres;
-mod replicas;
 mod thread;
 
 use std::fmt;
@@ -20,7 +20,7 @@ use state::MemberId;
 use tokio::runtime::Handle;
 
 pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
-pub use self::thread::{WriterThread, Writing};
+pub use self::thread::{CommitThread, RunningCommitThread};
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::grpc;
 use crate::http::Access;
@@ -31,14 +31,14 @@ use crate::rpc::{self, Authentication, Identity, Limits, Services};
 use crate::security::{Passwords, Tokens};
 use crate::serve::{Listener, Parts};
 
-/// How long calls under way may go on after SIGTERM.
+/// Time that in-flight calls get to finish after SIGTERM.
 const DRAIN: Duration = Duration::from_millis(500);
-/// A larger request would not fit the journal's largest entry with what stands around it.
-const MOST_REQUEST_BYTES: u64 = 60 << 20;
-/// The same where replicas share the journal, whose largest entry is smaller.
-const MOST_SHARED_BYTES: u64 = 56 << 20;
+/// A larger request, with its framing, would exceed the maximum journal entry.
+const MAX_REQUEST_BYTES: u64 = 60 << 20;
+/// The same limit for shared journals, whose maximum entry is smaller.
+const MAX_SHARED_REQUEST_BYTES: u64 = 56 << 20;
 
-/// Why a member could not be started, with what to do about it.
+/// A startup error. The message gives the cause and the remedy.
 #[derive(Debug)]
 pub struct StartError(String);
 
@@ -50,30 +50,32 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// Exit code: the journal's database has lost entries that this member has applied. Starting it again does not help.
+/// Exit code: the journal's database has lost entries that this member applied. A restart does not
+/// help.
 pub const DIVERGED: u8 = 3;
 
-/// Says what operators can do once the journal's database has lost entries.
+/// Appends recovery instructions to the description of a diverged journal.
 #[must_use]
 pub fn diverged(why: &str) -> String {
     format!(
-        "{why}. Nothing is served until members and database agree again. Stop all members. If the database server \
-         or backup that has these entries can come back, bring it back and start them. Otherwise run `meridian \
-         repair` with this member's flags: it says what would be lost, and makes all members go on from what the \
-         database has, or from what this member had applied"
+        "{why}. No requests are served until the members and the database agree. Stop all \
+         members. If the database server or backup that has these entries can be recovered, \
+         recover it and start them. Otherwise run `meridian repair` with this member's flags: it \
+         shows what would be lost, and continues the cluster from either the database or this \
+         member's state"
     )
 }
 
-/// Why no member was started.
+/// The error of [`start`], split by exit code.
 #[derive(Debug)]
-pub enum NotStarted {
+pub enum StartFailure {
     /// A setting, a file or an address is wrong.
     Refused(StartError),
     /// See [`DIVERGED`].
     Diverged(String),
 }
 
-impl fmt::Display for NotStarted {
+impl fmt::Display for StartFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused(why) => why.fmt(f),
@@ -82,15 +84,15 @@ impl fmt::Display for NotStarted {
     }
 }
 
-impl std::error::Error for NotStarted {}
+impl std::error::Error for StartFailure {}
 
-impl From<StartError> for NotStarted {
+impl From<StartError> for StartFailure {
     fn from(why: StartError) -> Self {
         Self::Refused(why)
     }
 }
 
-impl From<OpenError> for NotStarted {
+impl From<OpenError> for StartFailure {
     fn from(why: OpenError) -> Self {
         match why {
             OpenError::Journal(why @ JournalError::Diverged(_)) => {
@@ -103,30 +105,30 @@ impl From<OpenError> for NotStarted {
 
 /// A member that is ready to serve.
 pub struct Member {
-    /// Its engine.
+    /// The handle to the engine.
     pub engine: Engine,
-    /// What has to be polled for the engine to live.
+    /// The engine's background tasks, which the caller must run.
     pub tasks: Tasks,
-    /// What to serve.
+    /// The services and their settings.
     pub parts: Parts,
-    /// Where.
+    /// The bound sockets.
     pub listeners: Vec<Listener>,
-    /// What tells of the calls that are followed, if any are; to be polled.
+    /// The span exporter, if tracing is enabled. The caller must run it.
     pub exporter: Option<Exporter>,
-    /// Keeps other processes out of the directory of a replica.
+    /// The data directory lock. A file journal holds its own.
     pub lock: Option<File>,
 }
 
-/// Opens everything that `config` names, in the order in which a mistake does least harm. A journal in a
-/// database is appended to from `writer`, the runtime on which the engine's writer is going to run.
+/// Opens the listeners, data directory, journal and engine. Steps that write to disk come last. A
+/// remote journal appends on `commit_runtime`, where the caller will run the commit loop.
 ///
 /// # Errors
-/// The first thing that is wrong, with its file or address and the way out.
-pub async fn start(config: &Config, writer: Handle) -> Result<Member, NotStarted> {
-    let most = if config.journal.is_shared() { MOST_SHARED_BYTES } else { MOST_REQUEST_BYTES };
-    if config.max_request_bytes.0 > most {
+/// The first failure, with the file or address and the remedy.
+pub async fn start(config: &Config, commit_runtime: Handle) -> Result<Member, StartFailure> {
+    let max = if config.journal.is_shared() { MAX_SHARED_REQUEST_BYTES } else { MAX_REQUEST_BYTES };
+    if config.max_request_bytes.0 > max {
         return Err(StartError(format!(
-            "--max-request-bytes {} is more than an entry of the journal holds; the most is {most}",
+            "--max-request-bytes {} does not fit a journal entry; the maximum is {max}",
             config.max_request_bytes.0
         ))
         .into());
@@ -136,38 +138,38 @@ pub async fn start(config: &Config, writer: Handle) -> Result<Member, NotStarted
     if config.enable_pprof {
         tracing::info!(path = "/debug/pprof", "pprof is enabled");
     }
-    let (ids, replica) = if config.journal.is_shared() {
-        (config.identity, Some(directory::open_for_replica(config)?))
+    let (ids, shared_dir) = if config.journal.is_shared() {
+        (config.identity, Some(directory::open_shared(config)?))
     } else {
         (directory::open(config)?, None)
     };
-    // With --auto-tls it writes into the directory, which is ours only now.
-    let peer_credentials = replicas::credentials(config)?;
-    let listeners = listen::furnish(config, bound, peer_credentials.as_ref())?;
-    let mut metrics = Services::metrics(observed(config));
+    // --auto-tls writes to the data directory, so this comes after the directory is opened.
+    let peer_credentials = cluster::credentials(config)?;
+    let listeners = listen::into_listeners(config, bound, peer_credentials.as_ref())?;
+    let mut metrics = Services::metrics(metrics_settings(config));
     let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
     metrics.spans = spans;
     let metrics = Arc::new(metrics);
-    let opened = journal::open(config, Arc::clone(&metrics.store), writer).await?;
+    let opened = journal::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
     let engine = engine::Parts {
         journal: opened.journal,
         checkpoints: Some(config.data_dir.join("checkpoints")),
         clock: Arc::new(SystemClock::new()),
         spawner: Arc::new(Threads),
         member: MemberId(ids.member_id),
-        cluster: replica.as_ref().zip(opened.objects).map(|(of, objects)| {
-            replicas::parts(config, of.member, objects, &metrics.peers, peer_credentials)
+        cluster: shared_dir.as_ref().zip(opened.objects).map(|(dir, objects)| {
+            cluster::options(config, dir.member, objects, &metrics.peers, peer_credentials)
         }),
         observer: Arc::<StoreMetrics>::clone(&metrics.store),
         options: engine_options(config),
     };
     let (engine, tasks) = Engine::open(engine).await?;
     let mut ids = ids;
-    if replica.is_some() {
+    if shared_dir.is_some() {
         ids.member_id = engine.status().member.0;
-        directory::keep(config, ids)?;
+        directory::save_ids(config, ids)?;
     }
-    let peers = replica.as_ref().map(|_| replicas::attendant(config, &engine, &metrics.peers));
+    let peers = shared_dir.as_ref().map(|_| cluster::peer_service(config, &engine, &metrics.peers));
     let services = Services::of(rpc::Parts {
         engine: engine.clone(),
         identity: identity(config, ids),
@@ -181,24 +183,25 @@ pub async fn start(config: &Config, writer: Handle) -> Result<Member, NotStarted
     let gateway = config.enable_grpc_gateway;
     let parts =
         Parts { services, peers, settings: settings(config), access, gateway, drain: DRAIN };
-    Ok(Member { engine, tasks, parts, listeners, exporter, lock: replica.map(|of| of.lock) })
+    Ok(Member { engine, tasks, parts, listeners, exporter, lock: shared_dir.map(|dir| dir.lock) })
 }
 
-/// Opens the journal of a stopped member for `meridian repair`. The file keeps the member from being started meanwhile.
+/// Opens the journal of a stopped member for `meridian repair`. The returned lock file prevents the
+/// member from starting.
 ///
 /// # Errors
-/// If the journal is not shared, or one of its sides cannot be read.
+/// If the journal is not shared, or the database or the data directory cannot be read.
 pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     if !config.journal.is_shared() {
         let why =
             "repair is for members that share a journal in a database: name it with --journal";
         return Err(StartError(why.to_owned()));
     }
-    let lock = directory::open_for_replica(config)?.lock;
-    let store = Arc::clone(&Services::metrics(observed(config)).store);
+    let lock = directory::open_shared(config)?.lock;
+    let store = Arc::clone(&Services::metrics(metrics_settings(config)).store);
     let opened = journal::open(config, store, Handle::current()).await?;
     let Some(objects) = opened.objects else {
-        return Err(StartError("the journal has no place for checkpoints".to_owned()));
+        return Err(StartError("the journal has no checkpoint storage".to_owned()));
     };
     let folder = config.data_dir.join("checkpoints");
     let repair = Repair::open(opened.journal, objects, &folder, config.level).await;
@@ -219,7 +222,7 @@ fn texts(urls: &[Url]) -> Vec<String> {
     urls.iter().map(|url| url.as_str().to_owned()).collect()
 }
 
-/// Its keys are read before anything is made.
+/// Reads the token keys. Runs first, so that a bad key leaves no files behind.
 fn authentication(config: &Config) -> Result<Authentication, StartError> {
     let tokens = Tokens::open(&config.auth_token).map_err(StartError)?;
     let certificates = config.tls.as_ref().is_some_and(|tls| tls.client_cert_auth);
@@ -237,7 +240,7 @@ fn limits(config: &Config) -> Limits {
     }
 }
 
-fn observed(config: &Config) -> Settings {
+fn metrics_settings(config: &Config) -> Settings {
     Settings {
         extensive: config.metrics_extensive,
         warn_apply_after: config.warning_apply_duration,

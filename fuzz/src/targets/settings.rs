@@ -1,6 +1,6 @@
 //! The configuration: a file, and a command line.
 
-use meridian::config::{Invocation, from_process};
+use meridian::cli::{Invocation, from_process};
 
 use super::says;
 

@@ -1,16 +1,16 @@
 //! The `--experimental-…` spellings of etcd 3.5 and 3.6, which etcd 3.7 dropped and deployments
 //! still carry.
 
-/// What an `--experimental-…` spelling of etcd 3.5 and 3.6 means now.
+/// The current equivalent of an `--experimental-…` flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Alias {
-    /// The flag without the prefix, under this name.
+    /// A flag of this name.
     Flag(&'static str),
     /// A feature gate of this name.
     Gate(&'static str),
 }
 
-/// Spellings that are not the prefix before today's name.
+/// Flags whose name changed by more than the prefix.
 const RENAMED: &[(&str, Alias)] = &[
     ("initial-corrupt-check", Alias::Gate("InitialCorruptCheck")),
     ("compact-hash-check-enabled", Alias::Gate("CompactHashCheck")),
@@ -45,7 +45,6 @@ const GRADUATED: &[&str] = &[
     "watch-progress-notify-interval",
 ];
 
-/// What an old experimental spelling means.
 pub(crate) fn alias(name: &str) -> Option<Alias> {
     let short = name.strip_prefix("experimental-")?;
     let renamed = RENAMED.iter().find(|(old, _)| *old == short).map(|(_, alias)| *alias);

@@ -1,5 +1,4 @@
-//! How callers prove who they are once authentication is on, as the flags have it: etcd's options of
-//! `--auth-token`, and what a password's hash costs. No key is read here.
+//! Parses `--auth-token`, `--auth-token-ttl` and `--bcrypt-cost`. Key files are read later.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,53 +7,51 @@ use super::duration;
 use super::flags::Flags;
 use super::notice::Notice;
 
-/// What etcd calls every mistake in `--auth-token`.
+/// etcd's message for any error in `--auth-token`.
 const INVALID: &str = "auth: invalid auth options";
-/// The life of a token where none is given.
 const DEFAULT_TTL: Duration = Duration::from_secs(300);
-/// The cost where none, or one that bcrypt does not have, is given.
 const DEFAULT_COST: u32 = 10;
 const COSTS: std::ops::RangeInclusive<u64> = 4..=31;
 
-/// `--auth-token`: what a caller gets for its password, and shows with each request.
+/// `--auth-token`: the type of token that Authenticate issues and clients send with each request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthToken {
-    /// Nothing: etcd's empty text.
+    /// No tokens; selected by an empty value.
     Off,
-    /// Letters drawn at random, which the cluster remembers.
+    /// A random string that the cluster stores.
     Simple {
-        /// Life after the last use.
+        /// Lifetime after the last use.
         ttl: Duration,
     },
-    /// A signed statement.
+    /// A signed JSON Web Token.
     Jwt(JwtOptions),
 }
 
 /// The options of `--auth-token jwt,…`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JwtOptions {
-    /// How it is signed.
+    /// The signature algorithm.
     pub method: SignMethod,
-    /// The public key, PEM; alone it lets verify and not sign.
+    /// The public key, PEM. Without a private key, the member only verifies tokens.
     pub public_key: Option<PathBuf>,
     /// The private key, PEM; for HMAC the secret itself.
     pub private_key: Option<PathBuf>,
-    /// Life after signing.
+    /// Lifetime after signing.
     pub ttl: Duration,
 }
 
 macro_rules! methods {
     ($($name:ident $shown:literal),* $(,)?) => {
-        /// The methods of signing that etcd knows, under their names in a token.
+        /// The JWT signature algorithms that etcd supports.
         #[allow(missing_docs)]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum SignMethod { $($name),* }
 
         impl SignMethod {
-            /// All.
+            /// Every algorithm.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// As `sign-method` and a token's header have it.
+            /// The name used in `sign-method` and in the JWT header.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => $shown),* }
@@ -77,9 +74,7 @@ impl SignMethod {
             return Ok(*method);
         }
         if name == "none" {
-            return Err("unsupported signing method: *jwt.signingMethodNone: tokens that nobody \
-                        signed are never accepted"
-                .to_owned());
+            return Err("unsupported signing method: unsigned tokens are never accepted".to_owned());
         }
         let known: Vec<_> = Self::ALL.iter().map(|method| method.name()).collect();
         let what = if name.is_empty() {
@@ -87,7 +82,7 @@ impl SignMethod {
         } else {
             format!("{name:?} is not known")
         };
-        Err(invalid(&format!("sign-method {what}: it is one of {}", known.join(", "))))
+        Err(invalid(&format!("sign-method {what}: use one of {}", known.join(", "))))
     }
 }
 
@@ -101,18 +96,18 @@ pub(super) fn token(flags: &Flags, notices: &mut Vec<Notice>) -> Result<AuthToke
     parse(&flags.text("auth-token"), ttl.filter(|ttl| !ttl.is_zero()), notices)
 }
 
-/// The cost of a password's hash; as in etcd one that bcrypt does not have gives way to the default.
+/// As in etcd, an out-of-range cost falls back to the default with a warning.
 pub(super) fn bcrypt_cost(flags: &Flags, notices: &mut Vec<Notice>) -> u32 {
     let given = flags.uint("bcrypt-cost");
     if let (true, Ok(cost)) = (COSTS.contains(&given), u32::try_from(given)) {
         return cost;
     }
-    let (least, most) = (COSTS.start(), COSTS.end());
+    let (min, max) = (COSTS.start(), COSTS.end());
     notices.push(Notice::warning(
         "bcrypt-cost",
         &format!(
-            "use default bcrypt cost instead of the invalid given cost: {DEFAULT_COST}; from \
-             {least} to {most} can be given"
+            "use default bcrypt cost instead of the invalid given cost: {DEFAULT_COST}; the \
+             valid range is {min} to {max}"
         ),
     ));
     DEFAULT_COST
@@ -134,12 +129,12 @@ fn parse(
         "simple" => Ok(AuthToken::Simple { ttl: simple_ttl.unwrap_or(DEFAULT_TTL) }),
         "jwt" => jwt(&options, notices).map(AuthToken::Jwt),
         other => Err(invalid(&format!(
-            "{other:?} is not known: it is 'simple', or 'jwt,' and its options"
+            "{other:?} is not known: use 'simple', or 'jwt,' and its options"
         ))),
     }
 }
 
-/// One `name=value`, which must not have stood before.
+/// Parses one `name=value` and rejects a repeated name.
 fn option<'a>(part: &'a str, before: &[(&str, &str)]) -> Result<(&'a str, &'a str), String> {
     let pair = part.split_once('=').filter(|(_, value)| !value.contains('='));
     let (name, value) = pair.ok_or_else(|| {
@@ -158,7 +153,7 @@ fn jwt(options: &[(&str, &str)], notices: &mut Vec<Notice>) -> Result<JwtOptions
     };
     let ttl = match find("ttl") {
         "" => DEFAULT_TTL,
-        // As in etcd a token of no or of negative life is signed, and never good.
+        // As in etcd, a zero or negative TTL issues tokens that are already expired.
         text => duration::parse(text)
             .map_err(|why| invalid(&format!("ttl: {why}")))?
             .positive()
@@ -187,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kinds_of_token() {
+    fn parses_each_token_type() {
         let simple = AuthToken::Simple { ttl: Duration::from_secs(7) };
         assert_eq!(read(""), Ok(AuthToken::Off));
         assert_eq!(read("simple"), Ok(simple.clone()));
@@ -200,10 +195,10 @@ mod tests {
             ttl: Duration::from_secs(5400),
         };
         assert_eq!(read(all), Ok(AuthToken::Jwt(want)));
-        let Ok(AuthToken::Jwt(least)) = read("jwt,sign-method=HS256,ttl=,pub-key=") else {
+        let Ok(AuthToken::Jwt(min)) = read("jwt,sign-method=HS256,ttl=,pub-key=") else {
             panic!("not a JWT")
         };
-        assert_eq!((least.ttl, least.public_key), (Duration::from_secs(300), None));
+        assert_eq!((min.ttl, min.public_key), (Duration::from_secs(300), None));
         let Ok(AuthToken::Jwt(dead)) = read("jwt,sign-method=HS256,ttl=-1s") else {
             panic!("not a JWT")
         };
@@ -211,13 +206,13 @@ mod tests {
     }
 
     #[test]
-    fn a_simple_token_lives_for_five_minutes_if_nothing_is_said() {
+    fn simple_token_ttl_defaults_to_five_minutes() {
         let read = parse("simple", None, &mut Vec::new());
         assert_eq!(read, Ok(AuthToken::Simple { ttl: Duration::from_secs(300) }));
     }
 
     #[test]
-    fn mistakes_are_refused_in_etcd_s_words() {
+    fn invalid_options_give_the_etcd_error() {
         for text in [
             "foo",
             "Simple",
@@ -236,11 +231,11 @@ mod tests {
             assert!(why.starts_with("auth: invalid auth options"), "{text}: {why}");
         }
         let none = read("jwt,sign-method=none").unwrap_err();
-        assert!(none.starts_with("unsupported signing method: *jwt.signingMethodNone"));
+        assert!(none.starts_with("unsupported signing method"));
     }
 
     #[test]
-    fn unknown_options_are_taken_and_named() {
+    fn unknown_options_give_a_warning() {
         let mut notices = Vec::new();
         parse("jwt,sign-method=HS256,foo=bar", None, &mut notices).unwrap();
         assert_eq!(notices.len(), 1);
@@ -250,7 +245,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_breaks_the_reading(text in "(simple|jwt|)[,=a-zA-Z0-9µ.-]{0,40}") {
+        fn arbitrary_text_does_not_panic(text in "(simple|jwt|)[,=a-zA-Z0-9µ.-]{0,40}") {
             if let Err(why) = read(&text) {
                 prop_assert!(why.starts_with("auth: invalid") || why.starts_with("unsupported"));
             }

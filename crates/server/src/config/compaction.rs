@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use super::duration;
 
-/// What is compacted without being asked.
+/// The automatic compaction policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoCompaction {
-    /// Nothing.
+    /// Keep all history.
     Off,
-    /// History older than this.
+    /// Compact history older than this.
     Periodic(Duration),
-    /// All but this many of the newest revisions.
+    /// Keep this many revisions.
     Revision(i64),
 }
 
@@ -32,7 +32,7 @@ impl AutoCompaction {
                 .ok_or_else(|| format!("--auto-compaction-retention={number} hours is too long"))?,
             _ => {
                 duration::parse(retention)
-                    .map_err(|e| format!("error parsing CompactionRetention: {e}"))?
+                    .map_err(|e| format!("invalid --auto-compaction-retention: {e}"))?
                     .0
             }
         };
@@ -72,19 +72,19 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_told_in_etcd_s_words() {
+    fn rejects_invalid_mode_and_retention() {
         for (mode, retention, error) in [
             ("", "0", "undefined auto-compaction-mode"),
             ("x", "0", "unknown auto-compaction-mode \"x\""),
             (
                 "periodic",
                 "5x",
-                "error parsing CompactionRetention: time: unknown unit \"x\" in duration \"5x\"",
+                "invalid --auto-compaction-retention: unknown unit \"x\" in duration \"5x\"",
             ),
             (
                 "revision",
                 "-1",
-                "error parsing CompactionRetention: time: missing unit in duration \"-1\"",
+                "invalid --auto-compaction-retention: missing unit in duration \"-1\"",
             ),
             ("periodic", "-1h", "--auto-compaction-retention must be >=0 (set to -1h)"),
         ] {

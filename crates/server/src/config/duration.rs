@@ -1,10 +1,10 @@
-//! Durations as Go writes them (`1m30s`, `-5ms`, `1.5h`), because that is what etcd's flags hold.
+//! Go's duration syntax (`1m30s`, `-5ms`, `1.5h`), which etcd uses in flags and logs.
 
-/// A signed span of nanoseconds, as typed.
+/// A signed duration in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Span(pub(crate) i64);
+pub(crate) struct SignedDuration(pub(crate) i64);
 
-impl Span {
+impl SignedDuration {
     /// The span as a `Duration`, or `None` where it is not above zero (etcd's "off").
     #[must_use]
     pub(crate) fn positive(self) -> Option<std::time::Duration> {
@@ -12,7 +12,7 @@ impl Span {
     }
 }
 
-impl std::fmt::Display for Span {
+impl std::fmt::Display for SignedDuration {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let all = self.0.unsigned_abs();
         let sign = if self.0 < 0 { "-" } else { "" };
@@ -46,7 +46,7 @@ impl std::fmt::Display for Span {
 
 /// A duration as etcd's log writes it.
 pub(crate) fn go_duration(duration: std::time::Duration) -> String {
-    Span(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)).to_string()
+    SignedDuration(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)).to_string()
 }
 
 const UNITS: [(&str, i64); 8] = [
@@ -60,16 +60,16 @@ const UNITS: [(&str, i64); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Reads one duration; the error is worded as Go words it.
-pub(crate) fn parse(text: &str) -> Result<Span, String> {
-    let invalid = || format!("time: invalid duration {text:?}");
+/// Accepts the same input as Go's `time.ParseDuration`.
+pub(crate) fn parse(text: &str) -> Result<SignedDuration, String> {
+    let invalid = || format!("invalid duration {text:?}");
     let (negative, mut rest) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
         Some(b'+') => (false, &text[1..]),
         _ => (false, text),
     };
     if rest == "0" {
-        return Ok(Span(0));
+        return Ok(SignedDuration(0));
     }
     if rest.is_empty() {
         return Err(invalid());
@@ -84,19 +84,19 @@ pub(crate) fn parse(text: &str) -> Result<Span, String> {
             return Err(invalid());
         }
         if unit.is_empty() {
-            return Err(format!("time: missing unit in duration {text:?}"));
+            return Err(format!("missing unit in duration {text:?}"));
         }
         let Some((_, scale)) = UNITS.iter().find(|(name, _)| *name == unit) else {
-            return Err(format!("time: unknown unit {unit:?} in duration {text:?}"));
+            return Err(format!("unknown unit {unit:?} in duration {text:?}"));
         };
         total = total.saturating_add(scaled(number, *scale).ok_or_else(invalid)?);
         rest = next;
     }
     let signed = if negative { -total } else { total };
-    i64::try_from(signed).map(Span).map_err(|_| invalid())
+    i64::try_from(signed).map(SignedDuration).map_err(|_| invalid())
 }
 
-/// `1.25` times a unit, cut (not rounded) to whole nanoseconds.
+/// Multiplies a decimal number by a unit and truncates to nanoseconds.
 fn scaled(number: &str, scale: i64) -> Option<i128> {
     let (whole, part) = number.split_once('.').unwrap_or((number, ""));
     let whole: i128 = if whole.is_empty() { 0 } else { whole.parse::<u64>().ok()?.into() };
@@ -115,7 +115,7 @@ fn scaled(number: &str, scale: i64) -> Option<i128> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Span, parse};
+    use super::{SignedDuration, parse};
 
     #[test]
     fn reads_what_go_reads() {
@@ -131,19 +131,19 @@ mod tests {
             ("3us2ns", 3_002),
             ("2µs", 2_000),
         ] {
-            assert_eq!(parse(text), Ok(Span(nanos)), "{text}");
+            assert_eq!(parse(text), Ok(SignedDuration(nanos)), "{text}");
         }
     }
 
     #[test]
-    fn refuses_in_go_s_words() {
+    fn rejects_invalid_durations() {
         for (text, error) in [
-            ("", "time: invalid duration \"\""),
-            ("5", "time: missing unit in duration \"5\""),
-            ("5x", "time: unknown unit \"x\" in duration \"5x\""),
-            ("s", "time: invalid duration \"s\""),
-            ("1.2.3s", "time: invalid duration \"1.2.3s\""),
-            ("9999999h", "time: invalid duration \"9999999h\""),
+            ("", "invalid duration \"\""),
+            ("5", "missing unit in duration \"5\""),
+            ("5x", "unknown unit \"x\" in duration \"5x\""),
+            ("s", "invalid duration \"s\""),
+            ("1.2.3s", "invalid duration \"1.2.3s\""),
+            ("9999999h", "invalid duration \"9999999h\""),
         ] {
             assert_eq!(parse(text), Err(error.to_owned()));
         }

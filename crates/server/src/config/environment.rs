@@ -1,5 +1,5 @@
-//! `ETCD_<FLAG>`, and `MERIDIAN_<FLAG>` for our own: the environment as a second command line. A flag that is
-//! set in both places is refused, as in etcd.
+//! Reads flags from `ETCD_<FLAG>` variables, and Meridian's own from `MERIDIAN_<FLAG>`. As in etcd,
+//! setting a flag both here and on the command line is an error.
 
 use std::ffi::{OsStr, OsString};
 
@@ -8,23 +8,20 @@ use super::flags::Flags;
 use super::notice::Notice;
 use super::table;
 
-/// Our own flags, which etcd's prefix does not cover.
-const OURS: [&str; 3] = ["journal", "archive", "hold-level"];
-
 /// The environment variable of a flag.
 pub(crate) fn variable(flag: &str) -> String {
-    let prefix = if OURS.contains(&flag) { "MERIDIAN" } else { "ETCD" };
+    let prefix = if table::is_meridian_only(flag) { "MERIDIAN" } else { "ETCD" };
     format!("{prefix}_{}", flag.to_ascii_uppercase().replace('-', "_"))
 }
 
-/// The value of the variable for one flag, where it is not empty.
+/// Returns the value of a flag's variable, unless it is empty.
 pub(crate) fn lookup<'a>(env: &'a [(OsString, OsString)], flag: &str) -> Option<&'a OsStr> {
     let name = variable(flag);
     let found = env.iter().find(|(key, _)| *key == *name);
     found.map(|(_, value)| value.as_os_str()).filter(|value| !value.is_empty())
 }
 
-/// Adds what the environment sets to what the command line has set.
+/// Adds the environment's settings to those of the command line.
 pub(crate) fn read(flags: &mut Flags, env: &[(OsString, OsString)]) -> Result<(), String> {
     let typed: Vec<&str> = flags.given().collect();
     let mut env: Vec<_> = env.iter().collect();
@@ -61,10 +58,10 @@ pub(crate) fn read(flags: &mut Flags, env: &[(OsString, OsString)]) -> Result<()
     Ok(())
 }
 
-/// Today's name of a flag.
+/// Resolves an experimental name to the current one.
 fn target(name: &str) -> &str {
     match aliases::alias(name) {
-        Some(Alias::Flag(today)) => today,
+        Some(Alias::Flag(current)) => current,
         Some(Alias::Gate(_)) => "feature-gates",
         None => name,
     }
@@ -73,6 +70,6 @@ fn target(name: &str) -> &str {
 /// The flag that a variable sets, old spellings included.
 fn name_of(key: &str) -> Option<String> {
     let known = table::all().map(|flag| flag.name.to_owned());
-    let gone = table::LONG_GONE.iter().map(|name| (*name).to_owned());
+    let gone = table::OBSOLETE.iter().map(|name| (*name).to_owned());
     known.chain(aliases::all()).chain(gone).find(|name| variable(name) == key)
 }

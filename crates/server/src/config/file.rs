@@ -1,10 +1,10 @@
-//! `--config-file`: etcd's YAML or JSON file, key by key into the same flags. As in etcd, durations
-//! are whole nanoseconds, the last of two equal keys counts, and an unknown key or a second document does not
-//! stop the start; unlike in etcd, the log names it with its line.
+//! Maps the keys of etcd's YAML or JSON `--config-file` to flags. As in etcd, durations are in
+//! nanoseconds, the last duplicate key wins, and an unknown key or a second document is ignored.
+//! Unlike etcd, Meridian logs those with their line.
 
 use std::path::Path;
 
-use super::duration::Span;
+use super::duration::SignedDuration;
 use super::flags::Flags;
 use super::json;
 use super::node::{Document, Node};
@@ -65,27 +65,27 @@ const COMMAND_LINE_ONLY: &[&str] =
 
 /// Reads the whole file. An error names the key and its line.
 pub(crate) fn read(path: &Path, text: &str) -> Result<Flags, String> {
-    let place = path.display();
+    let file = path.display();
     let mut flags = Flags::default();
     let document =
-        Document::parse(&json::without_comments(text)).map_err(|why| format!("{place}, {why}"))?;
+        Document::parse(&json::without_comments(text)).map_err(|why| format!("{file}, {why}"))?;
     if let Some(line) = document.more {
         let text =
             format!("only the first document counts: line {line} and all after it have no effect");
-        flags.note(Notice::warning(&place.to_string(), &text));
+        flags.note(Notice::warning(&file.to_string(), &text));
     }
     match document.root {
         Node::Null => {
             let text = "the file holds no settings: every flag has its default";
-            flags.note(Notice::warning(&place.to_string(), text));
+            flags.note(Notice::warning(&file.to_string(), text));
         }
         Node::Map(entries) => {
             for entry in entries {
                 read_key(&mut flags, "", &entry.key, entry.line, &entry.value)
-                    .map_err(|why| format!("{place}, line {}: {why}", entry.line))?;
+                    .map_err(|why| format!("{file}, line {}: {why}", entry.line))?;
             }
         }
-        _ => return Err(format!("{place}: expected keys and values at the top of the file")),
+        _ => return Err(format!("{file}: expected keys and values at the top of the file")),
     }
     Ok(flags)
 }
@@ -119,18 +119,18 @@ fn read_key(
     Ok(())
 }
 
-/// The key that sets a flag, sections and all, if any does.
+/// Returns the full key that sets a flag, if there is one.
 #[cfg(test)]
 pub(crate) fn key_of(name: &str) -> Option<String> {
     let nested = NESTED.iter().find(|(_, flag)| *flag == name).map(|(key, _)| *key);
     nested.or_else(|| target(name).map(|flag| flag.name)).map(str::to_owned)
 }
 
-/// The flag that a key sets. Letters match in either case, as they do for etcd's decoder.
+/// Returns the flag that a key sets. Keys are case-insensitive, as in etcd.
 pub(crate) fn target(path: &str) -> Option<&'static Flag> {
     let path = path.to_ascii_lowercase();
     if let Some((_, name)) = NESTED.iter().find(|(nested, _)| *nested == path) {
-        return table::of_key(name);
+        return table::find_key(name);
     }
     let elsewhere = COMMAND_LINE_ONLY.contains(&path.as_str())
         || NESTED.iter().any(|(_, name)| *name == path)
@@ -162,13 +162,13 @@ fn read_value(kind: Kind, node: &Node) -> Result<Option<Value>, String> {
         (Kind::Bool, Node::Bool(on)) => Value::Bool(*on),
         (Kind::Bool, Node::Text(word)) => Value::Bool(yes_or_no(word)?),
         (Kind::Duration, _) => {
-            let nanos = whole(node).ok_or(
+            let nanos = integer(node).ok_or(
                 "a duration in a file is a whole number of nanoseconds (600000000000 is 10m)",
             )?;
-            Value::Duration(Span(i64::try_from(nanos).map_err(|_| "value out of range")?))
+            Value::Duration(SignedDuration(i64::try_from(nanos).map_err(|_| "value out of range")?))
         }
         (Kind::Int | Kind::Uint | Kind::Uint32, _) => {
-            let number = whole(node).ok_or("expected a number, whole and without quotes")?;
+            let number = integer(node).ok_or("expected a number, whole and without quotes")?;
             kind.parse(&number.to_string())?
         }
         (Kind::Bool, _) => return Err("expected true or false".to_owned()),
@@ -193,8 +193,8 @@ fn yes_or_no(word: &str) -> Result<bool, String> {
     }
 }
 
-/// A whole number, however it is written: Helm makes 8.589934592e+09 of 8589934592.
-fn whole(node: &Node) -> Option<i128> {
+/// Accepts integral floats too: Helm writes 8589934592 as 8.589934592e+09.
+fn integer(node: &Node) -> Option<i128> {
     match node {
         Node::Int(number) => Some(*number),
         Node::Float(number) => number.to_string().parse().ok(),

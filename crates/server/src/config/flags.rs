@@ -1,5 +1,5 @@
-//! Settings as typed: what stood on the command line, in the environment or in the file, checked
-//! one by one for its kind and nothing more.
+//! Flag values from the command line, the environment or the configuration file. Each value is
+//! checked for its type only.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -8,68 +8,64 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::aliases::{self, Alias};
-use super::duration::Span;
+use super::duration::SignedDuration;
 use super::notice::Notice;
 use super::table::{self, Flag};
 use super::url::Url;
 use super::value::{Kind, Value};
 
-/// What was set, by flag; what was not set answers with its default.
+/// The values of the flags that were set. Getters return the table's default for the others.
 #[derive(Debug, Default)]
 pub(crate) struct Flags {
     set: BTreeMap<&'static str, Value>,
     notices: Vec<Notice>,
 }
 
-/// Why a line or a variable could not be taken.
+/// The reason why command-line parsing stopped.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
-    /// `--help` was asked for.
+pub(crate) enum FlagError {
+    /// `--help` was given.
     Help,
-    /// The text breaks the syntax; etcd exits with 2.
+    /// An unknown flag or invalid value; etcd exits with 2.
     Syntax(String),
-    /// A word stands where a flag should; etcd exits with 1.
-    Stray(String),
+    /// A positional argument; etcd exits with 1.
+    Positional(String),
 }
 
 impl Flags {
     /// Reads a command line without the program's name, by the rules of Go's `flag` package: one
     /// dash or two, `=value` or the next word, and no next word for a switch.
-    pub(crate) fn read_arguments(&mut self, arguments: &[OsString]) -> Result<(), Fault> {
+    pub(crate) fn read_arguments(&mut self, arguments: &[OsString]) -> Result<(), FlagError> {
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             if word == "--" {
-                return words.next().map_or(Ok(()), |next| Err(stray(next)));
+                return words.next().map_or(Ok(()), |next| Err(positional(next)));
             }
             let bytes = word.as_bytes();
             let Some(body) = bytes.strip_prefix(b"-").filter(|rest| !rest.is_empty()) else {
-                return Err(stray(word));
+                return Err(positional(word));
             };
             let body = body.strip_prefix(b"-").unwrap_or(body);
             if matches!(body, [] | [b'-' | b'=', ..]) {
-                return Err(Fault::Syntax(format!("bad flag syntax: {}", word.display())));
+                return Err(FlagError::Syntax(format!("bad flag syntax: {}", word.display())));
             }
             let mut parts = body.splitn(2, |byte| *byte == b'=');
             let name = String::from_utf8_lossy(parts.next().unwrap_or_default());
-            let kind = known(&name)?;
+            let kind = kind_of(&name)?;
             let value = match parts.next() {
                 Some(value) => OsStr::from_bytes(value),
                 None if kind.is_switch() => OsStr::new("true"),
                 None => words
                     .next()
-                    .ok_or_else(|| Fault::Syntax(format!("flag needs an argument: -{name}")))?,
+                    .ok_or_else(|| FlagError::Syntax(format!("flag needs an argument: -{name}")))?,
             };
             self.set_os(&name, value).map_err(|why| invalid(kind, &name, value, &why))?;
         }
         Ok(())
     }
 
-    /// Takes one setting by any name that [`known`] accepts, old spellings included.
-    pub(crate) fn set_text(&mut self, name: &str, text: &str) -> Result<(), String> {
-        self.set_os(name, OsStr::new(text))
-    }
-
-    /// [`Self::set_text`] of what the system hands over, which need not be text.
+    /// Parses and sets a flag by its current, experimental or obsolete name. Only paths may be
+    /// non-UTF-8.
     pub(crate) fn set_os(&mut self, name: &str, value: &OsStr) -> Result<(), String> {
         if let Some(flag) = table::find(name) {
             let value = flag.kind.parse_os(value)?;
@@ -82,7 +78,7 @@ impl Flags {
         Ok(())
     }
 
-    /// Takes one setting that has been read already.
+    /// Sets a flag to a parsed value. Feature gates accumulate; other values replace.
     pub(crate) fn set(&mut self, flag: &'static Flag, value: Value) {
         match (flag.kind, value) {
             (Kind::Urls, Value::Urls(urls)) if urls.is_empty() => {
@@ -108,12 +104,12 @@ impl Flags {
                 ("feature-gates", format!("{gate}={on}"))
             }
         };
-        self.set_text(name, &text)?;
-        let meaning = match alias {
+        self.set_os(name, OsStr::new(&text))?;
+        let effect = match alias {
             Alias::Flag(name) => format!("removed in etcd 3.7; read as --{name}"),
             Alias::Gate(_) => format!("removed in etcd 3.7; read as --feature-gates={text}"),
         };
-        self.notices.push(Notice::warning(old, &meaning));
+        self.notices.push(Notice::warning(old, &effect));
         Ok(())
     }
 
@@ -121,7 +117,7 @@ impl Flags {
         self.notices.push(notice);
     }
 
-    /// What is to be said once in the log about how the settings were read.
+    /// Returns the notices collected during parsing.
     pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.notices)
     }
@@ -135,8 +131,8 @@ impl Flags {
         self.set.contains_key(name)
     }
 
-    /// Removes a setting and gives back what it was.
-    pub(crate) fn forget(&mut self, name: &str) -> Option<Value> {
+    /// Unsets a flag and returns its value.
+    pub(crate) fn remove(&mut self, name: &str) -> Option<Value> {
         self.set.remove(name)
     }
 
@@ -149,7 +145,7 @@ impl Flags {
         if let Value::Text(text) = self.value(name) { text } else { String::new() }
     }
 
-    /// The file or directory that a flag names, if it names one.
+    /// Returns `None` for an empty path.
     pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
         let Value::Path(path) = self.value(name) else { return None };
         Some(PathBuf::from(path)).filter(|path| !path.as_os_str().is_empty())
@@ -167,13 +163,13 @@ impl Flags {
         if let Value::Int(number) = self.value(name) { number } else { 0 }
     }
 
-    pub(crate) fn span(&self, name: &str) -> Span {
-        if let Value::Duration(span) = self.value(name) { span } else { Span(0) }
+    pub(crate) fn duration(&self, name: &str) -> SignedDuration {
+        if let Value::Duration(duration) = self.value(name) { duration } else { SignedDuration(0) }
     }
 
     /// A duration where zero and less mean "off".
     pub(crate) fn positive(&self, name: &str) -> Option<Duration> {
-        self.span(name).positive()
+        self.duration(name).positive()
     }
 
     pub(crate) fn urls(&self, name: &str) -> Vec<Url> {
@@ -189,7 +185,7 @@ impl Flags {
     }
 }
 
-/// A flag's default. The table's defaults are all of their kind; a test holds it to that.
+/// Returns a flag's default. A test checks that every default in the table parses.
 fn default(flag: &'static Flag) -> Value {
     if flag.default.is_empty() && matches!(flag.kind, Kind::List | Kind::Set) {
         return Value::List(Vec::new());
@@ -197,32 +193,32 @@ fn default(flag: &'static Flag) -> Value {
     flag.kind.parse(flag.default).unwrap_or(Value::Bool(false))
 }
 
-fn stray(word: &OsStr) -> Fault {
-    Fault::Stray(format!("{word:?} is not a valid flag"))
+fn positional(word: &OsStr) -> FlagError {
+    FlagError::Positional(format!("{word:?} is not a valid flag"))
 }
 
 /// The kind of a flag by any of its names.
-fn known(name: &str) -> Result<Kind, Fault> {
+fn kind_of(name: &str) -> Result<Kind, FlagError> {
     if let Some(flag) = table::find(name) {
         return Ok(flag.kind);
     }
     match aliases::alias(name) {
         Some(Alias::Gate(_)) => return Ok(Kind::Bool),
-        Some(Alias::Flag(today)) => return known(today),
+        Some(Alias::Flag(current)) => return kind_of(current),
         None => {}
     }
-    if table::LONG_GONE.contains(&name) {
+    if table::OBSOLETE.contains(&name) {
         return Ok(Kind::Ignored);
     }
     if matches!(name, "h" | "help") {
-        return Err(Fault::Help);
+        return Err(FlagError::Help);
     }
     let hint = table::nearest(name).map_or(String::new(), |n| format!("; did you mean --{n}?"));
-    Err(Fault::Syntax(format!("flag provided but not defined: -{name}{hint}")))
+    Err(FlagError::Syntax(format!("flag provided but not defined: -{name}{hint}")))
 }
 
-fn invalid(kind: Kind, name: &str, value: &OsStr, why: &str) -> Fault {
-    Fault::Syntax(match kind {
+fn invalid(kind: Kind, name: &str, value: &OsStr, why: &str) -> FlagError {
+    FlagError::Syntax(match kind {
         Kind::Bool => format!("invalid boolean value {value:?} for -{name}: {why}"),
         _ => format!("invalid value {value:?} for flag -{name}: {why}"),
     })

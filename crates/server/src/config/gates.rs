@@ -4,41 +4,37 @@ use std::collections::BTreeMap;
 
 use super::value::boolean;
 
-/// A gate etcd 3.7.1 knows, its default there, and what it comes to here.
+/// A feature gate of etcd 3.7.1, its default, and the reason why it has no effect in Meridian.
 pub(crate) struct Gate {
     pub(crate) name: &'static str,
     pub(crate) default: bool,
-    pub(crate) here: &'static str,
+    pub(crate) reason: &'static str,
 }
 
-const fn gate(name: &'static str, default: bool, here: &'static str) -> Gate {
-    Gate { name, default, here }
+const fn gate(name: &'static str, default: bool, reason: &'static str) -> Gate {
+    Gate { name, default, reason }
 }
 
-/// All of them, in etcd's order.
+/// In etcd's order.
 pub(crate) const GATES: &[Gate] = &[
     gate("AllAlpha", false, "switches etcd's own alpha gates, none of which changes anything here"),
     gate("AllBeta", false, "switches etcd's own beta gates, none of which changes anything here"),
     gate("CompactHashCheck", false, "members compare digests of their states"),
     gate("FastLeaseKeepAlive", true, "keep-alives never wait for the journal here"),
     gate("InitialCorruptCheck", false, "every journal entry is checked when it is read at start"),
-    gate("LeaseCheckpoint", false, "a change of leader gives every lease its full time again"),
-    gate(
-        "LeaseCheckpointPersist",
-        false,
-        "a change of leader gives every lease its full time again",
-    ),
+    gate("LeaseCheckpoint", false, "a leader change resets every lease to its full TTL"),
+    gate("LeaseCheckpointPersist", false, "a leader change resets every lease to its full TTL"),
     gate("PriorityRequest", false, "expiry of leases is ordered with all other requests"),
-    gate("SetMemberLocalAddr", false, "there is no peer traffic to give a local address to"),
+    gate("SetMemberLocalAddr", false, "the system chooses the source address of peer traffic"),
     gate(
         "StopGRPCServiceOnDefrag",
         false,
         "there is nothing to defragment, so service never stops",
     ),
-    gate("TxnModeWriteWithSharedBuffer", true, "transactions read the machine's own state"),
+    gate("TxnModeWriteWithSharedBuffer", true, "transactions read the state machine directly"),
 ];
 
-/// Reads `Name=bool,...`; errors are worded as etcd words them.
+/// Parses `Name=bool,...`.
 pub(crate) fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
     let mut set = BTreeMap::new();
     for item in text.split(',').filter(|item| !item.is_empty()) {
@@ -47,12 +43,8 @@ pub(crate) fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
         if !item.contains('=') {
             return Err(format!("missing bool value for {name}"));
         }
-        let on = boolean(value).ok_or_else(|| {
-            format!(
-                "invalid value of {name}={value}, err: strconv.ParseBool: parsing {value:?}: \
-                 invalid syntax"
-            )
-        })?;
+        let on = boolean(value)
+            .ok_or_else(|| format!("invalid value of {name}={value}: expected true or false"))?;
         if !GATES.iter().any(|gate| gate.name == name) {
             return Err(format!("unrecognized feature gate: {name}"));
         }
@@ -84,10 +76,7 @@ mod tests {
         for (text, error) in [
             ("Nope=true", "unrecognized feature gate: Nope"),
             ("AllBeta", "missing bool value for AllBeta"),
-            (
-                "AllBeta=x",
-                "invalid value of AllBeta=x, err: strconv.ParseBool: parsing \"x\": invalid syntax",
-            ),
+            ("AllBeta=x", "invalid value of AllBeta=x: expected true or false"),
         ] {
             assert_eq!(super::parse(text), Err(error.to_owned()));
         }

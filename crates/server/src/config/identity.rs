@@ -1,11 +1,11 @@
-//! Who this member and this cluster are: the very numbers etcd derives from the same flags, so that
-//! a client, a dashboard or a script that knows them by heart finds them again.
+//! Derives member and cluster ids as etcd does, so that the same flags give the ids that existing
+//! clients, dashboards and scripts expect.
 
 use sha1::{Digest, Sha1};
 
 use super::url::Url;
 
-/// A member's and a cluster's number.
+/// A member id and a cluster id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// In every response header as `member_id`.
@@ -23,36 +23,36 @@ impl Identity {
     }
 }
 
-/// A cluster's number where a journal is shared: from its token alone, since a member may join knowing
-/// nothing of the others, and must come to the same.
+/// The cluster id with a shared journal. It depends only on the token, because a member can join
+/// without knowing the others.
 #[must_use]
 pub fn shared_cluster_id(token: &str) -> u64 {
-    first_eight([token.as_bytes()].into_iter())
+    sha1_prefix([token.as_bytes()].into_iter())
 }
 
-/// A number for a member that is added at this moment, in seconds since 1970.
+/// The id of a member added at Unix time `seconds`.
 #[must_use]
 pub fn added_member_id(peer_urls: &[Url], seconds: u64) -> u64 {
     member_id(peer_urls, &seconds.to_string())
 }
 
-/// A member's number: from its peer URLs and the cluster's token.
+/// Derives a member id from its peer URLs and the cluster token.
 #[must_use]
 pub fn member_id(peer_urls: &[Url], token: &str) -> u64 {
     let mut texts: Vec<&str> = peer_urls.iter().map(Url::as_str).collect();
     texts.sort_unstable();
-    first_eight(texts.into_iter().chain([token]).map(str::as_bytes))
+    sha1_prefix(texts.into_iter().chain([token]).map(str::as_bytes))
 }
 
-/// A cluster's number: from its members' numbers at the beginning.
+/// Derives a cluster id from the ids of the initial members.
 #[must_use]
 pub fn cluster_id(members: &mut [u64]) -> u64 {
     members.sort_unstable();
     let bytes: Vec<u8> = members.iter().flat_map(|id| id.to_be_bytes()).collect();
-    first_eight([bytes.as_slice()].into_iter())
+    sha1_prefix([bytes.as_slice()].into_iter())
 }
 
-fn first_eight<'a>(parts: impl Iterator<Item = &'a [u8]>) -> u64 {
+fn sha1_prefix<'a>(parts: impl Iterator<Item = &'a [u8]>) -> u64 {
     let mut hash = Sha1::new();
     for part in parts {
         hash.update(part);
@@ -66,7 +66,7 @@ mod tests {
     use crate::config::url::parse_list;
 
     #[test]
-    fn default_flags_give_the_numbers_that_a_real_etcd_reports() {
+    fn default_flags_give_the_same_ids_as_etcd() {
         let urls = parse_list("http://localhost:2380").unwrap();
         let identity = Identity::of_single_member(&urls, "etcd-cluster");
         assert_eq!(identity.member_id, 0x8e9e_05c5_2164_694d);

@@ -1,8 +1,8 @@
-//! Comments in JSON. The format has none, but people write them, and many editors and programs take them.
+//! Strips comments from JSON configuration files. JSON has none, but many editors allow them.
 
 use std::borrow::Cow;
 
-/// A JSON text with spaces in place of its comments, so that errors name the right line. Other text stays as it is.
+/// Replaces comments with spaces, which preserves line numbers. Text that is not JSON is unchanged.
 pub(super) fn without_comments(text: &str) -> Cow<'_, str> {
     if !text.trim_start().starts_with(['{', '/']) {
         return Cow::Borrowed(text);
@@ -10,11 +10,11 @@ pub(super) fn without_comments(text: &str) -> Cow<'_, str> {
     let mut kept = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(next) = rest.chars().next() {
-        // In a value without quotes, which YAML has, slashes are part of it.
+        // Slashes inside an unquoted YAML value do not start a comment.
         let may_begin = kept.is_empty()
             || kept.ends_with(|last: char| last.is_whitespace() || "{}[],\"".contains(last));
         let (length, is_comment) = match rest.as_bytes() {
-            [b'"', ..] => (string(rest), false),
+            [b'"', ..] => (string_length(rest), false),
             [b'/', b'/', ..] if may_begin => (rest.find('\n').unwrap_or(rest.len()), true),
             [b'/', b'*', ..] if may_begin => {
                 (rest.find("*/").map_or(rest.len(), |end| end + 2), true)
@@ -29,14 +29,14 @@ pub(super) fn without_comments(text: &str) -> Cow<'_, str> {
         }
         rest = after;
     }
-    // YAML may begin with a brace too, but JSON has quotes behind it.
+    // YAML can start with a brace too; in JSON a quote follows it.
     let is_json =
         kept.trim_start().strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"'));
     if is_json { Cow::Owned(kept) } else { Cow::Borrowed(text) }
 }
 
 /// The length of the string that a text begins with, quotes included.
-fn string(text: &str) -> usize {
+fn string_length(text: &str) -> usize {
     let mut escaped = false;
     let end = text.char_indices().skip(1).find(|(_, letter)| {
         let ends = *letter == '"' && !escaped;

@@ -1,4 +1,4 @@
-//! The flags of the log. What writes it is [`crate::observe::logs`].
+//! Parses the logging flags for [`crate::observe::logs`].
 
 use std::borrow::Cow;
 use std::path::PathBuf;
@@ -9,35 +9,35 @@ use super::flags::Flags;
 use super::notice::Notice;
 use super::rotation::Rotation;
 
-/// How grave a line must be to be written, in etcd's names.
+/// The log levels of etcd (zap).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogLevel {
-    /// Everything.
+    /// Diagnostic detail.
     Debug,
-    /// What an operator may want to follow.
+    /// Normal operation.
     Info,
-    /// What deserves attention.
+    /// An operator should act.
     Warn,
-    /// What went wrong.
+    /// An operation failed.
     Error,
-    /// What should be impossible.
+    /// An internal invariant is broken.
     Dpanic,
-    /// What ends a task.
+    /// A task panicked.
     Panic,
-    /// What ends the process.
+    /// The process exits.
     Fatal,
 }
 
-/// The shape of a line.
+/// The format of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// One JSON object.
     Json,
-    /// Columns between tabs.
+    /// Tab-separated columns.
     Console,
 }
 
-/// Where lines go.
+/// A log destination.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogOutput {
     /// Standard error.
@@ -46,20 +46,20 @@ pub enum LogOutput {
     Stdout,
     /// systemd's journal.
     Journal,
-    /// The end of a file.
+    /// A file, opened for appending.
     File(PathBuf),
 }
 
-/// All of it.
+/// The validated logging flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSettings {
     /// Lines below it are dropped.
     pub level: LogLevel,
-    /// Shape.
+    /// The line format.
     pub format: LogFormat,
-    /// Places, each once.
+    /// Destinations, without duplicates.
     pub outputs: Vec<LogOutput>,
-    /// Files are put aside when they have grown.
+    /// `None` disables rotation.
     pub rotation: Option<Rotation>,
 }
 
@@ -71,7 +71,7 @@ impl Default for LogSettings {
 }
 
 impl LogLevel {
-    /// Reads etcd's name of a level, in either case.
+    /// Parses a level name, ignoring case.
     #[must_use]
     pub fn parse(name: &str) -> Option<Self> {
         Some(match name.to_ascii_lowercase().as_str() {
@@ -154,15 +154,16 @@ fn outputs(names: &[String]) -> Result<Vec<LogOutput>, String> {
     Ok(outputs)
 }
 
-/// One place by the names of etcd's log library: a path, or a URL of a file.
+/// Parses one output as zap does: a stream name, a path or a `file:` URL.
 fn output(name: &str) -> Result<LogOutput, String> {
     let path = match name.split_once(':') {
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("file") => file_of_url(rest).ok_or_else(|| {
-            format!(
-                "--log-outputs: {name} names no file of this machine: write file:// and then its whole path, \
-                 as in file:///var/log/etcd.log"
-            )
-        })?,
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("file") => file_of_url(rest)
+            .ok_or_else(|| {
+                format!(
+                    "--log-outputs: {name} is not a local file: use an absolute path, as in \
+                 file:///var/log/etcd.log"
+                )
+            })?,
         Some((scheme, rest)) if rest.starts_with("//") => {
             return Err(format!(
                 "--log-outputs: no sink found for scheme {scheme:?}: use a path, file:///PATH, stderr, \
@@ -170,7 +171,7 @@ fn output(name: &str) -> Result<LogOutput, String> {
             ));
         }
         _ if name.starts_with('/') => name.into(),
-        // To etcd's log library a name without a slash before it is a URL.
+        // zap parses a relative path as a URL, so it is percent-decoded.
         _ => percent_decode_str(name).decode_utf8().unwrap_or(name.into()),
     };
     Ok(match &*path {
@@ -181,7 +182,7 @@ fn output(name: &str) -> Result<LogOutput, String> {
     })
 }
 
-/// The path in what follows `file:`, if it is one of this machine.
+/// Returns the path of a local `file:` URL, given the part after the scheme.
 fn file_of_url(rest: &str) -> Option<Cow<'_, str>> {
     let path = match rest.strip_prefix("//") {
         Some(rest) => rest.strip_prefix("localhost").unwrap_or(rest),

@@ -1,10 +1,10 @@
-//! The flags that say who belongs to the cluster: one member with the embedded journal; with a shared one
-//! those that found it, after which the journal knows better.
+//! Parses the cluster bootstrap flags. A file journal has exactly one member. With a shared journal
+//! the flags list the initial members; afterwards the journal is authoritative.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use super::flags::{Fault, Flags};
+use super::flags::{FlagError, Flags};
 use super::identity::{self, Identity};
 use super::url::{self, Url};
 
@@ -17,26 +17,26 @@ pub enum InitialClusterState {
     Existing,
 }
 
-/// One of those that found a cluster.
+/// A member listed in `--initial-cluster`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Founder {
-    /// As etcd numbers it.
+pub struct InitialMember {
+    /// The id that etcd would derive.
     pub member_id: u64,
-    /// Where the others reach it.
+    /// The advertised peer URLs.
     pub peer_urls: Vec<Url>,
 }
 
-/// This member, and those it begins with.
+/// The validated bootstrap flags.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub(crate) struct Bootstrap {
     pub(crate) peer_urls: Vec<Url>,
     pub(crate) identity: Identity,
-    pub(crate) founders: Vec<Founder>,
+    pub(crate) initial_members: Vec<InitialMember>,
     pub(crate) token: String,
     pub(crate) state: InitialClusterState,
 }
 
-impl Member {
+impl Bootstrap {
     pub(crate) fn resolve(flags: &Flags, name: &str, shared: bool) -> Result<Self, String> {
         let advertised = flags.urls("initial-advertise-peer-urls");
         for url in &advertised {
@@ -55,31 +55,31 @@ impl Member {
         let members = match flags.text("initial-cluster") {
             _ if name.is_empty() => return Err("--name must not be empty".to_owned()),
             _ if !flags.is_set("initial-cluster") => alone(advertised),
-            text if shared => of_shared(&text, name, advertised, flags)?,
-            text => alone(of_initial_cluster(&text, name, advertised, flags)?),
+            text if shared => shared_journal_members(&text, name, advertised, flags)?,
+            text => alone(single_member_urls(&text, name, advertised, flags)?),
         };
-        let founders = members.values().map(|urls| Founder {
+        let initial_members = members.values().map(|urls| InitialMember {
             member_id: identity::member_id(urls, &token),
             peer_urls: urls.clone(),
         });
-        let founders = founders.collect();
+        let initial_members = initial_members.collect();
         let peer_urls = members.get(name).cloned().unwrap_or_default();
         let mut identity = Identity::of_single_member(&peer_urls, &token);
         if shared {
             identity.cluster_id = identity::shared_cluster_id(&token);
         }
-        Ok(Self { peer_urls, identity, founders, token, state })
+        Ok(Self { peer_urls, identity, initial_members, token, state })
     }
 }
 
-/// The identity that these arguments give a member that is restored.
+/// Derives the ids of a restored member from its bootstrap flags.
 pub(crate) fn restored_identity(arguments: &[OsString]) -> Result<Identity, String> {
     let mut flags = Flags::default();
-    flags.read_arguments(arguments).map_err(|fault| match fault {
-        Fault::Help => "--help has no value".to_owned(),
-        Fault::Syntax(why) | Fault::Stray(why) => why,
+    flags.read_arguments(arguments).map_err(|error| match error {
+        FlagError::Help => "--help has no value".to_owned(),
+        FlagError::Syntax(why) | FlagError::Positional(why) => why,
     })?;
-    Member::resolve(&flags, &flags.text("name"), false).map(|member| member.identity)
+    Bootstrap::resolve(&flags, &flags.text("name"), false).map(|member| member.identity)
 }
 
 fn check_discovery(flags: &Flags) -> Result<(), String> {
@@ -97,16 +97,16 @@ fn check_discovery(flags: &Flags) -> Result<(), String> {
     }
     if given("discovery-srv") || given("discovery-srv-name") || !endpoints.is_empty() {
         return Err(
-            "discovery finds the members of a new cluster, and here the journal knows them: \
-                    remove the --discovery flags"
+            "discovery is not supported, because the journal records the members: remove the \
+             --discovery flags"
                 .to_owned(),
         );
     }
     Ok(())
 }
 
-/// The local member's URLs in `--initial-cluster`, refusing what cannot be one member.
-fn of_initial_cluster(
+/// Returns the local member's URLs from an `--initial-cluster` that must list no other member.
+fn single_member_urls(
     text: &str,
     name: &str,
     advertised: Vec<Url>,
@@ -115,8 +115,8 @@ fn of_initial_cluster(
     let members = parse(text)?;
     if members.len() > 1 {
         return Err(format!(
-            "--initial-cluster names {} members ({}), but the embedded journal is kept by one \
-             machine alone; set --initial-cluster={name}={} to run one member, or share a journal with \
+            "--initial-cluster names {} members ({}), but a file journal supports only one; set \
+             --initial-cluster={name}={} to run one member, or share a journal with \
              --journal=postgres://USER@HOST/DATABASE or cosmos://ACCOUNT/DATABASE/CONTAINER",
             members.len(),
             members.keys().cloned().collect::<Vec<_>>().join(", "),
@@ -143,8 +143,8 @@ fn of_initial_cluster(
     Ok(urls.clone())
 }
 
-/// All members, with etcd's rules for this one.
-fn of_shared(
+/// Parses `--initial-cluster` and checks the local member's entry as etcd does.
+fn shared_journal_members(
     text: &str,
     name: &str,
     advertised: Vec<Url>,
@@ -157,7 +157,7 @@ fn of_shared(
              the names in --initial-cluster={text} must be the same"
         ));
     };
-    // As in etcd, one that joins has been announced before.
+    // As in etcd, a joining member's URLs are not compared: MemberAdd has announced them.
     if flags.text("initial-cluster-state") != "existing" {
         let absent = |from: &[Url], of: &[Url]| {
             let absent = from.iter().filter(|url| !of.contains(url));

@@ -1,7 +1,8 @@
-//! Flags, environment, file → one [`Config`] that cannot contradict itself.
+//! Turns flags, environment variables and the configuration file into a validated [`Config`].
 //!
-//! `Flags` holds what was typed; [`Config`] what it comes to; [`Invocation`] what the process is to
-//! do about it. Nothing here touches the process: arguments, environment and files are handed in.
+//! `table` declares the flags, `flags` holds their parsed values, `load` picks the sources and
+//! `resolve` checks the rules between flags. The caller supplies arguments, environment and file
+//! contents, so this module does no I/O.
 
 mod aliases;
 mod archive;
@@ -14,9 +15,9 @@ mod flags;
 mod gates;
 mod help;
 pub mod identity;
-mod invocation;
 mod journal;
 mod json;
+mod load;
 mod log;
 mod members;
 mod node;
@@ -43,12 +44,14 @@ pub use archive::ArchivePlace;
 pub use auth::{AuthToken, JwtOptions, SignMethod};
 pub use compaction::AutoCompaction;
 pub(crate) use duration::go_duration;
+pub(crate) use flags::{FlagError, Flags};
+pub(crate) use help::{help, version};
 pub use identity::Identity;
-pub use invocation::{Invocation, from_process, this_process};
 pub use journal::JournalPlace;
+pub(crate) use load::load;
 pub use log::{LogFormat, LogLevel, LogOutput, LogSettings};
 pub(crate) use members::restored_identity;
-pub use members::{Founder, InitialClusterState};
+pub use members::{InitialClusterState, InitialMember};
 pub use notice::Notice;
 pub use rotation::Rotation;
 pub use tls::{AllowedClients, SelfSigned, Side, Tls, TlsVersions};
@@ -59,113 +62,114 @@ pub use url::{ListenAddress, Scheme, Url};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ByteSize(pub u64);
 
-/// A URL to listen on, and what it binds.
+/// A listen URL and its socket address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listen {
-    /// As configured.
+    /// The URL as configured.
     pub url: Url,
-    /// As bound.
+    /// The address to bind.
     pub address: ListenAddress,
 }
 
-/// Pings from the server to a silent client.
+/// HTTP/2 keepalive pings from the server to an idle client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeepAlive {
-    /// Silence before a ping.
+    /// Idle time before a ping.
     pub interval: Duration,
-    /// Time to answer it.
+    /// Time allowed for the acknowledgement.
     pub timeout: Duration,
 }
 
-/// All settings that a server acts on, resolved. A field has the name of the flag it comes from; a
-/// flag that nothing acts on has no field, but a [`Notice`] when it is set.
+/// The validated settings of a member. Fields are named after their flags. A flag without effect
+/// has no field; setting it produces a [`Notice`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     /// The member's name.
     pub name: String,
     /// Holds checkpoints, and the journal unless it is a shared one.
     pub data_dir: PathBuf,
-    /// Where the journal is kept.
+    /// The journal backend.
     pub journal: JournalPlace,
-    /// Where members share checkpoints.
+    /// The location of shared checkpoints.
     pub archive: ArchivePlace,
-    /// Where other members are served; nowhere, if the journal is not shared.
+    /// Listeners for peer traffic. Unused with a file journal.
     pub listen_peer_urls: Vec<Listen>,
     /// TLS between members.
     pub peer_tls: Option<Tls>,
-    /// Where gRPC is served, and HTTP too while `listen_client_http_urls` is empty.
+    /// Listeners for gRPC, and for HTTP if `listen_client_http_urls` is empty.
     pub listen_client_urls: Vec<Listen>,
-    /// Where HTTP alone is served.
+    /// HTTP-only listeners.
     pub listen_client_http_urls: Vec<Listen>,
-    /// Where metrics and health are served as well.
+    /// Additional listeners for metrics and health endpoints.
     pub listen_metrics_urls: Vec<Listen>,
-    /// What member lists show to clients.
+    /// Client URLs reported by MemberList.
     pub advertise_client_urls: Vec<Url>,
-    /// What member lists show to peers.
+    /// Peer URLs reported by MemberList.
     pub initial_advertise_peer_urls: Vec<Url>,
-    /// Whether an empty data directory may be started from.
+    /// `Existing` rejects an empty data directory.
     pub initial_cluster_state: InitialClusterState,
-    /// The ids of a new data directory; one that exists keeps its own. With a shared journal, that says
-    /// which member this is.
+    /// The ids for a new data directory; an existing one keeps its own. A shared journal may assign
+    /// a different member id.
     pub identity: Identity,
-    /// The members of a cluster that is to be made, this one among them.
-    pub founders: Vec<Founder>,
-    /// Which of the clusters that share a database this is.
+    /// The members of `--initial-cluster`, including this one.
+    pub initial_members: Vec<InitialMember>,
+    /// Distinguishes the clusters that share a database.
     pub initial_cluster_token: String,
-    /// How often members compare their states.
+    /// Interval at which members compare state digests.
     pub digest_every: Duration,
-    /// The newest level that this member applies; less than it could, to hold the cluster back.
+    /// The highest journal feature level that this member announces. `--hold-level` lowers it.
     pub level: Level,
-    /// How long nothing is heard of a writer until another one is made.
+    /// Time without a message from the leader before an election starts.
     pub election_timeout: Duration,
     /// Size of the data at which writes are refused; `None` is no limit.
     pub quota_backend_bytes: Option<ByteSize>,
-    /// Largest request.
+    /// Maximum size of a request.
     pub max_request_bytes: ByteSize,
-    /// Most operations in a transaction.
+    /// Maximum number of operations in a transaction.
     pub max_txn_ops: u64,
-    /// Most learners among members that share a journal.
+    /// Maximum number of learners.
     pub max_learners: u64,
-    /// Most open streams of a connection.
+    /// Maximum number of open streams per connection.
     pub max_concurrent_streams: u32,
-    /// Compaction without being asked.
+    /// The automatic compaction policy.
     pub auto_compaction: AutoCompaction,
-    /// Between progress notices on a silent watch.
+    /// Interval of progress notifications on an idle watch.
     pub watch_progress_notify_interval: Duration,
-    /// The shortest lease that is granted, in seconds.
+    /// Shorter lease TTLs are raised to this.
     pub min_lease_ttl_seconds: i64,
-    /// The log.
+    /// Log level, format and outputs.
     pub log: LogSettings,
-    /// Pings to silent clients; `None` is none.
+    /// `None` disables server pings.
     pub grpc_keepalive: Option<KeepAlive>,
-    /// Between two pings of a client with calls open; who pings more often is let go.
+    /// Minimum interval between pings of a client with open streams. Faster clients are
+    /// disconnected.
     pub grpc_keepalive_min_time: Duration,
-    /// Names that pages are asked for in, where there is no TLS; `*` is any.
+    /// Host headers accepted on plaintext HTTP; `*` accepts any.
     pub host_whitelist: Vec<String>,
-    /// Sites whose scripts may read pages; `*` is any.
+    /// Allowed CORS origins; `*` allows any.
     pub cors: Vec<String>,
-    /// Whether JSON is answered under `/v3/`.
+    /// Serve the JSON gateway under `/v3/`.
     pub enable_grpc_gateway: bool,
-    /// Profiles are taken for who asks.
+    /// Serve `/debug/pprof/`.
     pub enable_pprof: bool,
-    /// Calls are followed for traces.
+    /// `None` disables distributed tracing.
     pub tracing: Option<Tracing>,
-    /// All memory is kept from being swapped out.
+    /// Lock all memory against swapping.
     pub memory_mlock: bool,
-    /// Nothing is synced.
+    /// Never sync the file journal.
     pub unsafe_no_fsync: bool,
     /// Listen with SO_REUSEPORT.
     pub socket_reuse_port: bool,
     /// `--metrics extensive`: the duration of every call is measured.
     pub metrics_extensive: bool,
-    /// Applying and reading that takes longer is logged.
+    /// Applies and reads that take longer are logged.
     pub warning_apply_duration: Duration,
     /// Requests that take longer are logged.
     pub warning_unary_request_duration: Duration,
-    /// What a caller gets for its password.
+    /// The type of token that Authenticate issues.
     pub auth_token: AuthToken,
-    /// How dear a password's hash is: bcrypt's cost.
+    /// Cost factor for password hashes.
     pub bcrypt_cost: u32,
-    /// TLS towards clients; there, if any listener asks for it.
+    /// Client TLS settings, if any listener uses TLS.
     pub tls: Option<Tls>,
 }

@@ -1,5 +1,5 @@
-//! A YAML (or JSON) document as a tree whose keys know their lines. The parser gives the scalars as they are
-//! written; [`scalar`](super::scalar) reads them as etcd's YAML library does.
+//! A YAML or JSON document as a tree with line numbers. [`scalar`] gives unquoted values the types
+//! that etcd's YAML library gives them.
 
 use std::collections::HashMap;
 
@@ -7,10 +7,9 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, ScanError, Tag};
 
 use super::scalar;
 
-/// Values that a document may have, those counted that aliases repeat.
-const MOST_VALUES: usize = 100_000;
+/// Maximum number of values in a document after aliases are expanded.
+const MAX_VALUES: usize = 100_000;
 
-/// One value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Node {
     Null,
@@ -34,7 +33,7 @@ pub(crate) struct Entry {
 #[derive(Debug, PartialEq)]
 pub(crate) struct Document {
     pub(crate) root: Node,
-    /// The line where more begins behind its end. etcd does not look at that.
+    /// The first line of content after the first document, which etcd ignores.
     pub(crate) more: Option<u64>,
 }
 
@@ -44,7 +43,7 @@ impl Node {
         Document::parse(text).map(|document| document.root)
     }
 
-    /// How many values this is.
+    /// Counts this node and its descendants.
     fn size(&self) -> usize {
         1 + match self {
             Self::List(items) => items.iter().map(Self::size).sum(),
@@ -62,9 +61,9 @@ impl Document {
             bom_inside_document_as_content: true,
         };
         let mut events = Parser::new_from_str_with_options(text, options);
-        let mut tree = Tree::default();
+        let mut tree = TreeBuilder::default();
         for next in events.by_ref() {
-            let (event, span) = next.map_err(|error| in_words(text, &error))?;
+            let (event, span) = next.map_err(|error| describe_error(text, &error))?;
             if event == Event::DocumentEnd {
                 break;
             }
@@ -82,13 +81,13 @@ impl Document {
     }
 }
 
-fn in_words(text: &str, error: &ScanError) -> String {
-    let place = error.marker();
+fn describe_error(text: &str, error: &ScanError) -> String {
+    let position = error.marker();
     if text.starts_with("```") {
-        return "line 1: a ``` of Markdown: remove it, and the one at the end".to_owned();
+        return "line 1: Markdown code fence (```): remove it and the closing one".to_owned();
     }
-    // It looks like any other, and comes with what is copied from web pages.
-    let mut lines = text.lines().enumerate().take(place.line());
+    // Text copied from web pages often has no-break spaces, which look like ordinary ones.
+    let mut lines = text.lines().enumerate().take(position.line());
     let found = lines.find_map(|(at, line)| {
         let (before, _) = line.split_once('\u{a0}')?;
         let is_syntax = before.trim().is_empty() || before.ends_with([':', '-']);
@@ -99,20 +98,20 @@ fn in_words(text: &str, error: &ScanError) -> String {
             "line {line}, column {column}: a no-break space (U+00A0): type an ordinary one"
         );
     }
-    format!("line {}, column {}: {}", place.line(), place.col() + 1, error.info())
+    format!("line {}, column {}: {}", position.line(), position.col() + 1, error.info())
 }
 
-/// A document that is being read.
+/// Builds the tree from parser events.
 #[derive(Default)]
-struct Tree {
+struct TreeBuilder {
     root: Option<Node>,
-    /// The lists and maps that have begun, the innermost last.
-    open: Vec<Open>,
+    /// Unclosed lists and maps, innermost last.
+    open: Vec<Container>,
     anchors: HashMap<usize, Node>,
     size: usize,
 }
 
-struct Open {
+struct Container {
     anchor: usize,
     content: Content,
 }
@@ -129,7 +128,7 @@ struct Key {
     merges: bool,
 }
 
-impl Tree {
+impl TreeBuilder {
     fn take(&mut self, event: Event<'_>, line: u64) -> Result<(), String> {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
@@ -146,7 +145,7 @@ impl Tree {
             }
             Event::Alias(anchor) => {
                 let node = self.anchors.get(&anchor).cloned();
-                let node = node.ok_or("an alias of a value that it is part of")?;
+                let node = node.ok_or("recursive alias")?;
                 if let Some(key) = self.awaited_key() {
                     let name = scalar::to_text(&node)?;
                     *key = Some(Key { name, line, merges: false });
@@ -161,10 +160,10 @@ impl Tree {
         }
     }
 
-    /// Where the next key goes, if one is next.
+    /// Returns the empty key slot if the innermost map expects a key.
     fn awaited_key(&mut self) -> Option<&mut Option<Key>> {
         match self.open.last_mut() {
-            Some(Open { content: Content::Map(_, key @ None), .. }) => Some(key),
+            Some(Container { content: Content::Map(_, key @ None), .. }) => Some(key),
             _ => None,
         }
     }
@@ -173,12 +172,12 @@ impl Tree {
         if self.awaited_key().is_some() {
             return Err("a key must be a single value".to_owned());
         }
-        self.open.push(Open { anchor, content });
+        self.open.push(Container { anchor, content });
         Ok(())
     }
 
     fn end(&mut self) -> Result<(), String> {
-        let Some(Open { anchor, content }) = self.open.pop() else { return Ok(()) };
+        let Some(Container { anchor, content }) = self.open.pop() else { return Ok(()) };
         let node = match content {
             Content::List(items) => Node::List(items),
             Content::Map(entries, _) => Node::Map(entries),
@@ -189,11 +188,11 @@ impl Tree {
         self.put(node)
     }
 
-    /// Puts a value where it belongs: below its key, into its list, or at the top.
+    /// Adds a value to the innermost list or map, or makes it the root.
     fn put(&mut self, node: Node) -> Result<(), String> {
         self.size += node.size();
-        if self.size > MOST_VALUES {
-            return Err(format!("more than {MOST_VALUES} values"));
+        if self.size > MAX_VALUES {
+            return Err(format!("more than {MAX_VALUES} values"));
         }
         match self.open.last_mut().map(|open| &mut open.content) {
             None => self.root = Some(node),
@@ -210,7 +209,7 @@ impl Tree {
     }
 }
 
-/// Of several maps the first has the last word.
+/// Applies a `<<` merge. Earlier maps take precedence.
 fn merge(entries: &mut Vec<Entry>, node: Node) -> Result<(), String> {
     let maps = match node {
         Node::List(items) => items,
@@ -248,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_know_their_lines_in_yaml_and_json() {
+    fn keys_have_line_numbers_in_yaml_and_json() {
         let yaml = "# first\na: 1\nb:\n  c: 'x'\n  d: [true, null]\na: -2\n";
         let inner = vec![
             entry("c", 4, text("x")),
@@ -265,20 +264,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_yaml_is_refused_with_its_place() {
+    fn syntax_errors_name_the_line() {
         for wrong in ["a: 1\nb: [1\n", "a: 1\n\tb: 2\n", "a: 1\n? [b]\n: c\n", "a: 1\nb: *c\n"] {
             let error = Node::parse(wrong).unwrap_err();
             assert!(error.starts_with("line "), "{error}");
         }
         let fenced = Node::parse("```yaml\na: 1\n```\n").unwrap_err();
-        assert!(fenced.starts_with("line 1: a ``` of Markdown"), "{fenced}");
+        assert!(fenced.starts_with("line 1: Markdown code fence"), "{fenced}");
         for nothing in ["", "\n", "# only a remark\n", "---\n", "~"] {
             assert_eq!(Node::parse(nothing), Ok(Node::Null), "{nothing:?}");
         }
     }
 
     #[test]
-    fn what_stands_behind_the_first_document_is_told() {
+    fn reports_content_after_the_first_document() {
         for (yaml, more) in [
             ("a: 1\n", None),
             ("---\na: 1\n---\n", None),

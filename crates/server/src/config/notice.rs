@@ -1,14 +1,13 @@
-//! What is said once in the log about a setting: accepted without meaning, read from elsewhere,
-//! not recommended.
+//! Messages about settings, collected during parsing and logged once the logger is installed.
 
-/// One line for the log. Values are left out: some are secrets.
+/// A log line about one setting. It omits the value, which may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// Whether it deserves attention.
+    /// Log at `warn` instead of `info`.
     pub is_warning: bool,
     /// The flag, variable or key it is about.
     pub about: String,
-    /// What there is to know.
+    /// The message.
     pub text: String,
 }
 
@@ -21,7 +20,7 @@ impl Notice {
         Self { is_warning: true, about: about.to_owned(), text: text.to_owned() }
     }
 
-    /// Says it.
+    /// Writes the notice to the log.
     pub fn log(&self) {
         if self.is_warning {
             tracing::warn!(setting = self.about, "{}", self.text);

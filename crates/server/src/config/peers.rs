@@ -1,5 +1,4 @@
-//! Settings of members that share a journal: where they listen, and the flags of peer TLS, with
-//! etcd's rules. No file is opened here.
+//! Validates the peer TLS flags by etcd's rules. The files are read later.
 
 use std::path::Path;
 
@@ -15,16 +14,16 @@ pub(crate) fn resolve(
     data_dir: &Path,
     notices: &mut Vec<Notice>,
 ) -> Result<Option<Tls>, String> {
-    let listened = flags.urls("listen-peer-urls");
+    let listen_urls = flags.urls("listen-peer-urls");
     let [cert, key] = ["peer-cert-file", "peer-key-file"].map(|name| flags.path(name));
     let given = cert.is_some() || key.is_some();
     let auto = flags.switch("peer-auto-tls");
     if auto && given {
         notices.push(Notice::warning("peer-auto-tls", "ignoring peer auto TLS since certs given"));
     }
-    warn_of_plaintext(flags, given || auto, &listened, notices);
+    warn_if_plaintext(flags, given || auto, &listen_urls, notices);
     if !given && !auto {
-        let secure = listened.iter().find(|url| url.scheme().is_secure());
+        let secure = listen_urls.iter().find(|url| url.scheme().is_secure());
         return secure.map_or(Ok(None), |url| {
             Err(format!(
                 "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url {url} \
@@ -40,8 +39,8 @@ pub(crate) fn resolve(
             return Err(format!(
                 "KeyFile and CertFile must both be present[key: {}, cert: {}]: set both of \
                  --peer-cert-file and --peer-key-file",
-                tls::shown(key.as_deref()),
-                tls::shown(cert.as_deref())
+                tls::display_path(key.as_deref()),
+                tls::display_path(cert.as_deref())
             ));
         }
     };
@@ -52,24 +51,29 @@ pub(crate) fn resolve(
         side: Side::Peers { any_address },
         cert_file,
         key_file,
-        self_signed: (!given).then(|| SelfSigned { hosts: tls::hosts(listened.iter()), years }),
+        self_signed: (!given).then(|| SelfSigned { hosts: tls::hosts(listen_urls.iter()), years }),
         calling: tls::calling(flags, "peer-")?,
         trusted_ca_file: flags.path("peer-trusted-ca-file"),
         client_cert_auth: flags.switch("peer-client-cert-auth"),
         client_crl_file: flags.path("peer-crl-file"),
         allowed: tls::allowed(flags, "peer-cert-allowed-cn", "peer-cert-allowed-hostname")?,
-        cipher_suites: tls::suites_of(flags, versions, notices)?,
+        cipher_suites: tls::cipher_suites(flags, versions, notices)?,
         versions,
     };
-    warn_of_gaps(&tls, &listened, notices);
+    warn_if_unauthenticated(&tls, &listen_urls, notices);
     Ok(Some(tls))
 }
 
-/// etcd's warnings.
-fn warn_of_plaintext(flags: &Flags, certain: bool, listened: &[Url], notices: &mut Vec<Notice>) {
-    for url in listened.iter().filter(|url| !url.scheme().is_secure()) {
+/// Gives etcd's warnings for plaintext peer URLs combined with TLS flags.
+fn warn_if_plaintext(
+    flags: &Flags,
+    has_certificate: bool,
+    listen_urls: &[Url],
+    notices: &mut Vec<Notice>,
+) {
+    for url in listen_urls.iter().filter(|url| !url.scheme().is_secure()) {
         let mut warn = |text: &str| notices.push(Notice::warning(url.as_str(), text));
-        if certain {
+        if has_certificate {
             warn(
                 "scheme is HTTP while key and cert files are present; ignoring key and cert files",
             );
@@ -84,11 +88,11 @@ fn warn_of_plaintext(flags: &Flags, certain: bool, listened: &[Url], notices: &m
 }
 
 /// Without a check of certificates any program that reaches the peer port can write anything.
-fn warn_of_gaps(tls: &Tls, listened: &[Url], notices: &mut Vec<Notice>) {
-    if listened.iter().any(|url| url.scheme().is_secure()) && !tls.demands_certificate() {
+fn warn_if_unauthenticated(tls: &Tls, listen_urls: &[Url], notices: &mut Vec<Notice>) {
+    if listen_urls.iter().any(|url| url.scheme().is_secure()) && !tls.demands_certificate() {
         notices.push(Notice::warning(
             "peer-client-cert-auth",
-            "without it and --peer-trusted-ca-file, whoever reaches the peer port is taken for a replica",
+            "without it or --peer-trusted-ca-file, any client of the peer port is trusted as a member",
         ));
     }
 }

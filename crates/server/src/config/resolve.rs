@@ -1,5 +1,5 @@
-//! `Flags` → [`Config`]: the rules that bind flags to one another, in etcd's order and etcd's words
-//! where etcd has the rule too. Every refusal says what to do.
+//! Checks the rules between flags and builds the [`Config`]. Rules that etcd also has are checked
+//! in etcd's order and reported with etcd's messages.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use super::compaction::AutoCompaction;
 use super::flags::Flags;
 use super::journal::JournalPlace;
 use super::log::LogSettings;
-use super::members::Member;
+use super::members::Bootstrap;
 use super::notice::Notice;
-use super::table::{self, Meaning};
+use super::table::{self, Effect};
 use super::tls::{self, Tls};
 use super::tracing::Tracing;
 use super::url::Url;
@@ -27,34 +27,33 @@ const RECOMMENDED_REQUEST: u64 = 10 << 20;
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 const DEFAULT_PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 const MAX_ELECTION_MS: u64 = 50_000;
-const DEFAULT_DIGEST_EVERY: Duration = Duration::from_secs(60);
+const DEFAULT_DIGEST_INTERVAL: Duration = Duration::from_secs(60);
 /// Each comparison reads the whole state of every member.
-const SHORTEST_DIGEST_EVERY: Duration = Duration::from_secs(1);
+const MIN_DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 /// The default of grpc-go, which applies where etcd sets none.
 const UNSET_MIN_TIME: Duration = Duration::from_secs(300);
 
-const NO_FSYNC: &str = "NOTHING IS SYNCED: when this machine loses its power or its system \
-                        crashes, acknowledged writes are lost and the data directory may be \
-                        unusable; for tests alone";
+const NO_FSYNC: &str = "fsync is disabled: a power loss or system crash loses acknowledged writes and may corrupt the \
+ data directory; use this only for tests";
 
-/// Where the server listens: for clients, for HTTP clients, for metrics.
+/// Client, HTTP-only and metrics listeners.
 type Listeners = [Vec<Listen>; 3];
 
-/// Resolves all settings. `from_file` tells whether they were read from a file, where etcd keeps
-/// the default of `--advertise-client-urls` even if the listening URLs are set.
+/// Validates all settings. With `from_file`, as in etcd, `--advertise-client-urls` keeps its
+/// default even if the listen URLs are set.
 pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Notice>), String> {
     let mut notices = Vec::new();
     let log = LogSettings::resolve(flags, &mut notices)?;
     let (listeners, tls) = listeners(flags, from_file, &mut notices)?;
-    let shortest_lease = shortest_lease(flags)?;
+    let min_lease_ttl = min_lease_ttl(flags)?;
     let journal = JournalPlace::parse(&flags.text("journal"))?;
-    let member = Member::resolve(flags, &flags.text("name"), journal.is_shared())?;
+    let member = Bootstrap::resolve(flags, &flags.text("name"), journal.is_shared())?;
     check_advertised(flags, from_file)?;
     gates::check(&flags.gates("feature-gates"))?;
-    check_the_rest(flags)?;
+    check_etcd_only_rules(flags)?;
     let auth = (auth::token(flags, &mut notices)?, auth::bcrypt_cost(flags, &mut notices));
-    recommend(flags, &mut notices);
-    accepted(flags, journal.is_shared(), &mut notices);
+    warn_about_risks(flags, &mut notices);
+    note_ignored_flags(flags, journal.is_shared(), &mut notices);
     let peer_tls = match journal {
         JournalPlace::File => None,
         _ => peers::resolve(flags, from_file, &data_dir(flags), &mut notices)?,
@@ -63,18 +62,17 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         tls,
         peer_tls,
         journal,
-        ..build(flags, log, listeners, shortest_lease, member, auth)?
+        ..build(flags, log, listeners, min_lease_ttl, member, auth)?
     };
     Ok((config, notices))
 }
 
-/// Puts together what has been checked.
 fn build(
     flags: &Flags,
     log: LogSettings,
     [client, http, metrics]: Listeners,
     min_lease_ttl_seconds: i64,
-    member: Member,
+    member: Bootstrap,
     (auth_token, bcrypt_cost): (AuthToken, u32),
 ) -> Result<Config, String> {
     Ok(Config {
@@ -86,12 +84,12 @@ fn build(
         advertise_client_urls: flags.urls("advertise-client-urls"),
         journal: JournalPlace::File,
         archive: ArchivePlace::parse(&flags.text("archive"))?,
-        listen_peer_urls: bind(flags.urls("listen-peer-urls"))?,
+        listen_peer_urls: listen_addresses(flags.urls("listen-peer-urls"))?,
         peer_tls: None,
         initial_advertise_peer_urls: member.peer_urls,
         initial_cluster_state: member.state,
         identity: member.identity,
-        founders: member.founders,
+        initial_members: member.initial_members,
         initial_cluster_token: member.token,
         digest_every: digest_every(flags),
         level: level(flags)?,
@@ -112,7 +110,7 @@ fn build(
         host_whitelist: flags.list("host-whitelist"),
         cors: flags.list("cors"),
         enable_grpc_gateway: flags.switch("enable-grpc-gateway"),
-        // As in etcd, the level alone is enough.
+        // As in etcd, debug logging also enables pprof.
         enable_pprof: flags.switch("enable-pprof") || flags.text("log-level") == "debug",
         tracing: Tracing::resolve(flags)?,
         memory_mlock: flags.switch("memory-mlock"),
@@ -130,7 +128,7 @@ fn build(
     })
 }
 
-/// All addresses to listen on, and the TLS settings of those that have it.
+/// Resolves the client-facing listeners and their TLS settings.
 fn listeners(
     flags: &Flags,
     from_file: bool,
@@ -140,15 +138,16 @@ fn listeners(
         .map(|name| flags.urls(name));
     let tls = tls::resolve(flags, from_file, &urls, &data_dir(flags), notices)?;
     let [client, http, metrics] = urls;
-    Ok(([bind(client)?, bind(http)?, bind(metrics)?], tls))
+    Ok(([listen_addresses(client)?, listen_addresses(http)?, listen_addresses(metrics)?], tls))
 }
 
 fn data_dir(flags: &Flags) -> PathBuf {
     flags.path("data-dir").unwrap_or_else(|| format!("{}.etcd", flags.text("name")).into())
 }
 
-/// Seconds of the shortest lease, from etcd's two clocks once they agree with each other.
-fn shortest_lease(flags: &Flags) -> Result<i64, String> {
+/// Validates the heartbeat interval and election timeout, and derives the minimum lease TTL in
+/// seconds.
+fn min_lease_ttl(flags: &Flags) -> Result<i64, String> {
     let (tick, election) = (flags.uint("heartbeat-interval"), flags.uint("election-timeout"));
     if tick == 0 {
         return Err("--heartbeat-interval must be >0 (set to 0ms)".to_owned());
@@ -192,9 +191,9 @@ fn check_advertised(flags: &Flags, from_file: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// Rules of etcd over flags that mean nothing here: what etcd would not start with, neither do we.
-fn check_the_rest(flags: &Flags) -> Result<(), String> {
-    let hash_check = flags.span("compact-hash-check-time");
+/// Rejects values that Meridian could tolerate but etcd does not start with.
+fn check_etcd_only_rules(flags: &Flags) -> Result<(), String> {
+    let hash_check = flags.duration("compact-hash-check-time");
     if hash_check.0 <= 0 {
         return Err(format!("--compact-hash-check-time must be >0 (set to {hash_check})"));
     }
@@ -206,12 +205,12 @@ fn check_the_rest(flags: &Flags) -> Result<(), String> {
     Ok(())
 }
 
-fn bind(urls: Vec<Url>) -> Result<Vec<Listen>, String> {
+fn listen_addresses(urls: Vec<Url>) -> Result<Vec<Listen>, String> {
     let mut listens: Vec<Listen> = Vec::new();
     for url in urls {
         let address = url.listen_address()?;
-        // `localhost` and `127.0.0.1` bind the same; twice would fail at start. With and without
-        // TLS on one address is another matter: both are served there.
+        // `localhost` and `127.0.0.1` are one address, and binding it twice would fail. An address
+        // listed with and without TLS keeps both entries and serves both.
         let secure = url.scheme().is_secure();
         let same = |l: &Listen| l.address == address && l.url.scheme().is_secure() == secure;
         if !listens.iter().any(same) {
@@ -236,24 +235,25 @@ fn streams(flags: &Flags) -> u32 {
 }
 
 fn progress_interval(flags: &Flags) -> Duration {
-    let asked = flags.positive("watch-progress-notify-interval");
-    asked.map_or(DEFAULT_PROGRESS_INTERVAL, |interval| interval.max(MIN_PROGRESS_INTERVAL))
+    let configured = flags.positive("watch-progress-notify-interval");
+    configured.map_or(DEFAULT_PROGRESS_INTERVAL, |interval| interval.max(MIN_PROGRESS_INTERVAL))
 }
 
 fn digest_every(flags: &Flags) -> Duration {
-    let asked = flags.positive("corrupt-check-time").or(flags.positive("compact-hash-check-time"));
-    asked.map_or(DEFAULT_DIGEST_EVERY, |every| every.max(SHORTEST_DIGEST_EVERY))
+    let configured =
+        flags.positive("corrupt-check-time").or(flags.positive("compact-hash-check-time"));
+    configured.map_or(DEFAULT_DIGEST_INTERVAL, |every| every.max(MIN_DIGEST_INTERVAL))
 }
 
-/// What this program can apply, or less if it is to be held there.
+/// Returns the newest supported feature level, capped by `--hold-level`.
 fn level(flags: &Flags) -> Result<Level, String> {
     let (held, newest) = (flags.uint("hold-level"), Level::NEWEST);
     match u32::try_from(held).map(Level) {
         Ok(Level(0)) => Ok(newest),
         Ok(level) if level <= newest => Ok(level),
         _ => Err(format!(
-            "--hold-level {held} is no level of this program, which knows {} to {newest}: to hold the \
-             cluster below what a newer program brings, give it to that one",
+            "--hold-level {held} is not supported: this version knows {} to {newest}; set a \
+             higher level only on a version that has it",
             Level::FIRST
         )),
     }
@@ -270,8 +270,8 @@ fn keepalive(flags: &Flags) -> Option<KeepAlive> {
     Some(KeepAlive { interval, timeout })
 }
 
-/// What etcd too advises against.
-fn recommend(flags: &Flags, notices: &mut Vec<Notice>) {
+/// Warns about valid but risky values.
+fn warn_about_risks(flags: &Flags, notices: &mut Vec<Notice>) {
     let mut warn = |about: &str, text: &str| notices.push(Notice::warning(about, text));
     if flags.path("data-dir").is_none() {
         warn("data-dir", "'data-dir' was empty; using default");
@@ -279,7 +279,7 @@ fn recommend(flags: &Flags, notices: &mut Vec<Notice>) {
     if flags.int("quota-backend-bytes") > RECOMMENDED_QUOTA {
         warn(
             "quota-backend-bytes",
-            "more than etcd recommends (8 GiB); memory is what it takes here",
+            "exceeds etcd's recommended maximum (8 GiB); Meridian keeps all data in memory",
         );
     }
     if flags.uint("max-request-bytes") > RECOMMENDED_REQUEST {
@@ -287,7 +287,7 @@ fn recommend(flags: &Flags, notices: &mut Vec<Notice>) {
     }
     let progress = flags.positive("watch-progress-notify-interval");
     if progress.is_some_and(|interval| interval < MIN_PROGRESS_INTERVAL) {
-        warn("watch-progress-notify-interval", "raised to 100ms, the shortest there is");
+        warn("watch-progress-notify-interval", "raised to the minimum of 100ms");
     }
     if !["basic", "extensive"].contains(&flags.text("metrics").as_str()) {
         warn("metrics", "neither basic nor extensive: read as basic");
@@ -297,32 +297,25 @@ fn recommend(flags: &Flags, notices: &mut Vec<Notice>) {
     }
 }
 
-/// One line for each flag that was set and does nothing.
-fn accepted(flags: &Flags, shared: bool, notices: &mut Vec<Notice>) {
-    for name in flags.given().filter(|name| !speaks_for_itself(flags, name)) {
-        notices.extend(match table::of_key(name).map(|flag| flag.meaning) {
-            Some(Meaning::Nothing(why)) => {
-                Some(Notice::info(name, &format!("accepted, without meaning here: {why}")))
+/// Adds a notice for each flag that is set but has no effect.
+fn note_ignored_flags(flags: &Flags, shared: bool, notices: &mut Vec<Notice>) {
+    // Each feature gate gets its own notice below.
+    let has_gates = |name: &str| !flags.gates(name).is_empty();
+    for name in flags.given().filter(|name| !has_gates(name)) {
+        notices.extend(match table::find_key(name).map(|flag| flag.effect) {
+            Some(Effect::Ignored(why)) => {
+                Some(Notice::info(name, &format!("flag has no effect: {why}")))
             }
-            Some(Meaning::Shared(_)) if !shared => Some(Notice::info(
-                name,
-                "accepted, without meaning here: the embedded journal has one member",
-            )),
-            Some(Meaning::Used(_) | Meaning::Shared(_) | Meaning::Refused(_)) | None => None,
+            Some(Effect::Shared(_)) if !shared => {
+                Some(Notice::info(name, "flag has no effect: a file journal has one member"))
+            }
+            Some(Effect::Used(_) | Effect::Shared(_) | Effect::Refused(_)) | None => None,
         });
     }
     for gate in gates::GATES {
         if flags.gates("feature-gates").contains_key(gate.name) {
-            let text = format!("accepted, without meaning here: {}", gate.here);
+            let text = format!("flag has no effect: {}", gate.reason);
             notices.push(Notice::info(&format!("feature-gates {}", gate.name), &text));
         }
-    }
-}
-
-/// Whether a value needs no line: it asks for what happens anyway, or has lines of its own.
-fn speaks_for_itself(flags: &Flags, name: &str) -> bool {
-    match name {
-        "feature-gates" => !flags.gates(name).is_empty(),
-        _ => false,
     }
 }

@@ -1,5 +1,5 @@
-//! `--enable-log-rotation` and `--log-rotation-config-json`, as the library that etcd uses reads
-//! them. What rotates is `observe::rotation`.
+//! Parses the log rotation flags for `observe::rotation`. The JSON keys are those of lumberjack,
+//! the library that etcd uses.
 
 use std::time::Duration;
 
@@ -11,16 +11,16 @@ const MIB: u64 = 1 << 20;
 const DEFAULT_MIB: u64 = 100;
 const DAY: u64 = 24 * 3600;
 
-/// When a log file is put aside, and what becomes of those that were.
+/// The rotation and retention policy of a log file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rotation {
-    /// A file does not grow over this.
+    /// The file is rotated before it exceeds this size.
     pub max_bytes: u64,
-    /// Older ones are removed.
+    /// Older rotated files are removed.
     pub max_age: Option<Duration>,
-    /// Of more than this, the oldest are removed.
+    /// The number of rotated files to keep.
     pub max_backups: Option<usize>,
-    /// They are kept compressed.
+    /// Compress rotated files with gzip.
     pub compress: bool,
 }
 
@@ -32,7 +32,7 @@ impl Default for Rotation {
 }
 
 impl Rotation {
-    /// What is asked for, if anything is; `outputs` are the names of `--log-outputs`.
+    /// Returns `None` if rotation is off. `outputs` is the value of `--log-outputs`.
     pub(crate) fn resolve(
         flags: &Flags,
         outputs: &[String],
@@ -55,7 +55,7 @@ impl Rotation {
         let malformed = |why: &str| Err(format!("improperly formatted log rotation config: {why}"));
         let entries = match Node::parse(text) {
             Ok(Node::Map(entries)) if text.trim_start().starts_with('{') => entries,
-            Ok(Node::Null) => return malformed("unexpected end of JSON input"),
+            Ok(Node::Null) => return malformed("the value is empty"),
             Ok(_) => return Err("invalid log rotation config: not a JSON object".to_owned()),
             Err(why) => return malformed(&why),
         };
@@ -70,7 +70,7 @@ impl Rotation {
                 Node::Bool(on) => Ok(*on),
                 _ => Err(of("is neither true nor false")),
             };
-            // Zero is the default of each; so is, as in etcd, what is less.
+            // As in etcd, zero or less selects the default.
             let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
             match entry.key.to_ascii_lowercase().as_str() {
                 _ if entry.value == Node::Null => {}
@@ -83,12 +83,12 @@ impl Rotation {
                     rotation.max_age = days.map(|n| Duration::from_secs(n.saturating_mul(DAY)));
                 }
                 "maxbackups" => {
-                    let most = positive(number()?);
-                    rotation.max_backups = most.map(|n| usize::try_from(n).unwrap_or(usize::MAX));
+                    let max = positive(number()?);
+                    rotation.max_backups = max.map(|n| usize::try_from(n).unwrap_or(usize::MAX));
                 }
                 "compress" => rotation.compress = switch()?,
                 "localtime" if switch()? => {
-                    let text = "localtime: the names of old files are in UTC, as are the lines";
+                    let text = "localtime has no effect: file names and log lines use UTC";
                     notices.push(Notice::info("log-rotation-config-json", text));
                 }
                 _ => {}

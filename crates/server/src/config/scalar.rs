@@ -1,10 +1,11 @@
-//! Unquoted YAML values as etcd's library reads them (YAML 1.1 with exceptions), and what becomes of a number
-//! where etcd wants text: a cluster's token that looks like a number names the same cluster here.
+//! Types of unquoted YAML values as etcd's library resolves them (mostly YAML 1.1), and their
+//! conversion to strings. A cluster token that looks like a number must give the same ids as in
+//! etcd.
 
 use super::node::Node;
 use super::value;
 
-/// Reads a value that stands without quotes.
+/// Resolves an unquoted value.
 pub(super) fn resolve(text: &str) -> Node {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Node::Null,
@@ -40,20 +41,20 @@ fn float(text: &str) -> Option<Node> {
     number.map(Node::Float)
 }
 
-/// A value as text, where etcd wants text.
+/// Converts a scalar for a string setting.
 pub(super) fn to_text(node: &Node) -> Result<String, String> {
     Ok(match node {
         Node::Null => String::new(),
         Node::Bool(on) => on.to_string(),
         Node::Int(number) => number.to_string(),
-        Node::Float(number) => short(*number),
+        Node::Float(number) => format_float(*number),
         Node::Text(text) => text.clone(),
         Node::List(_) | Node::Map(_) => return Err("expected a single value".to_owned()),
     })
 }
 
 /// Go's `strconv.FormatFloat(number, 'g', -1, 32)`, by which etcd's library writes numbers as text.
-fn short(number: f64) -> String {
+fn format_float(number: f64) -> String {
     let number = number as f32;
     if number.is_nan() {
         return "NaN".to_owned();
@@ -75,7 +76,7 @@ fn short(number: f64) -> String {
 mod tests {
     use super::{resolve, to_text};
 
-    /// Each as sigs.k8s.io/yaml 1.6.0 makes text of it, which etcd 3.7.1 has.
+    /// The expected strings come from sigs.k8s.io/yaml 1.6.0, which etcd 3.7.1 uses.
     #[test]
     fn unquoted_values_become_the_text_that_etcd_reads() {
         for (written, text) in [

@@ -1,4 +1,4 @@
-//! The settings as a whole: arguments, environment and file in, an [`Invocation`] out.
+//! Tests from arguments, environment and configuration file to the resulting [`Invocation`].
 
 use std::collections::{BTreeSet, HashMap};
 use std::ffi::OsString;
@@ -7,17 +7,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::aliases;
-use super::table::{self, Meaning};
+use super::table::{self, Effect};
 use super::{
-    AuthToken, AutoCompaction, ByteSize, Config, InitialClusterState, Invocation, KeepAlive,
-    ListenAddress, LogFormat, LogLevel, LogOutput, Notice, from_process,
+    AuthToken, AutoCompaction, ByteSize, Config, InitialClusterState, KeepAlive, ListenAddress,
+    LogFormat, LogLevel, LogOutput, Notice,
 };
+use crate::cli::{Invocation, from_process};
 
 mod deployments;
 mod environment;
 mod files;
 mod names;
-mod observed;
+mod observability;
 mod reference;
 mod shared;
 mod tls;
@@ -64,7 +65,7 @@ fn about(notices: &[Notice]) -> Vec<&str> {
 }
 
 #[test]
-fn the_defaults_are_etcd_s() {
+fn defaults_match_etcd() {
     let (config, notices) = served(run(&[], &[], None));
     assert_eq!(about(&notices), ["data-dir"]);
     assert_eq!((config.name.as_str(), config.data_dir), ("default", PathBuf::from("default.etcd")));
@@ -95,7 +96,7 @@ fn the_defaults_are_etcd_s() {
 }
 
 #[test]
-fn a_cost_that_bcrypt_does_not_have_gives_way_with_a_warning() {
+fn invalid_bcrypt_cost_falls_back_with_a_warning() {
     for (given, cost, warned) in
         [("3", 10, true), ("4", 4, false), ("31", 31, false), ("32", 10, true), ("0", 10, true)]
     {
@@ -106,7 +107,7 @@ fn a_cost_that_bcrypt_does_not_have_gives_way_with_a_warning() {
 }
 
 #[test]
-fn a_simple_token_s_life_is_given_in_seconds_and_zero_is_the_default() {
+fn token_ttl_is_in_seconds_and_zero_is_the_default() {
     for (given, seconds) in [("7", 7), ("0", 300)] {
         let (config, _) = served(run(&["--auth-token-ttl", given], &[], None));
         assert_eq!(config.auth_token, AuthToken::Simple { ttl: Duration::from_secs(seconds) });
@@ -128,18 +129,18 @@ fn arguments_follow_the_syntax_of_go() {
         (
             &["--heartbeat-interval=abc"],
             2,
-            "invalid value \"abc\" for flag -heartbeat-interval: parse error",
+            "invalid value \"abc\" for flag -heartbeat-interval: expected a non-negative",
         ),
         (&["--name"], 2, "flag needs an argument: -name"),
         (
             &["--enable-pprof=maybe"],
             2,
-            "invalid boolean value \"maybe\" for -enable-pprof: parse error",
+            "invalid boolean value \"maybe\" for -enable-pprof: expected true or false",
         ),
         (
             &["--watch-progress-notify-interval=5"],
             2,
-            "invalid value \"5\" for flag -watch-progress-notify-interval: parse error",
+            "invalid value \"5\" for flag -watch-progress-notify-interval: missing unit",
         ),
         (
             &["--feature-gates=Nope=true"],
@@ -171,14 +172,14 @@ fn arguments_follow_the_syntax_of_go() {
         (&["gateway", "start"], 1, "'etcd gateway' is not part of Meridian"),
         (&["grpc-proxy"], 1, "'etcd grpc-proxy' is not part of Meridian"),
     ] {
-        let (exit_code, told) = refused(args);
+        let (exit_code, actual) = refused(args);
         assert_eq!(exit_code, code, "{args:?}");
-        assert!(told.starts_with(message), "{told}");
+        assert!(actual.starts_with(message), "{actual}");
     }
 }
 
 #[test]
-fn an_unknown_flag_is_told_its_nearest_neighbour() {
+fn unknown_flag_gets_a_suggestion() {
     for (typed, meant) in [
         ("--data_dir=x", "data-dir"),
         ("--listen-client-url=x", "listen-client-urls"),
@@ -190,7 +191,7 @@ fn an_unknown_flag_is_told_its_nearest_neighbour() {
 }
 
 #[test]
-fn help_and_version_are_printed_in_etcd_s_layout() {
+fn help_and_version_use_the_etcd_layout() {
     for args in [&["-h"][..], &["--help"], &["--name=x", "-help"]] {
         let Invocation::Print(text) = run(args, &[], None) else { panic!("not printed") };
         for flag in table::all() {
@@ -227,7 +228,7 @@ fn addresses_are_resolved_and_each_bound_once() {
 }
 
 #[test]
-fn limits_and_clocks_are_read_as_etcd_reads_them() {
+fn limits_and_timeouts_match_etcd() {
     let quota = |text: &str| config(&["--quota-backend-bytes", text]).quota_backend_bytes;
     assert_eq!(quota("0"), Some(ByteSize(2 << 30)));
     assert_eq!(quota("-1"), None);
@@ -247,63 +248,63 @@ fn limits_and_clocks_are_read_as_etcd_reads_them() {
     assert_eq!(config(&["--max-concurrent-streams=0"]).max_concurrent_streams, u32::MAX);
 }
 
-/// What is said of one argument beside the data directory's default.
+/// Returns the notices that one argument causes.
 #[track_caller]
-fn told_of(arg: &str) -> Vec<Notice> {
+fn notices_for(arg: &str) -> Vec<Notice> {
     served(run(&["--data-dir=d", arg], &[], None)).1
 }
 
 #[test]
-fn a_flag_that_does_nothing_is_told_once_with_what_it_comes_to() {
+fn ignored_flag_gives_one_notice_with_the_reason() {
     for (arg, text) in [
         ("--pre-vote", "there is no Raft to tune"),
-        ("--socket-reuse-address=false", "addresses are always reused"),
-        ("--feature-gates=", "none changes what Meridian does"),
+        ("--socket-reuse-address=false", "SO_REUSEADDR is always set"),
+        ("--feature-gates=", "changes Meridian's behavior"),
         ("--feature-gates=AllBeta=true", "none of which changes anything here"),
     ] {
-        let notices = told_of(arg);
+        let notices = notices_for(arg);
         assert_eq!(notices.len(), 1, "{arg}: {notices:?}");
         assert!(!notices[0].is_warning && notices[0].text.contains(text), "{notices:?}");
     }
     for plain in ["--host-whitelist=b,a", "--cors=http://a:1", "--metrics=extensive"] {
-        assert_eq!(told_of(plain), [], "{plain}");
+        assert_eq!(notices_for(plain), [], "{plain}");
     }
     let names = config(&["--host-whitelist=b,a", "--cors=http://a:1"]);
     assert_eq!(
         (names.host_whitelist, names.cors),
         (vec!["a".into(), "b".into()], vec!["http://a:1".into()])
     );
-    let anybody = config(&[]);
-    assert_eq!((anybody.host_whitelist, anybody.cors), (vec!["*".into()], vec!["*".into()]));
-    let asked = |args: &[&str]| served(run(args, &[], None)).0;
-    let extensive = asked(&["--metrics=extensive", "--warning-apply-duration=-1s"]);
+    let defaults = config(&[]);
+    assert_eq!((defaults.host_whitelist, defaults.cors), (vec!["*".into()], vec!["*".into()]));
+    let parse = |args: &[&str]| served(run(args, &[], None)).0;
+    let extensive = parse(&["--metrics=extensive", "--warning-apply-duration=-1s"]);
     assert!(extensive.metrics_extensive && extensive.warning_apply_duration.is_zero());
-    let basic = asked(&["--metrics=x", "--warning-unary-request-duration=1s"]);
+    let basic = parse(&["--metrics=x", "--warning-unary-request-duration=1s"]);
     assert!(!basic.metrics_extensive && basic.warning_apply_duration.as_millis() == 100);
     assert_eq!(basic.warning_unary_request_duration.as_secs(), 1);
-    let notices = told_of("--metrics=x");
+    let notices = notices_for("--metrics=x");
     assert_eq!((about(&notices), notices[0].is_warning), (vec!["metrics"], true));
 }
 
 #[test]
-fn a_flag_that_does_nothing_is_still_refused_a_wrong_value() {
+fn invalid_values_exit_with_2_even_for_ignored_flags() {
     for (arg, reason) in [
-        ("--grpc-keepalive-min-time=5", "parse error"),
-        ("--socket-reuse-address=maybe", "parse error"),
-        ("--unsafe-no-fsync=maybe", "parse error"),
+        ("--grpc-keepalive-min-time=5", "missing unit"),
+        ("--socket-reuse-address=maybe", "expected true or false"),
+        ("--unsafe-no-fsync=maybe", "expected true or false"),
         ("--feature-gates=AllBeta", "missing bool value for AllBeta"),
-        ("--warning-apply-duration=x", "parse error"),
-        ("--warning-unary-request-duration=", "parse error"),
+        ("--warning-apply-duration=x", "invalid duration"),
+        ("--warning-unary-request-duration=", "invalid duration"),
         ("--cors=a", "URL scheme must be"),
     ] {
-        let (code, told) = refused(&[arg]);
-        assert_eq!(code, 2, "{told}");
-        assert!(told.starts_with("invalid ") && told.contains(reason), "{told}");
+        let (code, actual) = refused(&[arg]);
+        assert_eq!(code, 2, "{actual}");
+        assert!(actual.starts_with("invalid ") && actual.contains(reason), "{actual}");
     }
 }
 
 #[test]
-fn contradictions_are_refused_with_the_way_out() {
+fn conflicting_flags_exit_with_1() {
     for (args, message) in [
         (
             &["--listen-client-urls=http://127.0.0.1:1"][..],
@@ -332,7 +333,7 @@ fn contradictions_are_refused_with_the_way_out() {
         (&["--auto-compaction-mode=x"], "unknown auto-compaction-mode \"x\""),
         (
             &["--auto-compaction-retention=5x"],
-            "error parsing CompactionRetention: time: unknown unit \"x\"",
+            "invalid --auto-compaction-retention: unknown unit \"x\"",
         ),
         (&["--compact-hash-check-time=0s"], "--compact-hash-check-time must be >0 (set to 0s)"),
         (&["--discovery-fallback=proxy"], "v2 proxy is deprecated"),
@@ -355,7 +356,7 @@ fn contradictions_are_refused_with_the_way_out() {
             "cipher suites cannot be configured when only TLS1.3",
         ),
         (&["--discovery-token=x"], "both --discovery-token and --discovery-endpoints must be set"),
-        (&["--discovery-srv=x"], "discovery finds the members of a new cluster"),
+        (&["--discovery-srv=x"], "discovery is not supported"),
         (
             &["--discovery-srv=x", "--initial-cluster=a=http://b:1"],
             "multiple discovery or bootstrap flags are set",
@@ -367,8 +368,8 @@ fn contradictions_are_refused_with_the_way_out() {
         (&["--journal=file:///d"], "--journal=file stands in --data-dir"),
         (&["--journal="], "--journal= is no journal"),
     ] {
-        let (code, told) = refused(args);
-        assert_eq!(code, 1, "{told}");
-        assert!(told.starts_with(message), "{told}");
+        let (code, actual) = refused(args);
+        assert_eq!(code, 1, "{actual}");
+        assert!(actual.starts_with(message), "{actual}");
     }
 }

@@ -1,5 +1,4 @@
-//! The flags of TLS towards clients: files, accepted clients, versions and suites, with the rules and error texts of etcd. No
-//! file is opened here.
+//! Validates the client TLS flags with etcd's rules and messages. The files are read later.
 
 use std::path::{Path, PathBuf};
 
@@ -11,69 +10,68 @@ use super::suites;
 use super::table::ALLOWED_CN;
 use super::url::Url;
 
-/// Years after which Go's durations, and so etcd's certificates, run over.
-const MOST_YEARS: u64 = 292;
+/// Go's durations, and so etcd's certificate validity, overflow beyond this.
+const MAX_YEARS: u64 = 292;
 
 /// The server's certificate, and which clients are accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
-    /// Towards whom.
+    /// Client or peer traffic.
     pub side: Side,
     /// The chain, leaf first, PEM.
     pub cert_file: PathBuf,
     /// Its key, PEM.
     pub key_file: PathBuf,
-    /// How the two files are made where one of them is missing; `None` does not make them.
+    /// If set, both files are generated when either is missing.
     pub self_signed: Option<SelfSigned>,
-    /// Certificate and key that are shown when this server connects to others, if not those above. Towards clients
-    /// only etcd's JSON gateway does that: nothing of the kind is needed here, but as in etcd they must
-    /// fit each other.
+    /// A separate certificate and key for outgoing connections. On the client side only etcd's JSON
+    /// gateway uses them; Meridian just checks that they match.
     pub calling: Option<(PathBuf, PathBuf)>,
     /// The CAs of clients, PEM. Where it is set, each client must show a certificate.
     pub trusted_ca_file: Option<PathBuf>,
-    /// Whether each client must show a certificate even without that file, then of one of the
-    /// system's CAs. Authorization takes a caller's name from its certificate only if this is set.
+    /// Require client certificates even without `trusted_ca_file`, using the system CAs. The common
+    /// name becomes the user name only if this is set.
     pub client_cert_auth: bool,
-    /// What has been revoked, DER.
+    /// The certificate revocation list, DER.
     pub client_crl_file: Option<PathBuf>,
-    /// Which clients with a valid certificate are accepted.
+    /// Restricts the names in valid client certificates.
     pub allowed: AllowedClients,
-    /// Suites of TLS 1.2; empty is all there are. Those of 1.3 are always on, as in Go.
+    /// TLS 1.2 suites; empty enables all. TLS 1.3 suites are always enabled, as in Go.
     pub cipher_suites: Vec<CipherSuite>,
-    /// Which versions are spoken.
+    /// The enabled protocol versions.
     pub versions: TlsVersions,
 }
 
-/// Who is on the other side.
+/// The kind of traffic that a [`Tls`] protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     /// Clients.
     Clients,
-    /// Other members. This one connects to them too, and compares their certificates with the address that they connect
-    /// from, unless that is switched off.
+    /// Other members, in both directions. An incoming peer's certificate must match its source
+    /// address unless `any_address` is set.
     Peers {
         /// `--peer-skip-client-san-verification`
         any_address: bool,
     },
 }
 
-/// A certificate that the server makes for itself.
+/// Parameters of a generated self-signed certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SelfSigned {
-    /// Names and addresses it is valid for.
+    /// Subject alternative names.
     pub hosts: Vec<String>,
-    /// Years that it is valid for.
+    /// The validity period.
     pub years: u64,
 }
 
-/// Which clients are accepted, by the names in their certificate.
+/// A restriction on the names in client certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllowedClients {
-    /// All.
+    /// No restriction.
     Any,
-    /// Those whose common name is one of these.
+    /// The common name must be one of these.
     CommonNames(Vec<String>),
-    /// Those whose certificate is valid for one of these names or addresses.
+    /// The certificate must be valid for one of these names or addresses.
     Hostnames(Vec<String>),
 }
 
@@ -82,28 +80,28 @@ pub enum AllowedClients {
 pub enum TlsVersions {
     /// 1.2 and 1.3.
     Both,
-    /// 1.2 alone.
+    /// 1.2 only.
     Only12,
-    /// 1.3 alone.
+    /// 1.3 only.
     Only13,
 }
 
 impl Tls {
-    /// Whether each client must show a certificate.
+    /// Returns true if every client must present a certificate.
     #[must_use]
     pub fn demands_certificate(&self) -> bool {
         self.client_cert_auth || self.trusted_ca_file.is_some()
     }
 }
 
-/// Where the server listens: for clients, for HTTP clients, for metrics.
+/// Client, HTTP-only and metrics URLs.
 pub(crate) type Urls = [Vec<Url>; 3];
 
-/// Resolves the flags; `None` where no listener speaks TLS.
+/// Returns `None` if no listener uses TLS.
 pub(crate) fn resolve(
     flags: &Flags,
     from_file: bool,
-    listened: &Urls,
+    listen_urls: &Urls,
     data_dir: &Path,
     notices: &mut Vec<Notice>,
 ) -> Result<Option<Tls>, String> {
@@ -116,8 +114,8 @@ pub(crate) fn resolve(
     if auto && given {
         notices.push(Notice::warning("auto-tls", "ignoring client auto TLS since certs given"));
     }
-    warn_of_plaintext(flags, given || auto, listened, notices);
-    if !asked(listened, given || auto)? {
+    warn_if_plaintext(flags, given || auto, listen_urls, notices);
+    if !uses_tls(listen_urls, given || auto)? {
         return Ok(None);
     }
     let fixtures = data_dir.join("fixtures").join("client");
@@ -128,8 +126,8 @@ pub(crate) fn resolve(
             return Err(format!(
                 "KeyFile and CertFile must both be present[key: {}, cert: {}]: set both of \
                  --cert-file and --key-file",
-                shown(key.as_deref()),
-                shown(cert.as_deref())
+                display_path(key.as_deref()),
+                display_path(cert.as_deref())
             ));
         }
     };
@@ -137,26 +135,28 @@ pub(crate) fn resolve(
         side: Side::Clients,
         cert_file,
         key_file,
-        self_signed: (!given)
-            .then(|| SelfSigned { hosts: hosts(listened[0].iter().chain(&listened[1])), years }),
+        self_signed: (!given).then(|| SelfSigned {
+            hosts: hosts(listen_urls[0].iter().chain(&listen_urls[1])),
+            years,
+        }),
         calling: calling(flags, "")?,
         trusted_ca_file: flags.path("trusted-ca-file"),
         client_cert_auth: flags.switch("client-cert-auth"),
         client_crl_file: flags.path("client-crl-file"),
         allowed: allowed(flags, ALLOWED_CN, "client-cert-allowed-hostname")?,
-        cipher_suites: suites_of(flags, versions, notices)?,
+        cipher_suites: cipher_suites(flags, versions, notices)?,
         versions,
     };
-    warn_of_gaps(&tls, notices);
+    warn_if_unauthenticated(&tls, notices);
     Ok(Some(tls))
 }
 
-/// A path for a message; nothing, if there is none.
-pub(super) fn shown(path: Option<&Path>) -> String {
+/// Formats an optional path for a message.
+pub(super) fn display_path(path: Option<&Path>) -> String {
     path.map_or(String::new(), |path| path.display().to_string())
 }
 
-/// Refuses what etcd refuses in versions, and in suites beside them.
+/// Validates the version flags, and their combination with `--cipher-suites`, as etcd does.
 pub(super) fn versions(flags: &Flags) -> Result<TlsVersions, String> {
     let rank = |name: &str| {
         let version = flags.text(name);
@@ -184,7 +184,7 @@ pub(super) fn versions(flags: &Flags) -> Result<TlsVersions, String> {
     })
 }
 
-pub(super) fn suites_of(
+pub(super) fn cipher_suites(
     flags: &Flags,
     versions: TlsVersions,
     notices: &mut Vec<Notice>,
@@ -202,31 +202,31 @@ pub(super) fn suites_of(
     Ok(suites)
 }
 
-/// In a file etcd takes 0 for the default.
+/// Returns the validity of generated certificates. In a file, etcd treats 0 as the default.
 pub(super) fn years(flags: &Flags, from_file: bool) -> Result<u64, String> {
     let name = "self-signed-cert-validity";
-    let makes = ["auto-tls", "peer-auto-tls"].iter().any(|name| flags.switch(name));
+    let generates = ["auto-tls", "peer-auto-tls"].iter().any(|name| flags.switch(name));
     match flags.uint(name) {
         0 if from_file => Ok(1),
-        0 if makes => Err(format!(
+        0 if generates => Err(format!(
             "selfSignedCertValidity is invalid,it should be greater than 0: set --{name}"
         )),
-        years if makes && years > MOST_YEARS => {
-            Err(format!("--{name}={years} is too long: the most is {MOST_YEARS} years"))
+        years if generates && years > MAX_YEARS => {
+            Err(format!("--{name}={years} is too long: the maximum is {MAX_YEARS} years"))
         }
         years => Ok(years),
     }
 }
 
-/// Whether a listener speaks TLS; refuses one that cannot.
-fn asked([client, http, metrics]: &Urls, certain: bool) -> Result<bool, String> {
+/// Returns true if a listener uses TLS, and an error if it then has no certificate.
+fn uses_tls([client, http, metrics]: &Urls, has_certificate: bool) -> Result<bool, String> {
     let secure = |urls: &[Url]| urls.iter().find(|url| url.scheme().is_secure()).cloned();
     match secure(client).or_else(|| secure(http)) {
-        Some(url) if !certain => Err(format!(
+        Some(url) if !has_certificate => Err(format!(
             "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with \
              HTTPS scheme"
         )),
-        None if !certain && secure(metrics).is_some() => Err(
+        None if !has_certificate && secure(metrics).is_some() => Err(
             "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure \
                  url"
             .to_owned(),
@@ -235,7 +235,7 @@ fn asked([client, http, metrics]: &Urls, certain: bool) -> Result<bool, String> 
     }
 }
 
-/// The names and addresses of a certificate of our own: what is listened on for clients, as etcd.
+/// Returns the names for a generated certificate: as in etcd, the hosts of the listen URLs.
 pub(super) fn hosts<'a>(urls: impl Iterator<Item = &'a Url>) -> Vec<String> {
     let mut hosts = Vec::new();
     for url in urls.filter(|url| url.is_tcp()) {
@@ -247,7 +247,7 @@ pub(super) fn hosts<'a>(urls: impl Iterator<Item = &'a Url>) -> Vec<String> {
     hosts
 }
 
-/// `side` is the prefix of the flags.
+/// Returns the certificate and key for outgoing connections. `side` is the flag prefix.
 pub(super) fn calling(flags: &Flags, side: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
     let [cert, key] = ["cert", "key"].map(|what| format!("{side}client-{what}-file"));
     match (flags.path(&cert), flags.path(&key)) {
@@ -257,13 +257,13 @@ pub(super) fn calling(flags: &Flags, side: &str) -> Result<Option<(PathBuf, Path
             "ClientKeyFile and ClientCertFile must both be present or both absent: key: {}, \
                  cert: {}]: set both of --{side}client-cert-file and --{side}client-key-file, or \
                  neither",
-            shown(key.as_deref()),
-            shown(cert.as_deref())
+            display_path(key.as_deref()),
+            display_path(cert.as_deref())
         )),
     }
 }
 
-/// Of the flags for common names and for host names.
+/// `cn` and `host` name the flags for common names and host names.
 pub(super) fn allowed(flags: &Flags, cn: &str, host: &str) -> Result<AllowedClients, String> {
     let [names, hosts] = [cn, host].map(|name| flags.list(name));
     match (names.is_empty(), hosts.is_empty()) {
@@ -284,10 +284,10 @@ pub(super) fn allowed(flags: &Flags, cn: &str, host: &str) -> Result<AllowedClie
     }
 }
 
-/// Etcd's warnings for listeners of clients that stay in plaintext beside certificates.
-fn warn_of_plaintext(
+/// Gives etcd's warnings for plaintext client URLs combined with TLS flags.
+fn warn_if_plaintext(
     flags: &Flags,
-    certain: bool,
+    has_certificate: bool,
     [client, http, _]: &Urls,
     notices: &mut Vec<Notice>,
 ) {
@@ -295,7 +295,7 @@ fn warn_of_plaintext(
         let mut warn = |text: &str| {
             notices.push(Notice::warning(url.as_str(), text));
         };
-        if certain {
+        if has_certificate {
             warn(
                 "scheme is http or unix while key and cert files are present; ignoring key and \
                  cert files",
@@ -310,29 +310,28 @@ fn warn_of_plaintext(
     }
 }
 
-/// What looks like protection and is none, in etcd as well.
-fn warn_of_gaps(tls: &Tls, notices: &mut Vec<Notice>) {
+/// Warns about flag combinations that look restrictive but are not, in etcd either.
+fn warn_if_unauthenticated(tls: &Tls, notices: &mut Vec<Notice>) {
     if tls.demands_certificate() {
         if tls.trusted_ca_file.is_none() {
             notices.push(Notice::warning(
                 "client-cert-auth",
-                "without --trusted-ca-file: a certificate of any CA that this system trusts lets a \
-                 client in",
+                "without --trusted-ca-file, client certificates of any system CA are accepted",
             ));
         }
         return;
     }
-    let mut idle = |flag: &str| {
+    let mut ineffective = |flag: &str| {
         let text = "has no effect: clients are asked for a certificate only with --trusted-ca-file \
                     or --client-cert-auth";
         notices.push(Notice::warning(flag, text));
     };
     if tls.client_crl_file.is_some() {
-        idle("client-crl-file");
+        ineffective("client-crl-file");
     }
     match tls.allowed {
         AllowedClients::Any => {}
-        AllowedClients::CommonNames(_) => idle(ALLOWED_CN),
-        AllowedClients::Hostnames(_) => idle("client-cert-allowed-hostname"),
+        AllowedClients::CommonNames(_) => ineffective(ALLOWED_CN),
+        AllowedClients::Hostnames(_) => ineffective("client-cert-allowed-hostname"),
     }
 }

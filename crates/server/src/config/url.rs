@@ -38,7 +38,7 @@ pub enum ListenAddress {
 }
 
 impl Scheme {
-    /// Whether the scheme asks for TLS.
+    /// Returns true for the TLS schemes.
     #[must_use]
     pub fn is_secure(self) -> bool {
         matches!(self, Self::Https | Self::Unixs)
@@ -50,7 +50,7 @@ impl Scheme {
 }
 
 impl Url {
-    /// Reads one URL; a refusal is worded as etcd words it.
+    /// Parses one URL, with etcd's error messages.
     pub fn parse(input: &str) -> Result<Self, String> {
         let input = input.trim();
         let (prefix, rest) = input.split_once(':').unwrap_or(("", input));
@@ -105,7 +105,7 @@ impl Url {
         self.port
     }
 
-    /// What stands behind the scheme.
+    /// The part after the scheme.
     #[must_use]
     pub(crate) fn authority(&self) -> &str {
         let rest = self.text.split_once(':').map_or("", |(_, rest)| rest);
@@ -116,7 +116,7 @@ impl Url {
         !self.scheme.is_unix()
     }
 
-    /// Where a listener for this URL binds; only IP addresses and `localhost` can be bound.
+    /// Returns the address to bind. The host must be an IP address or `localhost`.
     pub fn listen_address(&self) -> Result<ListenAddress, String> {
         if self.scheme.is_unix() {
             return Ok(ListenAddress::Unix(PathBuf::from(&self.host)));
@@ -185,14 +185,14 @@ mod tests {
     use super::{ListenAddress, parse_list};
 
     #[test]
-    fn lists_are_sorted_and_each_url_once() {
+    fn lists_are_sorted_and_deduplicated() {
         let urls = parse_list("http://b:2, http://a:1,http://b:2,unix://sock:0").unwrap();
         let texts: Vec<_> = urls.iter().map(|u| u.as_str()).collect();
         assert_eq!(texts, ["http://a:1", "http://b:2", "unix://sock:0"]);
     }
 
     #[test]
-    fn faults_are_told_in_etcd_s_words() {
+    fn invalid_urls_give_the_etcd_errors() {
         for (text, error) in [
             ("ftp://1", "URL scheme must be http, https, unix, or unixs: ftp://1"),
             ("unix-abstract:a", "URL scheme must be http, https, unix, or unixs: unix-abstract:a"),

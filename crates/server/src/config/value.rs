@@ -1,10 +1,10 @@
-//! What a flag can hold, and how its text is read: exactly as Go's `flag` package and etcd's own
-//! flag types read it, refusals included.
+//! Flag types and their parsers. They accept the same values as Go's `flag` package and etcd's own
+//! flag types.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
-use super::duration::{self, Span};
+use super::duration::{self, SignedDuration};
 use super::gates;
 use super::url::{self, Url};
 
@@ -33,17 +33,16 @@ pub(crate) enum Kind {
     OneOf(&'static [&'static str]),
     /// `Name=true,Other=false`.
     Gates,
-    /// Long gone; its value is not looked at.
+    /// An obsolete flag whose value is not parsed.
     Ignored,
 }
 
-/// A flag's value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
     Bool(bool),
     Int(i64),
     Uint(u64),
-    Duration(Span),
+    Duration(SignedDuration),
     Text(String),
     Path(OsString),
     Urls(Vec<Url>),
@@ -52,12 +51,12 @@ pub(crate) enum Value {
 }
 
 impl Kind {
-    /// Whether the flag may stand without a value.
+    /// Returns true if the flag may appear without a value.
     pub(crate) fn is_switch(self) -> bool {
         matches!(self, Self::Bool | Self::Ignored)
     }
 
-    /// [`Self::parse`] of what the system hands over, which need not be text.
+    /// Like [`Self::parse`], but a path may be non-UTF-8.
     pub(crate) fn parse_os(self, value: &OsStr) -> Result<Value, String> {
         match value.to_str() {
             Some(text) => self.parse(text),
@@ -68,19 +67,18 @@ impl Kind {
 
     /// Reads a value; the error is the part that follows `invalid value "x" for flag -name: `.
     pub(crate) fn parse(self, text: &str) -> Result<Value, String> {
-        let not_a_number = |fault: Fault| match fault {
-            Fault::Syntax => "parse error".to_owned(),
-            Fault::Range => "value out of range".to_owned(),
+        let not_a_number = |error| match error {
+            NumberError::Syntax if self == Self::Int => "expected an integer",
+            NumberError::Syntax => "expected a non-negative integer",
+            NumberError::Range => "value out of range",
         };
         Ok(match self {
-            Self::Bool => Value::Bool(boolean(text).ok_or("parse error")?),
+            Self::Bool => Value::Bool(boolean(text).ok_or("expected true or false")?),
             Self::Ignored => Value::Bool(true),
             Self::Int => Value::Int(signed(text).map_err(not_a_number)?),
             Self::Uint => Value::Uint(unsigned(text).map_err(not_a_number)?),
-            Self::Uint32 => Value::Uint(unsigned32(text)?),
-            Self::Duration => {
-                Value::Duration(duration::parse(text).map_err(|_| "parse error".to_owned())?)
-            }
+            Self::Uint32 => Value::Uint(unsigned32(text).map_err(not_a_number)?),
+            Self::Duration => Value::Duration(duration::parse(text)?),
             Self::Text => Value::Text(text.to_owned()),
             Self::Path => Value::Path(text.into()),
             Self::Urls if text.is_empty() => Value::Urls(Vec::new()),
@@ -125,13 +123,13 @@ pub(crate) fn boolean(text: &str) -> Option<bool> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Fault {
+enum NumberError {
     Syntax,
     Range,
 }
 
 /// Go's `strconv.ParseUint` with base 0: `0x`, `0o`, `0b`, a bare leading `0`, `_` between digits.
-fn unsigned(text: &str) -> Result<u64, Fault> {
+fn unsigned(text: &str) -> Result<u64, NumberError> {
     let lower = text.to_ascii_lowercase();
     let (radix, digits) = match lower.as_bytes() {
         [b'0', b'x', ..] => (16, &lower[2..]),
@@ -141,15 +139,15 @@ fn unsigned(text: &str) -> Result<u64, Fault> {
         _ => (10, lower.as_str()),
     };
     let bare = digits.replace('_', "");
-    // An underscore stands between two digits, or between a prefix and a digit.
+    // An underscore is valid only between two digits, or between the prefix and a digit.
     let first = radix == 10 && digits.starts_with('_');
-    let loose = first || digits.ends_with('_') || digits.contains("__");
-    if loose || !bare.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return Err(Fault::Syntax);
+    let misplaced = first || digits.ends_with('_') || digits.contains("__");
+    if misplaced || !bare.bytes().all(|b| b.is_ascii_hexdigit()) {
+        return Err(NumberError::Syntax);
     }
     u64::from_str_radix(&bare, radix).map_err(|e| match e.kind() {
-        std::num::IntErrorKind::PosOverflow => Fault::Range,
-        _ => Fault::Syntax,
+        std::num::IntErrorKind::PosOverflow => NumberError::Range,
+        _ => NumberError::Syntax,
     })
 }
 
@@ -158,23 +156,18 @@ pub(super) fn integer(text: &str) -> Option<i128> {
     signed(text).map(i128::from).or_else(|_| unsigned(text).map(i128::from)).ok()
 }
 
-fn signed(text: &str) -> Result<i64, Fault> {
+fn signed(text: &str) -> Result<i64, NumberError> {
     let (negative, digits) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
         Some(b'+') => (false, &text[1..]),
         _ => (false, text),
     };
     let size = i128::from(unsigned(digits)?);
-    i64::try_from(if negative { -size } else { size }).map_err(|_| Fault::Range)
+    i64::try_from(if negative { -size } else { size }).map_err(|_| NumberError::Range)
 }
 
-fn unsigned32(text: &str) -> Result<u64, String> {
-    let words = |fault| match fault {
-        Fault::Syntax => format!("strconv.ParseUint: parsing {text:?}: invalid syntax"),
-        Fault::Range => format!("strconv.ParseUint: parsing {text:?}: value out of range"),
-    };
-    let wide = unsigned(text).map_err(words)?;
-    if wide > u64::from(u32::MAX) { Err(words(Fault::Range)) } else { Ok(wide) }
+fn unsigned32(text: &str) -> Result<u64, NumberError> {
+    u32::try_from(unsigned(text)?).map(u64::from).map_err(|_| NumberError::Range)
 }
 
 #[cfg(test)]
@@ -197,11 +190,15 @@ mod tests {
         assert_eq!(Kind::Int.parse("-5"), Ok(Value::Int(-5)));
         assert_eq!(Kind::Int.parse("-9223372036854775808"), Ok(Value::Int(i64::MIN)));
         for text in ["", "abc", "-1", "_1", "1__0", "1_", "0x", "1.5", "١", "+1"] {
-            assert_eq!(Kind::Uint.parse(text), Err("parse error".to_owned()), "{text}");
+            assert_eq!(
+                Kind::Uint.parse(text),
+                Err("expected a non-negative integer".to_owned()),
+                "{text}"
+            );
         }
         let large = "18446744073709551616";
         assert_eq!(Kind::Uint.parse(large), Err("value out of range".to_owned()));
-        let error = "strconv.ParseUint: parsing \"4294967296\": value out of range";
+        let error = "value out of range";
         assert_eq!(Kind::Uint32.parse("4294967296"), Err(error.to_owned()));
     }
 

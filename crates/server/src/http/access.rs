@@ -1,6 +1,4 @@
-//! Who may ask for pages: the names that the server goes by, since a page of another site may make
-//! a browser ask in a name that was bound to our address (DNS rebinding, CVE-2018-5702); and the
-//! sites whose scripts may read the answers.
+//! HTTP access control: the Host allow-list against DNS rebinding (CVE-2018-5702), and CORS.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +12,12 @@ use super::error;
 pub struct Access {
     hosts: Option<BTreeSet<String>>,
     origins: Option<BTreeSet<String>>,
-    /// Whether profiles are taken for them.
+    /// Serve `/debug/pprof/`.
     pub(super) profiles: bool,
 }
 
 impl Access {
-    /// From `--host-whitelist` and `--cors`; an empty list, or one with `*`, is everybody.
+    /// Takes `--host-whitelist` and `--cors`. An empty list, or one with `*`, allows all.
     #[must_use]
     pub fn new(hosts: &[String], origins: &[String]) -> Self {
         let list = |names: &[String]| {
@@ -29,14 +27,14 @@ impl Access {
         Self { hosts: list(hosts), origins: list(origins), profiles: false }
     }
 
-    /// With profiles for who asks, or without.
+    /// Enables or disables `/debug/pprof/`.
     #[must_use]
     pub fn with_profiles(self, profiles: bool) -> Self {
         Self { profiles, ..self }
     }
 
-    /// The answer to a request in a name that is not ours. Names count where there is no TLS, for
-    /// a certificate says more of who we are.
+    /// Returns a 421 response if the Host is not allowed. TLS requests need no such check, because
+    /// the certificate identifies the server.
     pub(super) fn refusal<B>(&self, request: &Request<B>) -> Option<Response<Bytes>> {
         let hosts = self.hosts.as_ref()?;
         let host = host_name(request);
@@ -47,7 +45,7 @@ impl Access {
         Some(error(StatusCode::MISDIRECTED_REQUEST, &misdirected(host)))
     }
 
-    /// Tells a browser that scripts may read the answer, if they may.
+    /// Adds CORS headers if the origin is allowed.
     pub(super) fn allow<B>(&self, request_origin: Option<HeaderValue>, response: &mut Response<B>) {
         let origin = match (&self.origins, request_origin) {
             (None, _) => HeaderValue::from_static("*"),
@@ -69,7 +67,7 @@ impl Access {
     }
 }
 
-/// The name alone, without its port; what cannot be split is left whole, as Go does.
+/// Returns the host without its port. As in Go, a malformed value is returned whole.
 fn host_name<B>(request: &Request<B>) -> &str {
     let header = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let host = request.uri().authority().map(http::uri::Authority::as_str).or(header);
@@ -103,38 +101,38 @@ mod tests {
         Access::new(&own(hosts), &own(origins))
     }
 
-    fn asked(host: &str) -> Request<()> {
+    fn request(host: &str) -> Request<()> {
         Request::builder().uri("/version").header("host", host).body(()).unwrap()
     }
 
     #[test]
-    fn a_name_that_is_not_ours_is_told_so_in_etcds_words() {
+    fn unknown_host_gets_the_etcd_response() {
         let access = access(&["localhost", "good.example", "::1"], &["*"]);
         for host in ["localhost", "good.example:99", "[::1]:33"] {
-            assert!(access.refusal(&asked(host)).is_none(), "{host}");
+            assert!(access.refusal(&request(host)).is_none(), "{host}");
         }
         for host in ["GOOD.example", "127.0.0.1:1", "a:b:c", ""] {
-            let refusal = access.refusal(&asked(host)).expect(host);
+            let refusal = access.refusal(&request(host)).expect(host);
             assert_eq!(refusal.status(), 421);
         }
         // The length is that of etcd 3.7.1.
-        assert_eq!(access.refusal(&asked("127.0.0.1:1")).unwrap().body().len(), 371);
+        assert_eq!(access.refusal(&request("127.0.0.1:1")).unwrap().body().len(), 371);
     }
 
     #[test]
-    fn everybody_is_let_in_unless_somebody_is_named() {
+    fn empty_list_or_wildcard_allows_any_host() {
         for any in [&[][..], &[""], &["*"], &["a", "*"]] {
-            assert!(access(any, any).refusal(&asked("x")).is_none());
+            assert!(access(any, any).refusal(&request("x")).is_none());
         }
     }
 
     #[test]
-    fn only_named_origins_may_read() {
+    fn cors_allows_only_listed_origins() {
         let allowed = |access: Access, origin: Option<&'static str>| {
             let mut response = Response::new(());
             access.allow(origin.map(HeaderValue::from_static), &mut response);
-            let told = response.headers().get("access-control-allow-origin");
-            told.map(|origin| origin.to_str().unwrap().to_owned())
+            let header = response.headers().get("access-control-allow-origin");
+            header.map(|origin| origin.to_str().unwrap().to_owned())
         };
         let some = || access(&["*"], &["https://a.example:1"]);
         assert_eq!(allowed(some(), Some("https://a.example:1")).unwrap(), "https://a.example:1");

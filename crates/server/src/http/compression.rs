@@ -1,4 +1,4 @@
-//! The metrics are compressed for clients that take gzip, as in etcd: a scrape is 180 KB without it.
+//! gzip encoding for `/metrics`, as in etcd. An uncompressed scrape is 180 KB.
 
 use std::io::Write;
 
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzip_is_for_those_who_prefer_it() {
+    fn accept_encoding_selects_gzip() {
         for (accepts, gzip) in [
             ("gzip", true),
             ("deflate, GZIP;q=0.5, br", true),

@@ -1,4 +1,4 @@
-//! `/metrics`: the state of this member under etcd's names, and the counters of its calls.
+//! Renders `/metrics`: gauges read from the engine at scrape time, and the recorded metrics.
 
 use std::collections::BTreeSet;
 
@@ -12,41 +12,40 @@ use crate::observe::process;
 use crate::rpc::Services;
 use crate::rpc::maintenance::{ETCD_VERSION, SMALLEST_SIZE};
 
-/// Everything, as text.
 pub(super) fn metrics(services: &Services) -> String {
     let mut out = Exposition::default();
     identity(services, &mut out);
-    standing(services, &mut out);
+    server_status(services, &mut out);
     store(services, &mut out);
     watches(services, &mut out);
-    absent(&mut out);
+    always_zero(&mut out);
     services.metrics.expose(&mut out);
     process::expose(&mut out, services.metrics.started);
     out.finish()
 }
 
-fn named(out: &mut Exposition, name: &str, help: &str, labels: Labels<'_>) {
+fn info_metric(out: &mut Exposition, name: &str, help: &str, labels: Labels<'_>) {
     out.head(name, Gauge, help);
     out.value(name, labels, 1);
 }
 
 fn identity(services: &Services, out: &mut Exposition) {
     let id = format!("{:x}", services.identity.member_id);
-    named(
+    info_metric(
         out,
         "etcd_server_id",
         "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
         &[("server_id", &id)],
     );
     let help = "Which version is running.";
-    named(out, "etcd_server_version", help, &[("server_version", ETCD_VERSION)]);
+    info_metric(out, "etcd_server_version", help, &[("server_version", ETCD_VERSION)]);
     let help = "Which cluster version is running.";
     let cluster = services.cluster_version();
     let cluster = format!("{}.{}", cluster.major, cluster.minor);
-    named(out, "etcd_cluster_version", help, &[("cluster_version", &cluster)]);
+    info_metric(out, "etcd_cluster_version", help, &[("cluster_version", &cluster)]);
     let name = "meridian_build_info";
-    named(out, name, "Which Meridian this is.", &[("version", env!("CARGO_PKG_VERSION"))]);
-    // As in etcd, a member is one of those it knows.
+    info_metric(out, name, "The version of Meridian.", &[("version", env!("CARGO_PKG_VERSION"))]);
+    // As in etcd, the known peers include this member.
     let name = "etcd_network_known_peers";
     out.head(name, Gauge, "The current number of known peers.");
     let cluster = services.engine.status().cluster;
@@ -59,22 +58,22 @@ fn identity(services: &Services, out: &mut Exposition) {
     services.metrics.peers.expose(out, &id);
 }
 
-/// What does not happen to a single member, of etcd or here, and what has nothing to do here. The
-/// series are there because dashboards and alerts read an absent series as a broken one.
-fn absent(out: &mut Exposition) {
+/// Exposes etcd series that are always zero here, because dashboards and alerts treat an absent
+/// series as a failure.
+fn always_zero(out: &mut Exposition) {
     let never = [
         (
             "etcd_server_heartbeat_send_failures_total",
             Counter,
-            "The total number of leader heartbeat send failures: there are none to send.",
+            "Always 0: there are no Raft heartbeats.",
         ),
         (
             "etcd_server_snapshot_apply_in_progress_total",
             Gauge,
-            "1 if the server is applying the incoming snapshot: no other member sends one.",
+            "Always 0: members do not send snapshots.",
         ),
-        ("etcd_server_slow_read_indexes_total", Counter, "A read waits for nobody."),
-        ("etcd_disk_defrag_inflight", Gauge, "Defragmentation has nothing to do."),
+        ("etcd_server_slow_read_indexes_total", Counter, "Always 0: there is no Raft read index."),
+        ("etcd_disk_defrag_inflight", Gauge, "Always 0: there is no defragmentation."),
     ];
     for (name, kind, help) in never {
         out.single(name, kind, help, 0);
@@ -93,7 +92,7 @@ fn absent(out: &mut Exposition) {
     }
 }
 
-fn standing(services: &Services, out: &mut Exposition) {
+fn server_status(services: &Services, out: &mut Exposition) {
     let help = "The current revision of auth store.";
     let revision = services.engine.auth().revision().0;
     out.single("etcd_debugging_auth_revision", Gauge, help, revision);
@@ -141,8 +140,12 @@ fn standing(services: &Services, out: &mut Exposition) {
             "Total size of the underlying database logically in use in bytes.",
             status.in_use_bytes,
         ),
-        ("meridian_checkpoint_position", "The newest durable checkpoint.", status.checkpoint.0),
-        ("meridian_leases", "How many leases there are.", status.leases as u64),
+        (
+            "meridian_checkpoint_position",
+            "Slot of the newest durable checkpoint.",
+            status.checkpoint.0,
+        ),
+        ("meridian_leases", "Number of leases.", status.leases as u64),
     ];
     for (name, help, value) in gauges {
         out.single(name, Gauge, help, value);
@@ -154,12 +157,12 @@ fn standing(services: &Services, out: &mut Exposition) {
     let name = "etcd_server_leader_changes_seen_total";
     out.single(name, Counter, "The number of leader changes seen.", status.leader_changes);
     journal(&status, out);
-    replicas(services, &status, out);
+    cluster(services, &status, out);
     lags(services, &status, out);
     alarms(&status, out);
 }
 
-/// How far what follows the journal is behind it.
+/// Exposes the backlog of apply, watch, compaction and checkpoints.
 fn lags(services: &Services, status: &Status, out: &mut Exposition) {
     let durable = status.durable.0.max(services.metrics.store.durable());
     let seen = services.engine.watched();
@@ -172,12 +175,12 @@ fn lags(services: &Services, status: &Status, out: &mut Exposition) {
         ),
         (
             "meridian_watch_lag_revisions",
-            "Revisions that are published and not handed to the watches.",
+            "Published revisions not yet dispatched to watchers.",
             revision.0.saturating_sub(seen.0).unsigned_abs(),
         ),
         (
             "meridian_compaction_remaining_revisions",
-            "Revisions that compaction has still to look at.",
+            "Revisions that compaction has yet to process.",
             status.compaction_left,
         ),
         ("meridian_checkpoint_bytes", "Size of the newest checkpoint.", status.checkpoint_bytes),
@@ -190,7 +193,7 @@ fn lags(services: &Services, status: &Status, out: &mut Exposition) {
     let help = "When the newest checkpoint was written, in unix time; 0 if there is none.";
     out.single(name, Gauge, help, status.checkpoint_at.map_or(0.0, seconds));
     let name = "meridian_recovery_duration_seconds";
-    out.single(name, Gauge, "What recovery took at start.", status.recovery.as_secs_f64());
+    out.single(name, Gauge, "Duration of recovery at startup.", status.recovery.as_secs_f64());
     let name = "etcd_debugging_server_lease_expired_total";
     out.single(name, Counter, "The total number of expired leases.", status.leases_expired);
 }
@@ -199,7 +202,7 @@ fn journal(status: &Status, out: &mut Exposition) {
     let counters = [
         (
             "meridian_journal_body_bytes_total",
-            "Bytes of entries appended to the journal, their frames left out.",
+            "Bytes of entries appended to the journal, without framing.",
             status.appended_bytes,
         ),
         ("meridian_journal_batches_total", "Batches appended to the journal.", status.batches),
@@ -210,33 +213,37 @@ fn journal(status: &Status, out: &mut Exposition) {
     }
 }
 
-/// For members that share a journal: the role of this one, and the figures of the journal.
-fn replicas(services: &Services, status: &Status, out: &mut Exposition) {
+/// Exposes the role, feature levels and backend metrics of a member of a shared journal.
+fn cluster(services: &Services, status: &Status, out: &mut Exposition) {
     let Some(journal) = &services.shared_journal else { return };
-    let name = "meridian_replica_role";
-    out.head(
-        name,
-        Gauge,
-        "What this replica is to those it shares the journal with: 1 is what it is.",
-    );
-    for (role, label) in [
-        (Role::Leader, "writer"),
-        (Role::Follower, "follower"),
-        (Role::Detached, "guest"),
-        (Role::Candidate, "claiming"),
+    let roles = [Role::Leader, Role::Follower, Role::Detached, Role::Candidate];
+    for (name, help, labels) in [
+        (
+            "meridian_member_role",
+            "1 for the current role of this member.",
+            ["leader", "follower", "detached", "candidate"],
+        ),
+        (
+            "meridian_replica_role",
+            "The older name of meridian_member_role.",
+            ["writer", "follower", "guest", "claiming"],
+        ),
     ] {
-        out.value(name, &[("role", label)], u8::from(role == status.role));
+        out.head(name, Gauge, help);
+        for (role, label) in roles.into_iter().zip(labels) {
+            out.value(name, &[("role", label)], u8::from(role == status.role));
+        }
     }
-    let help = "The epoch of the current writer: it grows by one with each change of writer.";
+    let help = "The current epoch; it grows by one with each leader change.";
     out.single("meridian_epoch", Gauge, help, status.epoch.0);
-    let help = "The level up to which the journal may hold entries.";
+    let help = "The feature level of the cluster.";
     out.single("meridian_level", Gauge, help, status.cluster.level().0);
-    let help = "The lowest level that a member can apply: the cluster's rises to it.";
+    let help = "The lowest feature level of any member; the cluster level rises to it.";
     let lowest = status.cluster.lowest().map_or(0, |(_, lowest)| lowest.level.0);
     out.single("meridian_level_lowest_member", Gauge, help, lowest);
-    let help = "What this replica says it can apply.";
+    let help = "The feature level that this member announces.";
     out.single("meridian_level_own", Gauge, help, services.engine.cluster().level().0);
-    let help = "How many members the cluster has.";
+    let help = "Number of cluster members.";
     out.single("meridian_members", Gauge, help, status.cluster.members().len());
     journal.expose(out);
 }

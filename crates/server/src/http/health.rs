@@ -1,4 +1,4 @@
-//! `/health`, `/livez`, `/readyz` and the checks behind them.
+//! The health endpoints: `/health`, `/livez` and `/readyz`.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -11,7 +11,6 @@ use super::{PLAIN, error, page};
 use crate::grpc::Status;
 use crate::rpc::Services;
 
-/// One thing that can be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
     DataCorruption,
@@ -20,12 +19,12 @@ enum Check {
     NonLearner,
 }
 
-/// The checks that a path stands for.
+/// The checks that a path selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Checks {
     kind: &'static str,
     checks: &'static [Check],
-    /// Whether the path names the one check.
+    /// The path names a single check.
     single: bool,
 }
 
@@ -60,7 +59,7 @@ impl Check {
     }
 }
 
-/// Which checks `/livez`, `/readyz` or `/readyz/<check>` run.
+/// Returns the checks for `/livez`, `/readyz` or `/readyz/<check>`.
 pub(super) fn find(path: &str) -> Option<Checks> {
     let (kind, all, rest) = match path.strip_prefix("/livez") {
         Some(rest) => ("livez", LIVEZ, rest),
@@ -74,14 +73,14 @@ pub(super) fn find(path: &str) -> Option<Checks> {
     Some(Checks { kind, checks: &all[nth..=nth], single: true })
 }
 
-/// Runs checks: `ok`, or what failed.
+/// Runs the checks and responds with `ok` or the failures.
 pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) -> Response<Bytes> {
-    warn_of_unknown(checks, query);
+    warn_about_unknown_excludes(checks, query);
     let mut healthy = true;
     let mut report = String::new();
     for check in checks.checks {
         let name = check.name();
-        if !checks.single && query.holds("exclude", name) {
+        if !checks.single && query.contains("exclude", name) {
             continue;
         }
         let result = check.run(services).await;
@@ -99,7 +98,7 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
         return error(StatusCode::SERVICE_UNAVAILABLE, &report);
     }
     if checks.kind == "readyz" && !checks.single {
-        report.push_str(&shared(services));
+        report.push_str(&cluster_info(services));
     }
     let body = if query.has("verbose") { format!("{report}ok\n") } else { "ok\n".to_owned() };
     let mut response = page(StatusCode::OK, PLAIN, body);
@@ -108,29 +107,29 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
     response
 }
 
-/// Up to which level the journal may hold entries, and who keeps it from rising.
+/// Describes the cluster's feature level and the member that limits it.
 fn level(services: &Services, status: &engine::Status) -> String {
     let (now, own) = (status.cluster.level(), services.engine.cluster().level());
     let held = engine::replication::held_back(&status.cluster, state::Level::NEWEST);
     let held = held.map_or_else(String::new, |by| format!(", held back by {by}"));
-    format!("{now}; this replica goes up to {own}{held}")
+    format!("{now}; this member supports up to {own}{held}")
 }
 
-/// For members that share a journal: its guarantee and the leader. No check: a member that knows no leader serves
-/// reads, and makes one.
-fn shared(services: &Services) -> String {
+/// Returns informational lines on a shared journal and the leader. They are not checks: a member
+/// without a leader still serves reads and starts an election.
+fn cluster_info(services: &Services) -> String {
     let Some(journal) = &services.shared_journal else { return String::new() };
     let status = services.engine.status();
-    let writer = match status.leader.0 {
+    let leader = match status.leader.0 {
         0 => "unknown".to_owned(),
-        writer => format!("{writer:x} since epoch {}, {:?} here", status.epoch, status.role),
+        leader => format!("{leader:x} since epoch {}, {:?} here", status.epoch, status.role),
     };
     let level = level(services, &status);
-    format!("[i]journal: {}\n[i]writer: {writer}\n[i]level: {level}\n", journal.guarantee())
+    format!("[i]journal: {}\n[i]writer: {leader}\n[i]level: {level}\n", journal.guarantee())
 }
 
-/// What cannot be left out, since there is no such check, changes nothing.
-fn warn_of_unknown(checks: Checks, query: &Query<'_>) {
+/// Warns about `exclude` parameters that name no check.
+fn warn_about_unknown_excludes(checks: Checks, query: &Query<'_>) {
     let known = |name: &str| checks.checks.iter().any(|check| check.name() == name);
     let missing = query.all("exclude").filter(|name| !name.is_empty() && !known(name));
     let missing: Vec<String> = missing.map(|name| format!("{name:?}")).collect();
@@ -142,7 +141,7 @@ fn warn_of_unknown(checks: Checks, query: &Query<'_>) {
     }
 }
 
-/// `/health`: one word, and the reason if it is a bad one.
+/// Serves `/health`.
 pub(super) async fn health(services: &Services, query: &Query<'_>) -> Response<Bytes> {
     match reason(services, query).await {
         None => {
@@ -152,8 +151,7 @@ pub(super) async fn health(services: &Services, query: &Query<'_>) -> Response<B
         Some(reason) => {
             services.metrics.health.failures.fetch_add(1, Relaxed);
             tracing::warn!(reason, "/health error");
-            let reason = reason.replace('\\', "\\\\").replace('"', "\\\"");
-            let body = format!("{{\"health\":\"false\",\"reason\":\"{reason}\"}}");
+            let body = serde_json::json!({"health": "false", "reason": reason}).to_string();
             error(StatusCode::SERVICE_UNAVAILABLE, &body)
         }
     }
@@ -166,7 +164,7 @@ async fn reason(services: &Services, query: &Query<'_>) -> Option<String> {
             AlarmType::NoSpace => "NOSPACE",
             AlarmType::Corrupt => "CORRUPT",
         };
-        if !query.holds("exclude", name) {
+        if !query.contains("exclude", name) {
             return Some(format!("ALARM {name}"));
         }
     }
@@ -177,17 +175,17 @@ async fn reason(services: &Services, query: &Query<'_>) -> Option<String> {
     read(services, serializable).await.err().map(|why| format!("RANGE ERROR:{why}"))
 }
 
-/// Whether a read would be answered.
+/// Checks that the member can serve a read.
 async fn read(services: &Services, serializable: bool) -> Result<(), String> {
-    let said = |fault| Status::from(fault).message.into_owned();
-    services.engine.serializable_view().map_err(said)?;
+    let message = |error| Status::from(error).message.into_owned();
+    services.engine.serializable_view().map_err(message)?;
     if services.engine.stopping() {
-        return Err(said(engine::EngineError::Stopped));
+        return Err(message(engine::EngineError::Stopped));
     }
     if serializable {
         return Ok(());
     }
-    services.engine.linearizable_view().await.map(drop).map_err(said)
+    services.engine.linearizable_view().await.map(drop).map_err(message)
 }
 
 #[cfg(test)]

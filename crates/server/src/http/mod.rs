@@ -1,5 +1,5 @@
-//! The pages that share the client port with gRPC: health, version, metrics. Bodies and codes are
-//! etcd's. Under `/v3/` is the JSON gateway.
+//! The HTTP endpoints that share the client port with gRPC: health, version, metrics and, under
+//! `/v3/`, the JSON gateway. Bodies and status codes match etcd's.
 
 mod access;
 mod compression;
@@ -27,16 +27,16 @@ use gateway::Gateway;
 pub use gateway::document as openapi;
 use query::Query;
 
-/// Where the gateway describes itself; etcd has nothing there.
+/// The gateway's OpenAPI document, which etcd does not serve.
 const OPENAPI: &str = "/v3/openapi.json";
-/// etcd's refusal of a gateway call whose certificate would name its user on gRPC.
-const UNUSED_NAME: &str = "CommonName of client sending a request against gateway will be ignored \
+/// etcd's error for a gateway request whose client certificate would authenticate it on gRPC.
+const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored \
                            and not used as expected";
 const PLAIN: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
-/// The pages of one member.
+/// The HTTP router of a member, cloned for each client connection.
 #[derive(Clone)]
 pub struct Pages {
     services: Services,
@@ -47,26 +47,25 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// Of the member that these services belong to, for everybody.
+    /// Creates a router without access restrictions.
     #[must_use]
     pub fn new(services: Services) -> Self {
         let peer = Peer::default();
         Self { services, access: Arc::default(), secure: false, gateway: true, peer }
     }
 
-    /// For those that `access` lets in; `secure` says whether they come through TLS.
+    /// Applies `access`. `secure` is true for TLS connections.
     #[must_use]
     pub fn guarded(self, access: Arc<Access>, secure: bool) -> Self {
         Self { access, secure, ..self }
     }
 
-    /// For this client; `gateway` says whether it finds the JSON gateway.
+    /// Sets the client of this connection, and enables or disables the JSON gateway.
     #[must_use]
     pub fn of_peer(self, peer: Peer, gateway: bool) -> Self {
         Self { gateway, peer, ..self }
     }
 
-    /// Whether this path is one of the gateway's.
     fn is_for_gateway(&self, path: &str) -> bool {
         self.gateway && path.starts_with("/v3/") && path != OPENAPI
     }
@@ -78,8 +77,8 @@ impl Pages {
             {
                 not_allowed()
             }
-            _ if self.access.profiles && path.starts_with(profiles::FOLDER) => {
-                profiles::profiles(method, &path[profiles::FOLDER.len()..], &query).await
+            _ if self.access.profiles && path.starts_with(profiles::PREFIX) => {
+                profiles::profiles(method, &path[profiles::PREFIX.len()..], &query).await
             }
             "/health" => health::health(&self.services, &query).await,
             "/version" => page(StatusCode::OK, JSON, version(self.services.cluster_version())),
@@ -97,18 +96,18 @@ impl Pages {
         }
     }
 
-    async fn of(&self, request: Request<Incoming>) -> Response<ReplyBody> {
-        let path = renamed(request.uri().path()).into_owned();
+    async fn route(&self, request: Request<Incoming>) -> Response<ReplyBody> {
+        let path = without_beta(request.uri().path()).into_owned();
         if cleaned(&path).is_none() && self.is_for_gateway(&path) {
             if self.services.counts_on_certificate(&self.peer.caller) {
-                return error(StatusCode::BAD_REQUEST, UNUSED_NAME).map(ReplyBody::plain);
+                return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(ReplyBody::plain);
             }
             let gateway = Gateway { services: self.services.clone(), peer: self.peer.clone() };
             return gateway.answer(&path, request).await;
         }
         let query = request.uri().query().unwrap_or_default();
-        let folder = self.gateway && path == "/v3";
-        let clean = cleaned(&path).or_else(|| folder.then(|| "/v3/".to_owned()));
+        let lacks_slash = self.gateway && path == "/v3";
+        let clean = cleaned(&path).or_else(|| lacks_slash.then(|| "/v3/".to_owned()));
         let page = match clean {
             Some(clean) => redirect(request.method(), &clean, query),
             None => {
@@ -119,21 +118,21 @@ impl Pages {
         page.map(ReplyBody::plain)
     }
 
-    /// Answers on a listener for metrics, which has those and the health pages, for any origin.
+    /// Serves a metrics listener: only metrics and health, without Host or CORS handling.
     pub(crate) async fn answer_metrics(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         match request.uri().path() {
-            "/metrics" | "/health" => self.of(request).await,
+            "/metrics" | "/health" => self.route(request).await,
             path if health::find(path).is_some() || cleaned(path).is_some() => {
-                self.of(request).await
+                self.route(request).await
             }
             _ => error(StatusCode::NOT_FOUND, "404 page not found").map(ReplyBody::plain),
         }
     }
 
-    /// Answers other members, and requests for the version at the peer port.
+    /// Serves HTTP on a peer listener: only `/version`.
     pub(crate) async fn answer_peers(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         match request.uri().path() {
-            "/version" => self.of(request).await,
+            "/version" => self.route(request).await,
             _ => error(StatusCode::NOT_FOUND, "404 page not found").map(ReplyBody::plain),
         }
     }
@@ -145,7 +144,7 @@ impl Pages {
         let state = if leads { "StateLeader" } else { "StateFollower" };
         let (member, leader) = (status.member.0, status.leader.0);
         let (term, durable, applied) = (status.epoch.0, status.durable.0, status.applied.0);
-        // One that leads says how far the others are: it is the only one.
+        // Only a leader reports progress, and only its own.
         let progress = format!(
             ",\"progress\":{{\"{member:x}\":{{\"match\":{durable},\"next\":{},\
              \"state\":\"StateReplicate\"}}}}",
@@ -172,9 +171,9 @@ impl Web for Pages {
         let mut response = if *request.method() == Method::OPTIONS {
             Response::new(ReplyBody::plain(Bytes::new()))
         } else {
-            self.of(request).await
+            self.route(request).await
         };
-        // What becomes another protocol is no answer that a script could read.
+        // CORS does not apply to a WebSocket upgrade.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             self.access.allow(origin, &mut response);
         }
@@ -182,12 +181,12 @@ impl Web for Pages {
     }
 
     fn gone_when_silent(&self, request: &Request<Incoming>) -> bool {
-        self.is_for_gateway(&renamed(request.uri().path()))
+        self.is_for_gateway(&without_beta(request.uri().path()))
     }
 }
 
-/// What the process was started with, as members of a JSON list. No secret may be in it: every user
-/// of the machine can see as much.
+/// Returns the process arguments as JSON array elements. They must hold no secrets anyway, since
+/// every local user can read them.
 fn command_line() -> String {
     let words = std::env::args_os().map(|word| gateway::quoted(&word.to_string_lossy()));
     words.collect::<Vec<_>>().join(",")
@@ -207,7 +206,7 @@ fn page(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Respo
     response
 }
 
-/// As Go's library writes errors: with a line's end, and not to be taken for anything but text.
+/// Builds an error response like Go's `http.Error`: trailing newline and `nosniff`.
 fn error(status: StatusCode, text: &str) -> Response<Bytes> {
     let mut response = page(status, PLAIN, format!("{text}\n"));
     let sniff = HeaderValue::from_static("nosniff");
@@ -215,16 +214,16 @@ fn error(status: StatusCode, text: &str) -> Response<Bytes> {
     response
 }
 
-/// The path as it is called today.
-fn renamed(path: &str) -> Cow<'_, str> {
+/// Maps `/v3beta/` to `/v3/`.
+fn without_beta(path: &str) -> Cow<'_, str> {
     match path.strip_prefix("/v3beta/") {
         Some(rest) => Cow::Owned(format!("/v3/{rest}")),
         None => Cow::Borrowed(path),
     }
 }
 
-/// The path without what Go's router takes out of it, if there is any of that: empty and `.`
-/// segments, and each `..` with what stands before it.
+/// Resolves empty, `.` and `..` segments like Go's router. Returns `None` if the path is already
+/// canonical.
 fn cleaned(path: &str) -> Option<String> {
     let mut kept: Vec<&str> = Vec::new();
     for segment in path.split('/') {
@@ -239,7 +238,7 @@ fn cleaned(path: &str) -> Option<String> {
     (clean != path).then_some(clean)
 }
 
-/// To where a path is that is written in another way.
+/// Redirects to the canonical `path`.
 fn redirect(method: &Method, path: &str, query: &str) -> Response<Bytes> {
     let mark = if query.is_empty() { "" } else { "?" };
     let target = format!("{path}{mark}{query}");

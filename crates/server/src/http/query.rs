@@ -6,7 +6,7 @@ use std::borrow::Cow;
 pub(super) struct Query<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> Query<'a> {
-    /// Takes any text; what cannot be read is passed over.
+    /// Skips malformed pairs.
     pub(super) fn parse(text: &'a str) -> Self {
         let pairs = text.split('&').filter(|pair| !pair.is_empty());
         let pairs = pairs.filter_map(|pair| {
@@ -16,12 +16,12 @@ impl<'a> Query<'a> {
         Self(pairs.collect())
     }
 
-    /// Whether `name` is there, with or without a value.
+    /// Returns true if `name` is present, with or without a value.
     pub(super) fn has(&self, name: &str) -> bool {
         self.0.iter().any(|(key, _)| key == name)
     }
 
-    /// Whether the first value of `name` is `value`.
+    /// Returns true if the first value of `name` is `value`.
     pub(super) fn is(&self, name: &str, value: &str) -> bool {
         self.0.iter().find(|(key, _)| key == name).is_some_and(|(_, first)| first == value)
     }
@@ -31,13 +31,13 @@ impl<'a> Query<'a> {
         self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| &**value)
     }
 
-    /// Whether one of the values of `name` is `value`.
-    pub(super) fn holds(&self, name: &str, value: &str) -> bool {
+    /// Returns true if any value of `name` is `value`.
+    pub(super) fn contains(&self, name: &str, value: &str) -> bool {
         self.0.iter().any(|(key, one)| key == name && one == value)
     }
 }
 
-/// A text without `%XX` and `+`, if it is one.
+/// Decodes `%XX` and `+`. Returns `None` for a bad escape or invalid UTF-8.
 pub(super) fn decode(text: &str) -> Option<Cow<'_, str>> {
     if !text.contains(['%', '+']) {
         return Some(Cow::Borrowed(text));
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn queries() {
         let query = Query::parse("exclude=a&exclude=b%20c&verbose&x=%zz&y=1+2");
-        assert!(query.holds("exclude", "a") && query.holds("exclude", "b c"));
+        assert!(query.contains("exclude", "a") && query.contains("exclude", "b c"));
         assert!(query.has("verbose") && !query.has("x"));
         assert!(query.is("y", "1 2") && !query.is("exclude", "b c"));
         assert!(!Query::parse("").has(""));

@@ -1,4 +1,4 @@
-//! The data directory: whose it is, and which member it belongs to.
+//! Creates and locks the data directory, and maintains its identity file.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -9,23 +9,24 @@ use journal::file::{RealDisk, refuse_etcd};
 use super::StartError;
 use crate::config::{Config, Identity as Ids, InitialClusterState};
 
-/// The file that keeps the ids of a data directory.
+/// The file that stores the member and cluster ids.
 pub(crate) const IDENTITY: &str = "identity";
-/// What keeps a second process out where the journal does not.
+/// The lock file used with a shared journal. A file journal has its own lock.
 const LOCK: &str = "lock";
-/// The line of the identity that its checksum follows. Older releases wrote none, and skip it.
+/// Prefix of the checksum line. Older releases neither write nor read it.
 const CHECKSUM: &str = "checksum ";
-/// The line of the identity that tells a replica of a shared journal from the owner of a file.
+/// The line that marks a member of a shared journal.
 const SHARED: &str = "journal shared";
 
-/// Makes the data directory or finds its ids; an etcd's directory is left alone.
+/// Creates the data directory of a file journal, or reads its ids. Never modifies an etcd
+/// directory.
 pub(super) fn open(config: &Config) -> Result<Ids, StartError> {
-    let folder = &config.data_dir;
-    check_whole(folder)?;
-    let file = folder.join(IDENTITY);
+    let dir = &config.data_dir;
+    check_not_restoring(dir)?;
+    let file = dir.join(IDENTITY);
     match fs::read_to_string(&file) {
         Ok(text) if is_shared(&text) => {
-            return Err(of_another_kind(folder, "is that of a replica"));
+            return Err(journal_mismatch(dir, "belongs to a shared journal"));
         }
         Ok(text) => return parse_identity(&text).ok_or_else(|| damaged(&file)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -33,34 +34,35 @@ pub(super) fn open(config: &Config) -> Result<Ids, StartError> {
     }
     if config.initial_cluster_state == InitialClusterState::Existing {
         return Err(StartError(format!(
-            "--initial-cluster-state existing, but {} holds no member: to start a new cluster, say \
-             --initial-cluster-state new; to go on with one, set --data-dir to its directory",
-            folder.display()
+            "--initial-cluster-state existing, but {} holds no member: to start a new cluster, \
+             use --initial-cluster-state new; to restart a member, set --data-dir to its \
+             directory",
+            dir.display()
         )));
     }
-    if ["member/snap", "member/wal"].iter().any(|part| folder.join(part).exists()) {
-        // The journal says the same of an etcd's directory; nothing must be written to it before.
+    if ["member/snap", "member/wal"].iter().any(|part| dir.join(part).exists()) {
+        // This is an etcd directory. Write nothing; opening the journal reports the error.
         return Ok(config.identity);
     }
-    make(folder)?;
+    create(dir)?;
     write_identity(&file, config.identity).map_err(|error| failed(&file, &error))?;
     Ok(config.identity)
 }
 
-/// What a replica has of its own: checkpoints, and which member it is.
-pub(super) struct OfReplica {
-    /// The id it had at an earlier start.
+/// The locked data directory of a member of a shared journal. It holds only checkpoints and ids.
+pub(super) struct SharedDirectory {
+    /// The member id from an earlier start.
     pub(super) member: Option<u64>,
-    /// Keeps a second process out for as long as it is open.
+    /// Excludes other processes while it is open.
     pub(super) lock: File,
 }
 
-/// Makes the directory of a replica, or finds which member it is.
-pub(super) fn open_for_replica(config: &Config) -> Result<OfReplica, StartError> {
-    let folder = &config.data_dir;
-    check_whole(folder)?;
-    refuse_etcd(&RealDisk, folder).map_err(|error| StartError(error.to_string()))?;
-    let file = folder.join(IDENTITY);
+/// Creates or opens the data directory for a shared journal, and locks it.
+pub(super) fn open_shared(config: &Config) -> Result<SharedDirectory, StartError> {
+    let dir = &config.data_dir;
+    check_not_restoring(dir)?;
+    refuse_etcd(&RealDisk, dir).map_err(|error| StartError(error.to_string()))?;
+    let file = dir.join(IDENTITY);
     let found = match fs::read_to_string(&file) {
         Ok(text) => Some(text),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -68,7 +70,7 @@ pub(super) fn open_for_replica(config: &Config) -> Result<OfReplica, StartError>
     };
     let ids = match &found {
         Some(text) if !is_shared(text) => {
-            return Err(of_another_kind(folder, "has a journal of its own"));
+            return Err(journal_mismatch(dir, "contains a file journal"));
         }
         Some(text) => Some(parse_identity(text).ok_or_else(|| damaged(&file))?),
         None => None,
@@ -76,19 +78,19 @@ pub(super) fn open_for_replica(config: &Config) -> Result<OfReplica, StartError>
     if let Some(ids) = ids.filter(|ids| ids.cluster_id != config.identity.cluster_id) {
         return Err(StartError(format!(
             "{} belongs to cluster {:x}, and --initial-cluster-token {:?} means cluster {:x}: use the \
-             token it was begun with, or another --data-dir",
-            folder.display(),
+             token it was created with, or another --data-dir",
+            dir.display(),
             ids.cluster_id,
             config.initial_cluster_token,
             config.identity.cluster_id
         )));
     }
-    make(folder)?;
-    Ok(OfReplica { member: ids.map(|ids| ids.member_id), lock: lock(folder)? })
+    create(dir)?;
+    Ok(SharedDirectory { member: ids.map(|ids| ids.member_id), lock: lock(dir)? })
 }
 
-/// Keeps which member this is, so that it is the same after a restart.
-pub(super) fn keep(config: &Config, ids: Ids) -> Result<(), StartError> {
+/// Stores the ids of a member of a shared journal for the next start.
+pub(super) fn save_ids(config: &Config, ids: Ids) -> Result<(), StartError> {
     let file = config.data_dir.join(IDENTITY);
     write(&file, &text(ids, true)).map_err(|error| failed(&file, &error))
 }
@@ -97,53 +99,53 @@ pub(crate) fn is_shared(identity: &str) -> bool {
     identity.lines().any(|line| line == SHARED)
 }
 
-fn of_another_kind(folder: &Path, what: &str) -> StartError {
+fn journal_mismatch(dir: &Path, what: &str) -> StartError {
     StartError(format!(
-        "{} {what}, and --journal says otherwise: start with the --journal it was begun with, or with \
+        "{} {what}, which does not match --journal: use the --journal it was created with, or \
          another --data-dir",
-        folder.display()
+        dir.display()
     ))
 }
 
-fn check_whole(folder: &Path) -> Result<(), StartError> {
-    if folder.join(engine::restore::RESTORING).exists() {
+fn check_not_restoring(dir: &Path) -> Result<(), StartError> {
+    if dir.join(engine::restore::RESTORING).exists() {
         return Err(StartError(format!(
-            "{} is not whole: a restore into it is under way, or was interrupted. Run `meridian restore` \
-             again; it begins anew",
-            folder.display()
+            "{} is incomplete: a restore into it is running or was interrupted. Run `meridian \
+             restore` again; it starts over",
+            dir.display()
         )));
     }
     Ok(())
 }
 
-fn lock(folder: &Path) -> Result<File, StartError> {
-    let path = folder.join(LOCK);
+fn lock(dir: &Path) -> Result<File, StartError> {
+    let path = dir.join(LOCK);
     let mut options = File::options();
     options.create(true).truncate(false).write(true);
     let file = options.open(&path).map_err(|error| failed(&path, &error))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StartError(format!(
-            "{} is in use by another process: give each replica its own --data-dir",
-            folder.display()
+            "{} is in use by another process: give each member its own --data-dir",
+            dir.display()
         ))),
         Err(TryLockError::Error(error)) => Err(failed(&path, &error)),
     }
 }
 
-fn make(folder: &Path) -> Result<(), StartError> {
-    fs::create_dir_all(folder).map_err(|error| failed(folder, &error))?;
-    restrict(folder).map_err(|error| failed(folder, &error))
+fn create(dir: &Path) -> Result<(), StartError> {
+    fs::create_dir_all(dir).map_err(|error| failed(dir, &error))?;
+    restrict(dir).map_err(|error| failed(dir, &error))
 }
 
 fn failed(what: &Path, error: &io::Error) -> StartError {
     StartError(format!("cannot use {}: {error}; see --data-dir", what.display()))
 }
 
-/// As etcd: the data is its owner's business alone.
-fn restrict(folder: &Path) -> io::Result<()> {
+/// Restricts access to the owner, as etcd does.
+fn restrict(dir: &Path) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt;
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o700))
+    fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
 }
 
 pub(crate) fn write_identity(file: &Path, ids: Ids) -> io::Result<()> {
@@ -160,7 +162,7 @@ fn text(ids: Ids, shared: bool) -> String {
     )
 }
 
-/// Of what the lines say.
+/// Covers the values, not their text.
 fn checksum(ids: Ids, shared: bool) -> u32 {
     let member = crc32c::crc32c(&ids.member_id.to_le_bytes());
     let both = crc32c::crc32c_append(member, &ids.cluster_id.to_le_bytes());
@@ -172,7 +174,7 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
     fs::write(&unfinished, text)?;
     fs::File::open(&unfinished)?.sync_all()?;
     fs::rename(&unfinished, file)?;
-    file.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())
+    file.parent().map_or(Ok(()), |dir| fs::File::open(dir)?.sync_all())
 }
 
 pub(crate) fn parse_identity(text: &str) -> Option<Ids> {
@@ -187,8 +189,8 @@ pub(crate) fn parse_identity(text: &str) -> Option<Ids> {
 
 fn damaged(file: &Path) -> StartError {
     StartError(format!(
-        "{} does not hold two lines 'member HEX' and 'cluster HEX', or its checksum is not theirs; restore \
-         it, or take the ids from the log of an earlier start",
+        "{} is damaged: expected the lines 'member HEX' and 'cluster HEX' and a matching \
+         checksum; restore it, or take the ids from the log of an earlier start",
         file.display()
     ))
 }
@@ -198,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flip_anywhere_gives_no_other_ids() {
+    fn bit_flips_never_yield_different_ids() {
         let ids = Ids { member_id: 0x8e9e_05c5_2164_694d, cluster_id: 0xcdf8_1819_4e3a_8c32 };
         for shared in [false, true] {
             let whole = text(ids, shared);
@@ -208,7 +210,7 @@ mod tests {
                 for bit in 0..8 {
                     let mut flipped = whole.clone().into_bytes();
                     flipped[at] ^= 1 << bit;
-                    // What is not text is refused where it is read.
+                    // Reading the file already rejects invalid UTF-8.
                     let Ok(flipped) = String::from_utf8(flipped) else { continue };
                     let found = parse_identity(&flipped);
                     assert!(found.is_none_or(|found| found == ids), "byte {at} bit {bit}");

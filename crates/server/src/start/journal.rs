@@ -1,4 +1,4 @@
-//! The journal that `--journal` names, opened.
+//! Opens the journal backend that `--journal` selects.
 
 use std::sync::Arc;
 
@@ -11,30 +11,30 @@ use crate::config::{ArchivePlace, Config, JournalPlace};
 use crate::observe::journal::SharedJournal;
 use crate::observe::store::StoreMetrics;
 
-/// See the module.
+/// An open journal and, if it is shared, its additional interfaces.
 pub(super) struct Opened {
     pub(super) journal: Arc<dyn Journal>,
-    /// What it has to tell, if it is shared.
+    /// Backend metrics and status.
     pub(super) shared: Option<Arc<dyn SharedJournal>>,
-    /// Where checkpoints are shared, if it is.
+    /// Storage for shared checkpoints.
     pub(super) objects: Option<Arc<dyn Objects>>,
 }
 
 pub(super) async fn open(
     config: &Config,
     store: Arc<StoreMetrics>,
-    writer: Handle,
+    commit_runtime: Handle,
 ) -> Result<Opened, StartError> {
     match &config.journal {
         JournalPlace::File => file(config, store),
-        JournalPlace::Postgres(address) => postgres::open(config, address, writer).await,
-        JournalPlace::Cosmos(address) => cosmos::open(config, address, writer).await,
+        JournalPlace::Postgres(address) => postgres::open(config, address, commit_runtime).await,
+        JournalPlace::Cosmos(address) => cosmos::open(config, address, commit_runtime).await,
     }
 }
 
 fn file(config: &Config, store: Arc<StoreMetrics>) -> Result<Opened, StartError> {
     let options = FileOptions {
-        on_fault: Arc::new(failed),
+        on_fault: Arc::new(exit_on_disk_failure),
         on_flush: Arc::new(move |flush| store.flushed(flush)),
         ..FileOptions::default()
     };
@@ -43,20 +43,21 @@ fn file(config: &Config, store: Arc<StoreMetrics>) -> Result<Opened, StartError>
     let (journal, opening) = FileJournal::open_on(disk, &config.data_dir, options)
         .map_err(|e| StartError(e.to_string()))?;
     if let Some(cut) = &opening.cut {
-        tracing::warn!(?cut, "a torn tail of the journal was cut; nothing acknowledged was in it");
+        tracing::warn!(?cut, "truncated a torn journal tail that held no acknowledged writes");
     }
     tracing::info!(created = opening.created, tail = %opening.tail, "opened the journal");
     Ok(Opened { journal: Arc::new(journal), shared: None, objects: None })
 }
 
-/// A failed sync is never tried again: what the system could not write may be gone from its cache, and
-/// only a restart tells what the disk holds.
-fn failed(what: &str) {
-    tracing::error!(severity = "fatal", reason = what, "stopping, since the journal's disk failed");
+/// Exits the process. A failed sync is never retried: the kernel may have dropped the dirty pages,
+/// and only a restart shows what is on disk.
+fn exit_on_disk_failure(what: &str) {
+    tracing::error!(severity = "fatal", reason = what, "stopping after a journal disk failure");
     std::process::exit(1);
 }
 
-/// Where checkpoints are shared: listed with the journal, and kept there or in another place.
+/// Opens the storage for shared checkpoints. Their list is always kept with the journal;
+/// `--archive` can move their contents elsewhere.
 pub(super) async fn archive(
     config: &Config,
     list: Arc<dyn Objects>,
@@ -70,9 +71,9 @@ pub(super) async fn archive(
             Archive::elsewhere(list, Arc::new(place), name)
         }
     };
-    // Who has a checkpoint of its own can do without, until it is to share one.
+    // Not fatal: a member with a local checkpoint needs the archive only to upload the next one.
     if let Err(why) = archive.check().await {
-        tracing::error!(%why, "the checkpoints that the replicas share cannot be read here");
+        tracing::error!(%why, "cannot read the shared checkpoints");
     }
     Ok(Arc::new(archive))
 }

@@ -1,4 +1,4 @@
-//! From the URLs of a [`Config`] to bound sockets, each with what it serves and through what.
+//! Binds the listen URLs of a [`Config`] and assigns each socket its traffic type and encryption.
 
 use std::fs;
 use std::io;
@@ -17,52 +17,52 @@ use crate::serve::{Encryption, Listener, Socket, Traffic, UnixSocket};
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 4096;
 
-/// One address, and all that was asked of it.
-pub(super) struct Asked<'a> {
+/// One address, merged from all URLs that name it.
+pub(super) struct Endpoint<'a> {
     listen: &'a Listen,
     traffic: Traffic,
     plaintext: bool,
     tls: bool,
 }
 
-/// A socket, and all that was asked of it.
+/// A bound socket that has no TLS credentials yet.
 pub(super) struct Bound<'a> {
-    asked: Asked<'a>,
+    endpoint: Endpoint<'a>,
     socket: Socket,
 }
 
-/// Binds every listener, in the order in which they were named.
+/// Binds all listeners in configuration order.
 pub(super) fn bind_all(config: &Config) -> Result<Vec<Bound<'_>>, StartError> {
-    let bind = asked(config)?.into_iter().map(|asked| {
-        let socket = bind(config, asked.listen)?;
-        Ok(Bound { asked, socket })
+    let bind = endpoints(config)?.into_iter().map(|endpoint| {
+        let socket = bind(config, endpoint.listen)?;
+        Ok(Bound { endpoint, socket })
     });
     bind.collect()
 }
 
-/// Gives each what its connections go through.
-pub(super) fn furnish(
+/// Loads the client TLS credentials and turns the sockets into listeners.
+pub(super) fn into_listeners(
     config: &Config,
     bound: Vec<Bound<'_>>,
     peer_credentials: Option<&Arc<Credentials>>,
 ) -> Result<Vec<Listener>, StartError> {
     let credentials = config.tls.as_ref().map(Credentials::open).transpose();
     let credentials = credentials.map_err(|error| StartError(error.to_string()))?.map(Arc::new);
-    let furnish = |Bound { asked, socket }: Bound<'_>| {
-        let peers = asked.traffic == Traffic::Peers;
+    let into_listeners = |Bound { endpoint, socket }: Bound<'_>| {
+        let peers = endpoint.traffic == Traffic::Peers;
         let credentials = if peers { peer_credentials } else { credentials.as_ref() };
-        let encryption = encryption(&asked, credentials)?;
-        told(&asked);
-        Ok(Listener { socket, traffic: asked.traffic, encryption })
+        let encryption = encryption(&endpoint, credentials)?;
+        log_listener(&endpoint);
+        Ok(Listener { socket, traffic: endpoint.traffic, encryption })
     };
-    bound.into_iter().map(furnish).collect()
+    bound.into_iter().map(into_listeners).collect()
 }
 
-/// All addresses, each once: http and https may share one, calls and pages may not.
-fn asked(config: &Config) -> Result<Vec<Asked<'_>>, StartError> {
+/// Merges URLs by address. http and https can share an address; different traffic types cannot.
+fn endpoints(config: &Config) -> Result<Vec<Endpoint<'_>>, StartError> {
     let split = !config.listen_client_http_urls.is_empty();
     let client = if split { Traffic::Grpc } else { Traffic::All };
-    let mut all: Vec<Asked<'_>> = Vec::new();
+    let mut all: Vec<Endpoint<'_>> = Vec::new();
     let peers = if config.journal.is_shared() { &config.listen_peer_urls[..] } else { &[] };
     for (listens, traffic) in [
         (peers, Traffic::Peers),
@@ -72,26 +72,27 @@ fn asked(config: &Config) -> Result<Vec<Asked<'_>>, StartError> {
     ] {
         for listen in listens {
             let tls = listen.url.scheme().is_secure();
-            let known = all.iter_mut().find(|asked| same(&asked.listen.address, &listen.address));
+            let known =
+                all.iter_mut().find(|endpoint| same(&endpoint.listen.address, &listen.address));
             match known {
-                Some(asked) if asked.traffic == traffic => {
-                    asked.tls |= tls;
-                    asked.plaintext |= !tls;
+                Some(endpoint) if endpoint.traffic == traffic => {
+                    endpoint.tls |= tls;
+                    endpoint.plaintext |= !tls;
                 }
-                Some(_) => return Err(shared(listen, traffic)),
-                None => all.push(Asked { listen, traffic, plaintext: !tls, tls }),
+                Some(_) => return Err(address_conflict(listen, traffic)),
+                None => all.push(Endpoint { listen, traffic, plaintext: !tls, tls }),
             }
         }
     }
     Ok(all)
 }
 
-/// Any free port is a different one each time.
+/// Port 0 binds a different port each time, so it never conflicts.
 fn same(one: &ListenAddress, other: &ListenAddress) -> bool {
     one == other && !matches!(one, ListenAddress::Tcp(address) if address.port() == 0)
 }
 
-fn shared(listen: &Listen, traffic: Traffic) -> StartError {
+fn address_conflict(listen: &Listen, traffic: Traffic) -> StartError {
     let flag = match traffic {
         Traffic::Http => "both --listen-client-urls and --listen-client-http-urls",
         Traffic::Metrics => "--listen-metrics-urls and a listener for clients",
@@ -101,25 +102,25 @@ fn shared(listen: &Listen, traffic: Traffic) -> StartError {
 }
 
 fn encryption(
-    asked: &Asked<'_>,
+    endpoint: &Endpoint<'_>,
     credentials: Option<&Arc<Credentials>>,
 ) -> Result<Encryption, StartError> {
-    match (asked.tls, asked.plaintext, credentials) {
+    match (endpoint.tls, endpoint.plaintext, credentials) {
         (false, _, _) => Ok(Encryption::Plaintext),
         (true, false, Some(credentials)) => Ok(Encryption::Tls(Arc::clone(credentials))),
         (true, true, Some(credentials)) => Ok(Encryption::Either(Arc::clone(credentials))),
         (true, _, None) => Err(StartError(format!(
             "TLS key/cert (--cert-file, --key-file) must be provided for client url {} with HTTPS \
              scheme",
-            asked.listen.url.as_str()
+            endpoint.listen.url.as_str()
         ))),
     }
 }
 
-/// In etcd's words.
-fn told(asked: &Asked<'_>) {
-    let address = asked.listen.url.as_str();
-    let traffic = match asked.traffic {
+/// Logs the listener with etcd's messages.
+fn log_listener(endpoint: &Endpoint<'_>) {
+    let address = endpoint.listen.url.as_str();
+    let traffic = match endpoint.traffic {
         Traffic::All => "grpc+http",
         Traffic::Grpc => "grpc",
         Traffic::Http => "http",
@@ -132,14 +133,14 @@ fn told(asked: &Asked<'_>) {
             return;
         }
     };
-    if asked.plaintext {
+    if endpoint.plaintext {
         tracing::info!(
             traffic,
             address,
             "serving client traffic insecurely; this is strongly discouraged!"
         );
     }
-    if asked.tls {
+    if endpoint.tls {
         tracing::info!(traffic, address, "serving client traffic securely");
     }
 }
@@ -151,7 +152,7 @@ fn bind(config: &Config, listen: &Listen) -> Result<Socket, StartError> {
     };
     bound.map_err(|error| {
         StartError(format!(
-            "cannot listen on {}: {error}; stop what listens there, or choose another address",
+            "cannot listen on {}: {error}; stop the process that uses it, or choose another address",
             listen.url.as_str()
         ))
     })
@@ -159,15 +160,14 @@ fn bind(config: &Config, listen: &Listen) -> Result<Socket, StartError> {
 
 fn bind_tcp(config: &Config, address: SocketAddr) -> io::Result<Socket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Go's listeners, and so etcd's, always reuse an address whose connections linger.
+    // Go's listeners, and so etcd's, always set SO_REUSEADDR.
     socket.set_reuseaddr(true)?;
     socket.set_reuseport(config.socket_reuse_port)?;
     socket.bind(address)?;
     socket.listen(BACKLOG).map(Socket::Tcp)
 }
 
-/// A socket file that nobody answers on is left over from a process that died. Any other file is
-/// left alone.
+/// Removes a stale socket file left by a dead process, but no other kind of file.
 fn bind_unix(path: &Path) -> io::Result<Socket> {
     let is_socket = fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket());
     if is_socket && std::os::unix::net::UnixStream::connect(path).is_err() {

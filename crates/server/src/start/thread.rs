@@ -1,5 +1,5 @@
-//! The writer's thread, with a runtime of its own. The connection that appends to a journal in a database
-//! lives on it as well: from a batch to the wire and back, no other thread has to be woken.
+//! The thread that runs the engine's commit loop on its own runtime. A remote journal's append
+//! connection uses the same runtime, so an append wakes no other thread.
 
 use std::future::Future;
 use std::io;
@@ -10,56 +10,59 @@ use futures::future::BoxFuture;
 use tokio::runtime::{self, Handle};
 use tokio::sync::oneshot;
 
-/// The thread before the writer is there.
-pub struct WriterThread {
+/// The started thread, waiting for the commit loop.
+pub struct CommitThread {
     handle: Handle,
     work: oneshot::Sender<BoxFuture<'static, ()>>,
     ended: oneshot::Receiver<()>,
     thread: JoinHandle<()>,
 }
 
-/// The thread while the writer runs.
-pub struct Writing {
-    /// Comes when the writer has ended, however.
+/// Handles to the thread while it runs the commit loop.
+pub struct RunningCommitThread {
+    /// Resolves when the loop returns or panics.
     pub ended: oneshot::Receiver<()>,
-    /// Ends with it.
+    /// The thread, which exits after the loop.
     pub thread: JoinHandle<()>,
 }
 
-impl WriterThread {
-    /// Starts the thread; it ends with this, or with what it is given to run.
+impl CommitThread {
+    /// Starts the thread. It exits when this value is dropped or the loop ends.
     ///
     /// # Errors
-    /// If there is no thread to be had.
+    /// If the runtime or the thread cannot be created.
     pub fn start() -> io::Result<Self> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (work, given) = oneshot::channel::<BoxFuture<'static, ()>>();
         let (ending, ended) = oneshot::channel();
-        let thread = Builder::new().name("writer".to_owned()).spawn(move || {
+        let thread = Builder::new().name("commit".to_owned()).spawn(move || {
             runtime.block_on(async {
                 if let Ok(work) = given.await {
                     work.await;
                 }
             });
-            // A look-up of a database's name may still be under way.
+            // Do not wait for a pending DNS lookup.
             runtime.shutdown_background();
             drop(ending);
         })?;
         Ok(Self { handle, work, ended, thread })
     }
 
-    /// The runtime on it.
+    /// The thread's runtime.
     #[must_use]
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
-    /// Runs the writer.
+    /// Runs the commit loop on the thread.
     #[must_use]
-    pub fn run(self, writer: impl Future<Output = ()> + Send + 'static) -> Writing {
-        // A thread that is gone has let go of `ended`, which says so.
-        drop(self.work.send(writer.boxed()));
-        Writing { ended: self.ended, thread: self.thread }
+    pub fn run(
+        self,
+        commit_loop: impl Future<Output = ()> + Send + 'static,
+    ) -> RunningCommitThread {
+        // If the thread has died, `ended` reports it.
+        drop(self.work.send(commit_loop.boxed()));
+        RunningCommitThread { ended: self.ended, thread: self.thread }
     }
 }

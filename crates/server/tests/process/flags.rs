@@ -125,5 +125,5 @@ async fn two_may_share_a_port_if_both_are_told_to() {
     second.client().await.put("k", "the one that is left answers").await;
     let mut alone = meridian(dirs[0].path(), address);
     alone.arg("--socket-reuse-port=false");
-    run(alone).said(1, &["cannot listen on", "stop what listens there"]);
+    run(alone).said(1, &["cannot listen on", "stop the process that uses it"]);
 }

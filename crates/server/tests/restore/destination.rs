@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use engine::restore::{Destination, RESTORING};
-use meridian::config::{Invocation, from_process};
+use meridian::cli::{Invocation, from_process};
 use meridian::start::start;
 
 use crate::support::Store;
@@ -42,7 +42,7 @@ async fn a_server_does_not_start_on_what_was_interrupted() {
     let target = store.target();
     let claimed = Destination::claim(&target).expect("claimed");
     let why = refusal(&target).await;
-    assert!(why.contains("is not whole") && why.contains("meridian restore"), "{why}");
+    assert!(why.contains("is incomplete") && why.contains("meridian restore"), "{why}");
     let why = store.restore(&[]).expect_err("two at once");
     assert!(why.contains("another restore"), "{why}");
     assert!(target.join(RESTORING).exists());

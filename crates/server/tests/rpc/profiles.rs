@@ -95,10 +95,10 @@ async fn what_is_not_there_says_so() {
     for (path, code, words) in [
         ("/debug/pprof/", "200", "go tool pprof"),
         ("/debug/pprof/cmdline", "200", "rpc"),
-        ("/debug/pprof/heap", "501", "/metrics has what memory is used for"),
+        ("/debug/pprof/heap", "501", "see /metrics for memory use"),
         ("/debug/pprof/goroutine?debug=2", "501", "there are no goroutines"),
         ("/debug/pprof/nothing", "404", "Unknown profile"),
-        ("/debug/pprof/profile?seconds=100000", "400", "600 seconds at most"),
+        ("/debug/pprof/profile?seconds=100000", "400", "is 600 seconds"),
     ] {
         let (head, body) = page(&server, path).await;
         assert!(head.starts_with(&format!("HTTP/1.1 {code}")), "{path}: {head}");

@@ -1,29 +1,32 @@
-//! Finding a flag in the table, also one that was not quite meant.
+//! Lookup in the flag table, with suggestions for misspelled names.
 
-use super::{FILE_ONLY, Flag, SECTIONS};
+use super::{CONFIG_FILE, FILE_ONLY, Flag, MERIDIAN, SECTIONS};
 
-/// All flags of the table.
 pub(crate) fn all() -> impl Iterator<Item = &'static Flag> {
     SECTIONS.iter().flat_map(|(_, flags)| flags.iter())
 }
 
-/// The flag of this name.
+/// Returns true for a flag that etcd does not have.
+pub(crate) fn is_meridian_only(name: &str) -> bool {
+    ![CONFIG_FILE, "version"].contains(&name) && MERIDIAN.iter().any(|flag| flag.name == name)
+}
+
 pub(crate) fn find(name: &str) -> Option<&'static Flag> {
     all().find(|flag| flag.name == name)
 }
 
-/// The flag of this name, or what is set by a key of the file alone.
-pub(crate) fn of_key(name: &str) -> Option<&'static Flag> {
+/// Like [`find`], but includes the settings that exist only in the configuration file.
+pub(crate) fn find_key(name: &str) -> Option<&'static Flag> {
     find(name).or_else(|| FILE_ONLY.iter().find(|flag| flag.name == name))
 }
 
-/// The known name that an unknown one most likely meant.
+/// Returns the closest flag name, if one is close enough to suggest.
 pub(crate) fn nearest(name: &str) -> Option<&'static str> {
     let close = |known: &&'static str| distance(name, known) <= 1 + name.len() / 4;
     all().map(|flag| flag.name).filter(close).min_by_key(|known| distance(name, known))
 }
 
-/// Edit distance, by insertion, removal and replacement.
+/// Levenshtein distance.
 fn distance(one: &str, other: &str) -> usize {
     let mut row: Vec<usize> = (0..=other.len()).collect();
     for (i, a) in one.bytes().enumerate() {

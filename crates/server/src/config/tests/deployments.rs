@@ -1,9 +1,9 @@
-//! What real deployments pass: one member, kubeadm, etcd's own tests.
+//! Command lines of real deployments: a single member, kubeadm and etcd's e2e tests.
 
 use super::*;
 
 #[test]
-fn one_member_keeps_the_embedded_journal() {
+fn file_journal_has_exactly_one_member() {
     let one = config(&[
         "--name=a",
         "--initial-cluster=a=http://b:1,a=http://a:1",
@@ -19,7 +19,7 @@ fn one_member_keeps_the_embedded_journal() {
     for (args, part) in [
         (
             &["--initial-cluster=default=http://a:1,b=http://b:1"][..],
-            "names 2 members (b, default), but the embedded journal is kept by one machine alone",
+            "names 2 members (b, default), but a file journal supports only one",
         ),
         (
             &["--name=z", "--initial-cluster=y=http://a:1"],
@@ -32,13 +32,13 @@ fn one_member_keeps_the_embedded_journal() {
         (&["--initial-cluster=default=http://a:1,default=http://a:1"], "has duplicate url"),
         (&["--initial-cluster=default"], "--initial-cluster: URL scheme must be"),
     ] {
-        let (code, told) = refused(args);
+        let (code, actual) = refused(args);
         assert_eq!(code, 1);
-        assert!(told.contains(part), "{told}");
+        assert!(actual.contains(part), "{actual}");
     }
 }
 
-/// What kubeadm writes into the static pod of etcd.
+/// The arguments in kubeadm's static pod for etcd.
 const KUBEADM: [&str; 19] = [
     "--advertise-client-urls=https://10.0.0.5:2379",
     "--cert-file=/etc/kubernetes/pki/etcd/server.crt",
@@ -62,7 +62,7 @@ const KUBEADM: [&str; 19] = [
 ];
 
 #[test]
-fn kubeadm_s_command_line_is_understood() {
+fn accepts_the_kubeadm_command_line() {
     let (config, notices) = served(run(&KUBEADM, &[], None));
     assert_eq!(config.watch_progress_notify_interval, Duration::from_secs(5));
     assert_eq!(config.listen_client_urls.len(), 2);
@@ -87,7 +87,7 @@ fn kubeadm_s_command_line_is_understood() {
 }
 
 #[test]
-fn the_arguments_of_etcd_s_own_test_framework_are_understood() {
+fn accepts_the_arguments_of_the_etcd_e2e_framework() {
     let args = [
         "--name=TestPut-test-0",
         "--listen-client-urls=http://localhost:20000",

@@ -1,9 +1,9 @@
-//! Settings by other ways and names: variables, and spellings of older versions.
+//! Environment variables and the flag names of older etcd versions.
 
 use super::*;
 
 #[test]
-fn the_environment_is_a_second_command_line() {
+fn environment_variables_set_flags() {
     let env = [("ETCD_NAME", "a"), ("ETCD_DATA_DIR", "/d"), ("HOME", "/h"), ("ETCD_METRICS", "")];
     let (config, notices) = served(run(&["--max-txn-ops=9"], &env, None));
     assert_eq!((config.name.as_str(), config.max_txn_ops), ("a", 9));
@@ -23,7 +23,7 @@ fn the_environment_is_a_second_command_line() {
         (
             "ETCD_HEARTBEAT_INTERVAL",
             "zz",
-            "invalid value \"zz\" for ETCD_HEARTBEAT_INTERVAL: parse error",
+            "invalid value \"zz\" for ETCD_HEARTBEAT_INTERVAL: expected a non-negative",
         ),
         (
             "MERIDIAN_JOURNAL",
@@ -31,20 +31,20 @@ fn the_environment_is_a_second_command_line() {
             "--journal=postgres://...: the password must not stand in the address",
         ),
     ] {
-        let (code, told) = refusal(run(&["--name=y"], &[(key, value)], None));
+        let (code, actual) = refusal(run(&["--name=y"], &[(key, value)], None));
         assert_eq!(code, 1);
-        assert!(told.starts_with(message), "{told}");
-        assert!(!told.contains("secret"));
+        assert!(actual.starts_with(message), "{actual}");
+        assert!(!actual.contains("secret"));
     }
     let old = [("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s")];
     let interval = served(run(&[], &old, None)).0.watch_progress_notify_interval;
     assert_eq!(interval, Duration::from_secs(5));
-    let (_, told) = refusal(run(&["--watch-progress-notify-interval=6s"], &old, None));
-    assert!(told.starts_with("conflicting environment variable"), "{told}");
+    let (_, actual) = refusal(run(&["--watch-progress-notify-interval=6s"], &old, None));
+    assert!(actual.starts_with("conflicting environment variable"), "{actual}");
 }
 
 #[test]
-fn experimental_spellings_mean_today_s_flags() {
+fn experimental_names_map_to_current_flags() {
     let args = [
         "--experimental-initial-corrupt-check=true",
         "--experimental-watch-progress-notify-interval=5s",
@@ -56,10 +56,10 @@ fn experimental_spellings_mean_today_s_flags() {
     ];
     let (config, notices) = served(run(&args, &[], None));
     assert_eq!(config.watch_progress_notify_interval, Duration::from_secs(5));
-    let told = notices.iter().filter(|n| n.text.starts_with("accepted, "));
-    let told: Vec<&str> = told.map(|notice| notice.about.as_str()).collect();
+    let actual = notices.iter().filter(|n| n.text.starts_with("flag has no effect"));
+    let actual: Vec<&str> = actual.map(|notice| notice.about.as_str()).collect();
     assert_eq!(
-        told,
+        actual,
         [
             "snapshot-catchup-entries",
             "feature-gates CompactHashCheck",
@@ -70,7 +70,7 @@ fn experimental_spellings_mean_today_s_flags() {
     let old = notices.iter().filter(|n| n.about.starts_with("experimental-"));
     assert_eq!(old.filter(|n| n.text.starts_with("removed in etcd 3.7; read as --")).count(), 5);
     for alias in aliases::all() {
-        // Some want a value, or another gate beside them; none is unknown.
+        // Some need a value or another gate, but none is unknown.
         if let Invocation::Refuse { message, .. } = run(&[&format!("--{alias}")], &[], None) {
             assert!(!message.contains("not defined"), "{message}");
         }

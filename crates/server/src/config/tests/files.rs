@@ -1,7 +1,8 @@
 //! The config file.
 
 use super::{about, refusal, run, served};
-use crate::config::{AutoCompaction, ByteSize, Config, Invocation, LogLevel, LogOutput, Notice};
+use crate::cli::Invocation;
+use crate::config::{AutoCompaction, ByteSize, Config, LogLevel, LogOutput, Notice};
 use std::time::Duration;
 
 fn file(text: &str) -> Invocation {
@@ -99,7 +100,7 @@ fn the_sample_that_etcd_ships_is_understood() {
 }
 
 #[test]
-fn json_is_understood_and_equal_keys_end_with_the_last() {
+fn accepts_json_and_the_last_duplicate_key_wins() {
     let (config, _) = read("{\"name\": \"a\",\n \"NAME\": \"b\", \"max-txn-ops\": 7}");
     assert_eq!((config.name.as_str(), config.max_txn_ops), ("b", 7));
     let (config, notices) = read("# name: a\n");
@@ -122,14 +123,14 @@ fn values_have_the_types_that_etcd_gives_them() {
     assert_eq!((config.name.as_str(), config.quota_backend_bytes), ("7", None));
     assert_eq!(config.max_request_bytes, ByteSize(10));
     assert_eq!(config.host_whitelist, ["a", "b"]);
-    let said = ["unsafe-no-fsync", "socket-reuse-address"];
-    let told = about(&notices);
-    assert_eq!(told, ["/c.yml", "data-dir", said[0], said[1], "feature-gates AllAlpha"]);
+    let expected = ["unsafe-no-fsync", "socket-reuse-address"];
+    let actual = about(&notices);
+    assert_eq!(actual, ["/c.yml", "data-dir", expected[0], expected[1], "feature-gates AllAlpha"]);
     assert_eq!(config.log.outputs, [LogOutput::Stdout, LogOutput::File("/l".into())]);
     assert_eq!(config.advertise_client_urls[0].as_str(), "http://localhost:2379");
 }
 
-/// Helm writes large numbers so.
+/// Helm writes large numbers this way.
 #[test]
 fn numbers_may_have_an_exponent() {
     let (config, notices) = read(
@@ -146,19 +147,19 @@ fn numbers_may_have_an_exponent() {
         "only the first document counts: line 7 and all after it have no effect"
     );
     for part in ["1.5", "'5'", "1e19", "yes"] {
-        let (_, told) = refusal(file(&format!("quota-backend-bytes: {part}")));
-        assert!(told.starts_with("/c.yml, line 1: quota-backend-bytes: "), "{part}: {told}");
+        let (_, actual) = refusal(file(&format!("quota-backend-bytes: {part}")));
+        assert!(actual.starts_with("/c.yml, line 1: quota-backend-bytes: "), "{part}: {actual}");
     }
 }
 
 #[test]
-fn faults_name_the_file_and_the_line() {
+fn errors_name_the_file_and_the_line() {
     for (text, message) in [
         (
             "a: 1\nheartbeat-interval: 'a'\n",
             "/c.yml, line 2: heartbeat-interval: expected a number",
         ),
-        ("heartbeat-interval: -1", "/c.yml, line 1: heartbeat-interval: parse error"),
+        ("heartbeat-interval: -1", "/c.yml, line 1: heartbeat-interval: expected a non-negative"),
         (
             "\nwatch-progress-notify-interval: 10m",
             "/c.yml, line 2: watch-progress-notify-interval: a duration in a file",
@@ -178,22 +179,22 @@ fn faults_name_the_file_and_the_line() {
         ("discovery-config:\n  client:\n    endpoints: [a]\n", "both --discovery-token and"),
         ("initial-cluster: a=http://a:1,b=http://b:1", "--initial-cluster names 2 members"),
     ] {
-        let (code, told) = refusal(file(text));
+        let (code, actual) = refusal(file(text));
         assert_eq!(code, 1);
-        assert!(told.starts_with(message), "{told}");
+        assert!(actual.starts_with(message), "{actual}");
     }
-    let (_, told) = refusal(run(&["--config-file=none"], &[], None));
-    assert_eq!(told, "open none: no such file or directory");
+    let (_, actual) = refusal(run(&["--config-file=none"], &[], None));
+    assert!(actual.starts_with("cannot read the configuration file none: "), "{actual}");
 }
 
 #[test]
-fn an_unknown_key_is_named_with_its_line_and_what_was_meant() {
+fn unknown_key_is_logged_with_its_line_and_a_suggestion() {
     let text = "data-dir: d\ncert-file: x\nclient-transport-security:\n  cert-fil: x\n\
                 heartbeat: 1\nelection-timeot: 1\nversion: true\n";
     let (_, notices) = read(text);
-    let told: Vec<_> = notices.iter().map(|n| format!("{}: {}", n.about, n.text)).collect();
+    let actual: Vec<_> = notices.iter().map(|n| format!("{}: {}", n.about, n.text)).collect();
     assert_eq!(
-        told[..5],
+        actual[..5],
         [
             "cert-file: unknown key in line 2: it has no effect here; in a file it is written \
          client-transport-security.cert-file",
@@ -208,7 +209,7 @@ fn an_unknown_key_is_named_with_its_line_and_what_was_meant() {
 }
 
 #[test]
-fn a_file_takes_the_place_of_flags_and_environment() {
+fn file_overrides_flags_and_environment() {
     let env = [("ETCD_CONFIG_FILE", "/c.yml"), ("ETCD_NAME", "env"), ("ETCD_NOPE", "x")];
     let args = ["--name=typed", "--data-dir=typed", "--cert-file=x"];
     let (config, notices) = served(run(&args, &env, Some(("/c.yml", "name: file"))));
@@ -219,7 +220,7 @@ fn a_file_takes_the_place_of_flags_and_environment() {
 }
 
 #[test]
-fn the_journal_is_heeded_beside_a_file_but_only_in_one_place() {
+fn journal_flag_is_honored_with_a_file_unless_given_twice() {
     let in_file = Some(("/c.yml", "journal: file"));
     let none = Some(("/c.yml", "name: a"));
     let (line, env) =

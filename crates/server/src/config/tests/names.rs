@@ -1,4 +1,4 @@
-//! Every name that etcd knows is known, and every default is one.
+//! Completeness of the flag table.
 
 use super::*;
 
@@ -31,24 +31,26 @@ const ETCD_FLAGS: &str = "
     warning-apply-duration warning-unary-request-duration watch-progress-notify-interval";
 
 #[test]
-fn the_table_holds_every_flag_of_etcd_and_three_of_ours() {
+fn table_has_every_etcd_flag_and_marks_the_others() {
     let ours: Vec<&str> = table::all().map(|flag| flag.name).collect();
     let set: BTreeSet<&str> = ours.iter().copied().collect();
-    assert_eq!(ours.len(), set.len(), "a name stands twice");
+    assert_eq!(ours.len(), set.len(), "duplicate flag name");
     let etcd: BTreeSet<&str> = ETCD_FLAGS.split_whitespace().collect();
-    assert_eq!(set.difference(&etcd).collect::<Vec<_>>(), [&"archive", &"hold-level", &"journal"]);
+    for name in &set {
+        assert_ne!(table::is_meridian_only(name), etcd.contains(name), "{name}");
+    }
     assert_eq!(etcd.difference(&set).count(), 0);
 }
 
 #[test]
-fn every_default_of_the_table_can_be_typed() {
+fn every_default_parses() {
     for flag in table::all() {
         let value = flag.kind.parse(flag.default);
         assert!(value.is_ok(), "{}: {value:?}", flag.name);
-        let (Meaning::Used(text)
-        | Meaning::Shared(text)
-        | Meaning::Nothing(text)
-        | Meaning::Refused(text)) = flag.meaning;
+        let (Effect::Used(text)
+        | Effect::Shared(text)
+        | Effect::Ignored(text)
+        | Effect::Refused(text)) = flag.effect;
         assert!(!text.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Settings of replicas that share a journal: who founds the cluster, where the others are met, peer TLS.
+//! Flags for a shared journal: initial members, peer URLs and peer TLS.
 
 use state::Level;
 
@@ -18,26 +18,26 @@ fn shared(more: &[&str]) -> (Config, Vec<Notice>) {
 }
 
 #[test]
-fn three_replicas_found_a_cluster_with_etcd_s_member_ids() {
+fn initial_members_get_the_same_ids_as_in_etcd() {
     let (config, _) = shared(&["--name=b", THREE, B, "--initial-cluster-token=t"]);
     let JournalPlace::Postgres(address) = &config.journal else { panic!("{:?}", config.journal) };
     assert_eq!(address.to_string(), "postgres://m@db1:5432,db2:5432/meridian");
-    let ids: Vec<_> = config.founders.iter().map(|founder| founder.member_id).collect();
+    let ids: Vec<_> = config.initial_members.iter().map(|member| member.member_id).collect();
     assert_eq!(ids.len(), 3);
-    for founder in &config.founders {
-        assert_eq!(founder.member_id, identity::member_id(&founder.peer_urls, "t"));
+    for member in &config.initial_members {
+        assert_eq!(member.member_id, identity::member_id(&member.peer_urls, "t"));
     }
     assert_eq!(config.identity.member_id, ids[1]);
     let folded = format!("{} ,", THREE.replace(',', ", "));
     let last = "--initial-advertise-peer-urls=http://10.0.0.3:2380";
     let (folded, _) = shared(&["--name=c", &folded, last, "--initial-cluster-token=t"]);
-    assert_eq!(folded.founders, config.founders);
-    // Whoever shares the journal is of the same cluster, whatever it was told of the others.
+    assert_eq!(folded.initial_members, config.initial_members);
+    // The cluster id does not depend on --initial-cluster.
     let cluster_id = identity::shared_cluster_id("t");
     assert_eq!(config.identity, Identity { member_id: ids[1], cluster_id });
     let (joining, _) = shared(&["--name=d", "--initial-cluster-token=t"]);
     assert_eq!(joining.identity.cluster_id, cluster_id);
-    assert_eq!(joining.founders.len(), 1);
+    assert_eq!(joining.initial_members.len(), 1);
     assert_ne!(shared(&["--name=d"]).0.identity.cluster_id, cluster_id);
     assert_eq!(config.initial_cluster_token, "t");
     assert_eq!(config.election_timeout.as_millis(), 1000);
@@ -45,28 +45,28 @@ fn three_replicas_found_a_cluster_with_etcd_s_member_ids() {
 }
 
 #[test]
-fn a_cluster_is_held_at_a_level_this_program_knows() {
+fn hold_level_accepts_only_known_levels() {
     assert_eq!(shared(&[]).0.level, Level::NEWEST);
     assert_eq!(shared(&["--hold-level=0"]).0.level, Level::NEWEST);
     assert_eq!(shared(&["--hold-level=1"]).0.level, Level(1));
     let env = [("MERIDIAN_HOLD_LEVEL", "1")];
     assert_eq!(served(run(&["--data-dir=/d", JOURNAL], &env, None)).0.level, Level(1));
     for unknown in ["3", "18446744073709551615"] {
-        let (_, told) = refused(&[&format!("--hold-level={unknown}")]);
-        assert!(told.contains("knows 1 to 2") && told.contains(unknown), "{told}");
+        let (_, actual) = refused(&[&format!("--hold-level={unknown}")]);
+        assert!(actual.contains("knows 1 to 2") && actual.contains(unknown), "{actual}");
     }
 }
 
 #[test]
-fn how_many_learners_there_may_be_is_the_members_to_say() {
+fn parses_max_learners() {
     assert_eq!(shared(&[]).0.max_learners, 1);
     assert_eq!(shared(&["--max-learners=7"]).0.max_learners, 7);
     assert_eq!(shared(&["--max-learners=-1"]).0.max_learners, 0, "as in etcd, none");
 }
 
 #[test]
-fn what_etcd_refuses_of_initial_cluster_is_refused_in_its_words() {
-    for (args, words) in [
+fn invalid_initial_cluster_gives_the_etcd_errors() {
+    for (args, expected) in [
         (&["--name=z", THREE, B][..], "couldn't find local name \"z\" in the initial cluster"),
         (
             &["--name=a", THREE, B],
@@ -91,11 +91,11 @@ fn what_etcd_refuses_of_initial_cluster_is_refused_in_its_words() {
         ),
     ] {
         let journal = if args.contains(&"--journal=file") { &[][..] } else { &[JOURNAL][..] };
-        let (code, told) = refused(&[args, journal].concat());
+        let (code, actual) = refused(&[args, journal].concat());
         assert_eq!(code, 1);
-        assert!(told.contains(words), "{told}");
+        assert!(actual.contains(expected), "{actual}");
     }
-    // One that joins has been announced, and its URLs may have changed since.
+    // A joining member's URLs may have changed since it was added.
     let joins = ["--name=a", THREE, B, "--initial-cluster-state=existing"];
     assert_eq!(shared(&joins).0.initial_cluster_state, InitialClusterState::Existing);
 }
@@ -130,16 +130,16 @@ fn peer_tls_is_resolved_where_the_journal_is_shared() {
     let (config, notices) = shared(&all);
     assert_eq!(config.peer_tls, Some(expected));
     assert!(about(&notices).is_empty(), "{notices:?}");
-    // With the embedded journal nobody listens, and the log says so of each flag.
+    // A file journal has no peer listener, so each flag gives a notice.
     let (config, notices) = served(run(&[&["--data-dir=/d"][..], &all].concat(), &[], None));
     assert_eq!(config.peer_tls, None);
     assert_eq!(about(&notices).len(), all.len());
 }
 
 #[test]
-fn peer_tls_is_refused_and_warned_of_as_in_etcd() {
+fn peer_tls_errors_and_warnings_match_etcd() {
     let secure = "--listen-peer-urls=https://10.0.0.2:2380";
-    for (args, words) in [
+    for (args, expected) in [
         (&[secure][..], "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided"),
         (
             &[secure, "--peer-cert-file=/c"],
@@ -159,9 +159,9 @@ fn peer_tls_is_refused_and_warned_of_as_in_etcd() {
             "AllowedCNs and AllowedHostnames are mutually exclusive",
         ),
     ] {
-        let (code, told) = refused(&[args, &[JOURNAL]].concat());
+        let (code, actual) = refused(&[args, &[JOURNAL]].concat());
         assert_eq!(code, 1);
-        assert!(told.contains(words), "{told}");
+        assert!(actual.contains(expected), "{actual}");
     }
     let (config, notices) = shared(&[secure, "--peer-auto-tls"]);
     let tls = config.peer_tls.unwrap();

@@ -1,4 +1,4 @@
-//! The settings of TLS: what they come to, what is refused as etcd refuses it, what is warned of.
+//! Client TLS flags: results, errors and warnings.
 
 use std::path::Path;
 
@@ -27,14 +27,14 @@ fn file(security: &str) -> Result<Tls, String> {
          key-file: /k\n{security}"
     );
     match run(&["--config-file=/c.yml"], &[], Some(("/c.yml", &text))) {
-        crate::config::Invocation::Serve(config, _) => Ok(config.tls.expect("TLS")),
-        crate::config::Invocation::Refuse { message, .. } => Err(message),
+        crate::cli::Invocation::Serve(config, _) => Ok(config.tls.expect("TLS")),
+        crate::cli::Invocation::Refuse { message, .. } => Err(message),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn all_settings_are_taken() {
+fn parses_all_tls_flags() {
     let (tls, notices) = secure(&[
         "--trusted-ca-file=/ca",
         "--client-cert-auth",
@@ -73,7 +73,7 @@ fn a_ca_alone_demands_certificates() {
 }
 
 #[test]
-fn versions_follow_etcd_s_two_flags() {
+fn parses_min_and_max_version() {
     for (args, expected) in [
         (&[][..], TlsVersions::Both),
         (&["--tls-min-version=", "--tls-max-version=TLS1.3"], TlsVersions::Both),
@@ -85,7 +85,7 @@ fn versions_follow_etcd_s_two_flags() {
 }
 
 #[test]
-fn any_listener_with_https_asks_for_tls() {
+fn any_https_listener_enables_tls() {
     for url in [
         "--listen-client-http-urls=https://127.0.0.1:1",
         "--listen-metrics-urls=https://127.0.0.1:1",
@@ -97,7 +97,7 @@ fn any_listener_with_https_asks_for_tls() {
 }
 
 #[test]
-fn what_etcd_refuses_is_refused() {
+fn invalid_tls_flags_give_the_etcd_errors() {
     for (args, message) in [
         (
             &[][..],
@@ -123,18 +123,18 @@ fn what_etcd_refuses_is_refused() {
             "--self-signed-cert-validity=293 is too long",
         ),
     ] {
-        let (code, told) = refused(&[&SECURE[..], args].concat());
-        assert_eq!(code, 1, "{told}");
-        assert!(told.starts_with(message), "{told}");
+        let (code, actual) = refused(&[&SECURE[..], args].concat());
+        assert_eq!(code, 1, "{actual}");
+        assert!(actual.starts_with(message), "{actual}");
     }
-    let (_, told) = refused(&["--listen-metrics-urls=https://127.0.0.1:1"]);
+    let (_, actual) = refused(&["--listen-metrics-urls=https://127.0.0.1:1"]);
     let message = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics";
-    assert!(told.starts_with(message), "{told}");
+    assert!(actual.starts_with(message), "{actual}");
 }
 
-/// Hardening guides list them behind those that are served.
+/// Hardening guides list them after the supported ones.
 #[test]
-fn suites_that_go_has_and_we_do_not_are_left_out() {
+fn unsupported_suites_are_skipped() {
     let of = |list: &str, more: &[&str]| {
         let list = format!("--cipher-suites={list}");
         run(&[&SECURE[..], &FILES, &[&list], more].concat(), &[], None)
@@ -145,10 +145,8 @@ fn suites_that_go_has_and_we_do_not_are_left_out() {
         let warnings = notices.into_iter().filter(|notice| notice.about == "cipher-suites");
         let texts: Vec<String> = warnings.map(|notice| notice.text).collect();
         assert_eq!(texts.len(), 1);
-        assert!(
-            texts[0].starts_with("going on without TLS_RSA_WITH_AES_256_GCM_SHA384, TLS_ECDHE")
-        );
-        (config.tls.unwrap().cipher_suites, texts[0].contains("That leaves TLS 1.3 alone"))
+        assert!(texts[0].starts_with("ignoring TLS_RSA_WITH_AES_256_GCM_SHA384, TLS_ECDHE"));
+        (config.tls.unwrap().cipher_suites, texts[0].contains("Only TLS 1.3 remains"))
     };
     let good = CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256;
     assert_eq!(
@@ -156,20 +154,20 @@ fn suites_that_go_has_and_we_do_not_are_left_out() {
         (vec![good], false)
     );
     assert_eq!(suites(old), (vec![CipherSuite::TLS13_AES_128_GCM_SHA256], true));
-    let (code, told) = refusal(of(old, &["--tls-max-version=TLS1.2"]));
+    let (code, actual) = refusal(of(old, &["--tls-max-version=TLS1.2"]));
     assert_eq!(code, 1);
     assert!(
-        told.contains("add one of these to the list: TLS_ECDHE_ECDSA_WITH_AES_128_GCM"),
-        "{told}"
+        actual.contains("add one of these to the list: TLS_ECDHE_ECDSA_WITH_AES_128_GCM"),
+        "{actual}"
     );
-    let (_, told) = refusal(of("TLS_AES_128_GCM_SHA256", &["--tls-max-version=TLS1.2"]));
-    assert!(told.contains("suites of TLS 1.3 alone"), "{told}");
-    // Where no TLS is spoken, names are checked and no more, as in etcd.
+    let (_, actual) = refusal(of("TLS_AES_128_GCM_SHA256", &["--tls-max-version=TLS1.2"]));
+    assert!(actual.contains("suites of TLS 1.3 alone"), "{actual}");
+    // As in etcd, without a TLS listener only the names are checked.
     assert_eq!(config(&[&format!("--cipher-suites={old}")]).tls, None);
 }
 
 #[test]
-fn plaintext_beside_certificates_is_warned_of() {
+fn warns_about_plaintext_urls_with_certificates() {
     let both = [
         "--data-dir=/d",
         "--listen-client-urls=http://127.0.0.1:1,https://127.0.0.1:2",
@@ -186,7 +184,7 @@ fn plaintext_beside_certificates_is_warned_of() {
 }
 
 #[test]
-fn one_address_may_be_listened_on_with_tls_and_without() {
+fn one_address_can_serve_tls_and_plaintext() {
     let urls = "--listen-client-urls=http://localhost:1,https://127.0.0.1:1,https://localhost:1";
     let (config, _) = served(run(
         &[&[urls, "--advertise-client-urls=http://localhost:1"], &FILES[..]].concat(),
@@ -198,7 +196,7 @@ fn one_address_may_be_listened_on_with_tls_and_without() {
 }
 
 #[test]
-fn what_looks_like_protection_and_is_none_is_warned_of() {
+fn warns_about_ineffective_restrictions() {
     let (_, notices) = secure(&["--client-crl-file=/x", "--client-cert-allowed-hostname=a"]);
     assert_eq!(about(&notices), ["client-crl-file", "client-cert-allowed-hostname"]);
     assert!(notices.iter().all(|notice| notice.text.starts_with("has no effect")));
@@ -207,7 +205,7 @@ fn what_looks_like_protection_and_is_none_is_warned_of() {
 }
 
 #[test]
-fn auto_tls_makes_files_where_etcd_has_them() {
+fn auto_tls_uses_the_etcd_paths() {
     let listen = [
         "--listen-client-urls=https://10.0.0.5:1,https://127.0.0.1:1,unixs://s:1",
         "--advertise-client-urls=https://10.0.0.5:1",
@@ -228,19 +226,19 @@ fn auto_tls_makes_files_where_etcd_has_them() {
 }
 
 #[test]
-fn the_file_s_two_lists_are_two_rules() {
+fn allowed_cn_and_allowed_hostname_are_exclusive() {
     let names = AllowedClients::CommonNames(vec!["a".to_owned(), "b".to_owned()]);
     assert_eq!(file("  allowed-cn: [a, b]").unwrap().allowed, names);
     let hosts = AllowedClients::Hostnames(vec!["a".to_owned()]);
     assert_eq!(file("  allowed-hostname: [a]").unwrap().allowed, hosts);
     assert_eq!(file("  allowed-cn:\n  allowed-hostname:").unwrap().allowed, AllowedClients::Any);
-    let told = file("  allowed-cn: [a, b]\n  allowed-hostname: [c]").unwrap_err();
+    let actual = file("  allowed-cn: [a, b]\n  allowed-hostname: [c]").unwrap_err();
     assert_eq!(
-        told,
+        actual,
         "AllowedCNs and AllowedHostnames are mutually exclusive (cns=[\"a\" \"b\"], \
          hostnames=[\"c\"])"
     );
-    // It is a key of the file and nothing else.
+    // The key has no flag.
     let (code, _) = refused(&["--client-transport-security.allowed-cn=a"]);
     assert_eq!(code, 2);
 }

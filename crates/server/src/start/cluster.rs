@@ -1,4 +1,5 @@
-//! What makes this process one of many: who it is to the others, and how they reach one another.
+//! Builds the parts that only a member of a shared journal needs: peer client, peer service and
+//! cluster options.
 
 use std::sync::Arc;
 
@@ -15,21 +16,21 @@ use crate::peers::{Dialer, PeerClient, PeerService};
 use crate::rpc::maintenance::VERSION;
 use crate::security::Credentials;
 
-/// TLS towards other replicas, if there is any; its files are read.
+/// Loads the peer TLS files, if peer TLS is configured.
 pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, StartError> {
     let opened = config.peer_tls.as_ref().map(Credentials::open).transpose();
     Ok(opened.map_err(|error| StartError(error.to_string()))?.map(Arc::new))
 }
 
-/// The engine's part of it. `member` is the id at an earlier start.
-pub(super) fn parts(
+/// `member` is the id from an earlier start.
+pub(super) fn options(
     config: &Config,
     member: Option<u64>,
     objects: Arc<dyn Objects>,
-    counts: &PeerMetrics,
+    metrics: &PeerMetrics,
     credentials: Option<Arc<Credentials>>,
 ) -> ClusterOptions {
-    let caller =
+    let client =
         PeerClient::new(config.identity.cluster_id, Dialer::new(credentials), Handle::current());
     let local = LocalMember {
         member: member.map(MemberId),
@@ -38,11 +39,11 @@ pub(super) fn parts(
         client_urls: texts(&config.advertise_client_urls),
         version: VERSION,
     };
-    let initial_members = config.founders.iter();
+    let initial_members = config.initial_members.iter();
     let initial_members =
-        initial_members.map(|founder| (MemberId(founder.member_id), texts(&founder.peer_urls)));
+        initial_members.map(|member| (MemberId(member.member_id), texts(&member.peer_urls)));
     ClusterOptions {
-        peers: Arc::new(caller.counting(counts.clone())),
+        peers: Arc::new(client.counting(metrics.clone())),
         objects,
         local,
         digest_every: config.digest_every,
@@ -51,8 +52,7 @@ pub(super) fn parts(
     }
 }
 
-/// The server's part of it.
-pub(super) fn attendant(config: &Config, engine: &Engine, counts: &PeerMetrics) -> PeerService {
-    let attendant = PeerService::new(config.identity.cluster_id, Arc::new(engine.clone()));
-    attendant.counting(counts.clone())
+pub(super) fn peer_service(config: &Config, engine: &Engine, metrics: &PeerMetrics) -> PeerService {
+    let peer_service = PeerService::new(config.identity.cluster_id, Arc::new(engine.clone()));
+    peer_service.counting(metrics.clone())
 }

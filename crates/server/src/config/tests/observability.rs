@@ -1,10 +1,10 @@
-//! The flags of what the server tells of itself: the log, traces, profiles.
+//! Logging, tracing and profiling flags.
 
 use super::*;
 use crate::config::{Rotation, Tracing};
 
 #[test]
-fn the_log_is_set_up_as_asked() {
+fn parses_log_flags() {
     let log = config(&[
         "--log-outputs=stdout, /var/l, stderr",
         "--log-level=WARN",
@@ -27,16 +27,16 @@ fn the_log_is_set_up_as_asked() {
     }
     for (args, message) in [
         (&["--log-level=foo"][..], "unrecognized level: \"foo\""),
-        (&["--log-outputs=file://host/v"], "--log-outputs: file://host/v names no file of this"),
+        (&["--log-outputs=file://host/v"], "--log-outputs: file://host/v is not a local file"),
         (&["--log-outputs=http://h/v"], "--log-outputs: no sink found for scheme \"http\""),
         (&["--log-format=xml"], "unknown log format: xml, supported values json, console"),
         (&["--logger=capnslog"], "--logger=capnslog is removed in v3.5"),
         (&["--logger=x"], "unknown logger option \"x\""),
         (&["--log-outputs=default,stderr"], "multi logoutput for \"default\" is not supported yet"),
     ] {
-        let (code, told) = refused(args);
+        let (code, actual) = refused(args);
         assert_eq!(code, 1);
-        assert!(told.starts_with(message), "{told}");
+        assert!(actual.starts_with(message), "{actual}");
     }
 }
 
@@ -47,11 +47,11 @@ fn rotation(json: &str) -> Option<Rotation> {
 }
 
 #[test]
-fn rotation_is_read_as_etcd_s_library_reads_it() {
+fn rotation_config_matches_lumberjack() {
     let default = Rotation::default();
     assert_eq!(config(&["--log-outputs=/l", "--enable-log-rotation"]).log.rotation, Some(default));
     assert_eq!(default.max_bytes, 100 << 20);
-    assert_eq!(config(&["--log-rotation-config-json={"]).log.rotation, None, "not looked at");
+    assert_eq!(config(&["--log-rotation-config-json={"]).log.rotation, None, "ignored while off");
     let all = r#"{"maxsize": 1, "MaxAge": 2, "maxbackups": 3, "compress": true, "other": 1}"#;
     let want = Rotation {
         max_bytes: 1 << 20,
@@ -72,7 +72,7 @@ fn rotation_is_read_as_etcd_s_library_reads_it() {
         ),
         (
             &["--enable-log-rotation", "--log-outputs=/a", "--log-rotation-config-json="],
-            "improperly formatted log rotation config: unexpected end of JSON input",
+            "improperly formatted log rotation config: the value is empty",
         ),
         (
             &[
@@ -83,15 +83,19 @@ fn rotation_is_read_as_etcd_s_library_reads_it() {
             "invalid log rotation config: maxsize is not a whole number",
         ),
     ] {
-        let (code, told) = refused(args);
-        assert_eq!((code, told.starts_with(message)), (1, true), "{told}");
+        let (code, actual) = refused(args);
+        assert_eq!((code, actual.starts_with(message)), (1, true), "{actual}");
     }
 }
 
 #[test]
-fn traces_go_where_etcd_s_go() {
+fn parses_tracing_flags() {
     let on = "--enable-distributed-tracing";
-    assert_eq!(config(&["--distributed-tracing-sampling-rate=-1"]).tracing, None, "not looked at");
+    assert_eq!(
+        config(&["--distributed-tracing-sampling-rate=-1"]).tracing,
+        None,
+        "ignored while off"
+    );
     let want = Tracing {
         address: "localhost:4317".to_owned(),
         service_name: "etcd".to_owned(),
@@ -99,45 +103,42 @@ fn traces_go_where_etcd_s_go() {
         sampled_per_million: 0,
     };
     assert_eq!(config(&[on]).tracing, Some(want));
-    let told = config(&[
+    let actual = config(&[
         on,
         "--distributed-tracing-address=[::1]:9",
         "--distributed-tracing-service-name=s",
         "--distributed-tracing-instance-id=i",
         "--distributed-tracing-sampling-rate=1000000",
     ]);
-    let told = told.tracing.unwrap();
-    assert_eq!((told.address.as_str(), told.service_name.as_str()), ("[::1]:9", "s"));
-    assert_eq!((told.instance_id.as_deref(), told.sampled_per_million), (Some("i"), 1_000_000));
+    let actual = actual.tracing.unwrap();
+    assert_eq!((actual.address.as_str(), actual.service_name.as_str()), ("[::1]:9", "s"));
+    assert_eq!((actual.instance_id.as_deref(), actual.sampled_per_million), (Some("i"), 1_000_000));
     for (arg, why) in [
-        ("--distributed-tracing-sampling-rate=-1", "tracing sampling rate must be positive"),
-        (
-            "--distributed-tracing-sampling-rate=1000001",
-            "tracing sampling rate must be less than 1000000",
-        ),
+        ("--distributed-tracing-sampling-rate=-1", "must be from 0 to 1000000"),
+        ("--distributed-tracing-sampling-rate=1000001", "must be from 0 to 1000000"),
         ("--distributed-tracing-address=collector", "must be \"host:port\""),
     ] {
-        let (code, told) = refused(&[on, arg]);
+        let (code, actual) = refused(&[on, arg]);
         assert_eq!(code, 1);
-        assert!(told.starts_with("distributed tracing configurition is not valid: ("), "{told}");
-        assert!(told.contains(why), "{told}");
+        assert!(actual.starts_with("--distributed-tracing-"), "{actual}");
+        assert!(actual.contains(why), "{actual}");
     }
 }
 
 #[test]
-fn profiles_are_taken_where_they_or_all_lines_are_asked_for() {
+fn pprof_is_enabled_by_its_flag_or_debug_logging() {
     assert!(config(&["--enable-pprof"]).enable_pprof);
     assert!(config(&["--log-level=debug"]).enable_pprof);
     assert!(!config(&["--log-level=info"]).enable_pprof);
 }
 
 #[test]
-fn pings_and_memory_and_disk_are_read() {
+fn parses_keepalive_mlock_and_fsync_flags() {
     let min = |arg: &str| config(&[arg]).grpc_keepalive_min_time.as_secs();
     assert_eq!(min("--grpc-keepalive-min-time=1s"), 1);
-    assert_eq!(min("--grpc-keepalive-min-time=0s"), 300, "as grpc-go has it where it is not told");
+    assert_eq!(min("--grpc-keepalive-min-time=0s"), 300, "the default of grpc-go");
     assert!(config(&["--memory-mlock"]).memory_mlock);
     assert!(config(&["--unsafe-no-fsync"]).unsafe_no_fsync);
-    let notices = told_of("--unsafe-no-fsync");
-    assert!(notices[0].is_warning && notices[0].text.starts_with("NOTHING IS SYNCED"));
+    let notices = notices_for("--unsafe-no-fsync");
+    assert!(notices[0].is_warning && notices[0].text.starts_with("fsync is disabled"));
 }
