@@ -2,7 +2,7 @@ package metrics
 
 import "conformance/beside"
 
-// known are the families that one server alone has.
+// known lists the metric families that only one of the servers has.
 var known = []beside.Known{
 	lacks("go_", "the Go runtime's: there is no garbage collector and there are no goroutines to measure"),
 	lacks("promhttp_", "the Go library counting its own scrapes"),
@@ -20,11 +20,11 @@ var known = []beside.Known{
 	lacks("etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds$",
 		"index and history are compacted in the same step, whose pause is the other histogram's"),
 	lacks("etcd_debugging_server_watch_send_loop_",
-		"there is no send loop a stream: what is sent is encoded when its client is ready to take it"),
-	lacks("etcd_mvcc_db_open_read_transactions$", "a read holds a view, which keeps nobody from anything"),
+		"streams have no send loop: events are encoded when the client can receive them"),
+	lacks("etcd_mvcc_db_open_read_transactions$", "a read holds an immutable view, which blocks nothing"),
 }
 
-// lacks excuses that Meridian has no family of this name, or with this beginning.
+// lacks allows Meridian to omit the families that match pattern.
 func lacks(pattern, reason string) beside.Known {
 	return beside.Known{Request: "^" + pattern, Got: "^absent$", Reason: reason}
 }

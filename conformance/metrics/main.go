@@ -1,6 +1,5 @@
-// Package metrics compares what two servers tell of themselves over HTTP: the series under /metrics
-// after the same traffic, held against what etcd's monitoring mixin reads, and the pages that
-// probes ask, in good times and with alarms on.
+// Package metrics compares the /metrics series of both servers after the same traffic, especially
+// those that etcd's monitoring mixin reads, and the health endpoints with and without alarms.
 package metrics
 
 import (
@@ -52,7 +51,8 @@ func judge(judged string) error {
 	return report.Verdict()
 }
 
-// judgePages compares the pages that probes ask, without an alarm and with either: of two, etcd names one by chance.
+// judgePages compares the health endpoints with one alarm at a time, because etcd reports a random
+// one of several.
 func judgePages(report *beside.Report, programs [2]cluster.ServerOptions) error {
 	scripts, err := beside.ReadScripts(files)
 	if err != nil {
@@ -62,7 +62,7 @@ func judgePages(report *beside.Report, programs [2]cluster.ServerOptions) error 
 		pages := beside.Script{Name: "alarm " + alarm,
 			Requests: []beside.Request{{Line: "Maintenance/Alarm action:ACTIVATE memberID:1 alarm:" + alarm}}}
 		for _, page := range scripts[0].Requests {
-			// etcd lists its checks in an order that it draws anew for every request.
+			// etcd lists its checks in random order.
 			page.Details = []string{"unordered"}
 			pages.Requests = append(pages.Requests, page)
 		}
@@ -83,7 +83,8 @@ func scrape(server *cluster.Server) (map[string]*dto.MetricFamily, error) {
 	return parser.TextToMetricFamilies(response.Body)
 }
 
-// compare wants each family on both sides, of one kind, and one that dashboards read to move if etcd's has moved.
+// compare requires the same families on both sides. One that dashboards read must be non-zero if
+// etcd's is.
 func compare(report *beside.Report, etcd, judged map[string]*dto.MetricFamily) {
 	names := slices.Concat(slices.Collect(maps.Keys(etcd)), slices.Collect(maps.Keys(judged)))
 	slices.Sort(names)

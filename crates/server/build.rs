@@ -7,7 +7,7 @@ use std::{env, fs};
 
 use prost::Message;
 
-/// Messages that hold a password or a token: `wire` says how they are shown.
+/// Messages with a password or token. `wire` gives them a redacting `Debug`.
 const SECRET: [&str; 4] = [
     "AuthenticateRequest",
     "AuthenticateResponse",
@@ -20,13 +20,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     let files = ["etcdserverpb", "mvccpb", "authpb", "lock", "election", "health", "raft"]
         .map(|name| format!("{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;
-    let out = env::var_os("OUT_DIR").ok_or("cargo gives a folder to write into")?;
+    let out = env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?;
     fs::write(Path::new(&out).join("descriptors.bin"), descriptors.encode_to_vec())?;
     prost_build::Config::new()
         .bytes(["."])
         .skip_debug(SECRET.map(|message| format!(".etcdserverpb.{message}")))
         .compile_fds(descriptors)?;
-    // What others are told, in their words, and what replicas tell each other.
+    // These are not part of the client API, so the gateway needs no descriptors for them.
     let descriptors = protox::compile(["otlp.proto", "profile.proto", "peer.proto"], ["proto"])?;
     prost_build::Config::new().bytes(["."]).compile_fds(descriptors)?;
     Ok(())

@@ -192,7 +192,7 @@ async fn run_member(config: &Config, signals: &mut Signals) -> Result<Outcome, F
         tracing::info!(address = listen.url.as_str(), "ready to serve client requests");
     }
     let mut stop_signal = None;
-    let supervisor = Supervisor::of_this_process();
+    let supervisor = Supervisor::from_env();
     // Polled once every listener accepts.
     let shutdown = async {
         supervisor.ready(&addresses(config));

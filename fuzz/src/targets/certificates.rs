@@ -1,4 +1,4 @@
-//! The certificates that the other side of a connection shows, in DER, one behind the other.
+//! Fuzz target for certificate chains: concatenated DER certificates.
 
 use std::sync::LazyLock;
 
@@ -7,12 +7,12 @@ use base64::prelude::BASE64_STANDARD;
 use rustls::pki_types::CertificateDer;
 use tls::{Purpose, Roots};
 
-use super::says;
+use super::assert_message;
 
-/// Chains that Go takes or refuses; the tests of `crates/tls` know which.
+/// Chains with Go's verdicts, shared with the tests of `crates/tls`.
 const KNOWN: &str = include_str!("../../../crates/tls/tests/answers.txt");
 
-/// The certificates of the file, what its rows trust, and when it was written.
+/// The file's certificates, trusted roots and verification time.
 static TRUSTED: LazyLock<(Vec<Vec<u8>>, Roots, i64)> = LazyLock::new(|| {
     let now = KNOWN.lines().find_map(|line| line.strip_prefix("now ")?.parse().ok());
     let texts = KNOWN.lines().filter_map(|line| line.strip_prefix("certificate "));
@@ -20,32 +20,32 @@ static TRUSTED: LazyLock<(Vec<Vec<u8>>, Roots, i64)> = LazyLock::new(|| {
     let all: Vec<Vec<u8>> = all.collect();
     let mut roots = Roots::default();
     for number in column(3) {
-        // Some of them cannot be read.
+        // Some certificates are malformed.
         roots.add(CertificateDer::from(all[number[0]].clone())).ok();
     }
     (all, roots, now.expect("a moment"))
 });
 
-/// The numbers of the certificates that the rows show (2) or trust (3).
+/// Returns each row's certificate indexes: the presented chain (2) or the roots (3).
 fn column(at: usize) -> impl Iterator<Item = Vec<usize>> {
     let rows = KNOWN.lines().filter_map(move |line| line.strip_prefix("row ")?.split(' ').nth(at));
     rows.map(|list| list.split(',').map(|number| number.parse().expect("a number")).collect())
 }
 
-/// A chain that is shown by a client, or by a server.
+/// Verifies a chain for both client and server use.
 pub fn chain(data: &[u8]) {
     let (_, roots, now) = &*TRUSTED;
     let shown: Vec<_> = split(data).into_iter().map(CertificateDer::from).collect();
     let shown: Vec<_> = shown.iter().collect();
     for purpose in [Purpose::Client, Purpose::Server] {
         match roots.verify(&shown, purpose, *now) {
-            Ok(leaf) => says(&leaf.names()),
-            Err(refusal) => says(&refusal),
+            Ok(leaf) => assert_message(&leaf.names()),
+            Err(refusal) => assert_message(&refusal),
         }
     }
 }
 
-/// Cuts at the ends that the certificates say themselves.
+/// Splits the input at the DER lengths.
 fn split(mut data: &[u8]) -> Vec<&[u8]> {
     let mut all = Vec::new();
     while let [0x30, 0x82, high, low, ..] = *data {

@@ -1,4 +1,4 @@
-//! What a disk hands us: entries, images, checkpoints, journal files, an etcd's database.
+//! Fuzz targets for stored data: entries, checkpoints, journal segments and etcd databases.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,16 @@ use state::{
     State, Timestamp, Txn,
 };
 
-use super::says;
+use super::assert_message;
 
-/// An entry of the journal: what is understood comes back the same.
+/// A journal entry. Any entry that decodes must round-trip.
 pub fn entry(data: &[u8]) {
     match Entry::decode(&Bytes::copy_from_slice(data)) {
         Ok(entry) => {
             let again = Entry::decode(&entry.encode());
-            assert_eq!(again.as_ref(), Ok(&entry), "what was read can be written");
+            assert_eq!(again.as_ref(), Ok(&entry), "the entry must round-trip");
         }
-        Err(error) => says(&error),
+        Err(error) => assert_message(&error),
     }
 }
 
@@ -50,7 +50,7 @@ pub(super) fn entries() -> Vec<Vec<u8>> {
     let entry =
         |commands| Entry { epoch: Epoch(3), clock: Timestamp(300), commands, origins: Vec::new() };
     let mut seeds: Vec<_> = commands.into_iter().map(|of| entry(of).encode().to_vec()).collect();
-    // As format.md draws them: of another replica, and a transaction inside one.
+    // The examples of format.md: a forwarded command and a nested transaction.
     seeds
         .push(b"\xe5\x01\x01\x02\x06\x02\x0d\x07\x01\xac\x02\x02\x06\x04\x06\x06\x00\x03".to_vec());
     seeds.push(
@@ -81,8 +81,8 @@ fn some_state() -> State {
     state
 }
 
-/// An image, block by block: a kind, two bytes of length, the payload. The checksums are made to hold,
-/// so that what is behind them is reached.
+/// Checkpoint blocks, each a kind, a two-byte length and a payload. Valid checksums are added so
+/// that the input reaches the decoder.
 pub fn image(data: &[u8]) {
     let mut loader = CheckpointLoader::new();
     let mut rest = data;
@@ -96,12 +96,12 @@ pub fn image(data: &[u8]) {
         block.extend_from_slice(&sum.to_le_bytes());
         block.extend_from_slice(payload);
         if let Err(error) = loader.push(&block) {
-            return says(&error);
+            return assert_message(&error);
         }
     }
     match loader.finish() {
         Ok(state) => assert!(state.revision().0 >= 1, "a state has a revision"),
-        Err(error) => says(&error),
+        Err(error) => assert_message(&error),
     }
 }
 
@@ -123,14 +123,14 @@ fn bare_blocks(state: &State) -> Vec<u8> {
     bare
 }
 
-/// A folder in memory, where the system has such a thing.
+/// Creates a temporary directory, in memory if possible.
 fn folder() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     let made = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
     made.expect("a directory")
 }
 
-fn kept(data: &[u8]) -> (tempfile::TempDir, PathBuf) {
+fn temp_file(data: &[u8]) -> (tempfile::TempDir, PathBuf) {
     let dir = folder();
     let path = dir.path().join("file");
     fs::write(&path, data).expect("written");
@@ -139,9 +139,9 @@ fn kept(data: &[u8]) -> (tempfile::TempDir, PathBuf) {
 
 /// A checkpoint file.
 pub fn checkpoint(data: &[u8]) {
-    let (_dir, path) = kept(data);
+    let (_dir, path) = temp_file(data);
     if let Err(error) = engine::restore::checkpoint(&path) {
-        says(&error);
+        assert_message(&error);
         assert!(error.0.contains("file"), "the file is named");
     }
 }
@@ -158,7 +158,8 @@ pub(super) fn checkpoints() -> Vec<Vec<u8>> {
         file
     };
     let mut seeds: Vec<_> = [State::new(), some_state()].iter().map(file).collect();
-    // At which LeakSanitizer stopped, for a thread that was not gone yet: a head that ends too soon, and a block that does.
+    // A truncated header and a truncated block. LeakSanitizer once found a lingering thread with
+    // these.
     seeds.push(b"MRDNCKP1&&\xff".to_vec());
     seeds.push(
         b"MRDNCKP1\x0f\0\0\0\xde7\x8cr\x02\x01\0\x01a\x09\x04\x04\x04\0\x04\x01\x0c\0\0".to_vec(),
@@ -166,12 +167,12 @@ pub(super) fn checkpoints() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// An etcd's database.
+/// An etcd bbolt database.
 pub fn database(data: &[u8]) {
-    let (_dir, path) = kept(data);
+    let (_dir, path) = temp_file(data);
     match Database::open(&path).and_then(|database| database.load(&mut |_, _| {})) {
         Ok(_) => {}
-        Err(error) => says(&error),
+        Err(error) => assert_message(&error),
     }
 }
 
@@ -185,11 +186,11 @@ pub(super) fn databases() -> Vec<Vec<u8>> {
 
 const LOG: u128 = 0x1234_5678;
 const PAGE: usize = 4096;
-/// The smallest file that holds something, and the size of all here.
+/// The smallest usable segment size, used for all segments here.
 const SIZE: usize = 4 * PAGE;
 
-/// A journal of two files, the later made of the data. The first byte says how: 0 as it is; 1 with a
-/// header that holds; else with frames, too, whose checksums hold. `check` and a start agree on it.
+/// A journal whose second segment is the input. The first byte selects the fix-ups: 0 none, 1 a
+/// valid header, otherwise valid frame checksums too. `check` and startup must agree on the result.
 pub fn segment(data: &[u8]) {
     let Some((how, data)) = data.split_first() else { return };
     let mut file = data.to_vec();
@@ -216,10 +217,10 @@ pub fn segment(data: &[u8]) {
         (Ok((journal, opening)), None) => {
             assert_eq!(opening.cut, survey.torn);
             let served = block_on(journal.read(Slot(1), usize::MAX)).expect("read");
-            assert_eq!(served, seen, "what is looked at is what is served");
+            assert_eq!(served, seen, "check and startup must read the same entries");
         }
-        (Err(JournalError::Damaged(said)), Some(damage)) => {
-            assert!(said.contains(&damage.to_string()), "{said}: {damage}");
+        (Err(JournalError::Damaged(message)), Some(damage)) => {
+            assert!(message.contains(&damage.to_string()), "{message}: {damage}");
         }
         (opened, damage) => panic!("{:?} {damage:?}", opened.map(|(_, opening)| opening)),
     }
@@ -237,7 +238,7 @@ fn header(first: u64) -> Vec<u8> {
     page
 }
 
-/// Makes the checksums hold of frames that stand one behind the other.
+/// Sets valid checksums on consecutive frames.
 fn sign_frames(file: &mut [u8]) {
     let seed = crc32c::crc32c(&LOG.to_le_bytes());
     let mut at = PAGE;
@@ -253,7 +254,7 @@ fn sign_frames(file: &mut [u8]) {
     }
 }
 
-/// A file of records: slot, what is declared durable, body.
+/// Builds a segment from (slot, durable slot, body) records.
 fn frames(records: &[(u64, u64, &[u8])], first: u64) -> Vec<u8> {
     let mut file = header(first);
     for (slot, durable, body) in records {

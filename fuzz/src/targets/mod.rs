@@ -1,5 +1,5 @@
-//! One function for each kind of bytes that a stranger or a disk hands us. Each must return: no panic, no
-//! memory without bound, and an error that says something. Each has seeds: small, valid, of every form.
+//! One fuzz target per kind of untrusted input, each with small valid seeds. A target must not
+//! panic, allocate without bound or produce an empty error.
 
 mod certificates;
 mod disk;
@@ -11,14 +11,13 @@ pub use disk::{checkpoint, database, entry, image, segment};
 pub use network::{framing, peer, request};
 pub use settings::{arguments, config};
 
-/// A target: its name, what runs it, and what its mutations begin with.
+/// A fuzz target and its seed corpus.
 pub struct Target {
     pub name: &'static str,
     pub run: fn(&[u8]),
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// All of them.
 pub const ALL: [Target; 11] = [
     Target { name: "entry", run: entry, seeds: disk::entries },
     Target { name: "image", run: image, seeds: disk::images },
@@ -33,7 +32,6 @@ pub const ALL: [Target; 11] = [
     Target { name: "arguments", run: arguments, seeds: settings::lines },
 ];
 
-/// An error says something.
-fn says(error: &impl ToString) {
-    assert!(error.to_string().len() > 3, "an error without words");
+fn assert_message(error: &impl ToString) {
+    assert!(error.to_string().len() > 3, "empty error message");
 }

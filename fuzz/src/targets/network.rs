@@ -1,4 +1,4 @@
-//! What a network hands us: requests of clients, gRPC's frames, what replicas say.
+//! Fuzz targets for network input: client requests, gRPC frames and peer messages.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use state::MemberId;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-use super::says;
+use super::assert_message;
 
-/// A store is asked so often, and then there is another one.
+/// The store is replaced after this many requests.
 const REQUESTS: u32 = 200;
-/// What waits for somebody else is left.
-const PATIENCE: Duration = Duration::from_millis(3);
-const LARGEST: usize = 1 << 16;
+/// Calls that block for longer are abandoned.
+const CALL_TIMEOUT: Duration = Duration::from_millis(3);
+const MAX_MESSAGE: usize = 1 << 16;
 
-/// A store that answers, as a server's does.
+/// The gRPC services over an in-memory journal.
 struct Store {
     services: Services,
     engine: Engine,
     tasks: JoinHandle<()>,
-    asked: u32,
+    requests: u32,
 }
 
 thread_local! {
@@ -68,47 +68,47 @@ impl Store {
             authentication,
             shared_journal: None,
         });
-        Self { services, engine, tasks, asked: 0 }
+        Self { services, engine, tasks, requests: 0 }
     }
 
     async fn ask(&mut self, method: Method, message: Bytes) {
-        self.asked += 1;
+        self.requests += 1;
         let context = Context::default();
         let kind = method.name().kind;
         let answered = async {
             match kind {
                 Kind::Unary => {
                     if let Err(status) = self.services.unary(method, context, message).await {
-                        told(&status);
+                        check_status(&status);
                     }
                 }
                 Kind::ServerStream => {
                     let begun = self.services.server_stream(method, context, message).await;
-                    hear(begun).await;
+                    drain(begun).await;
                 }
                 Kind::Bidirectional => {
                     let requests = stream::iter([Ok(message)]).boxed();
-                    hear(self.services.bidirectional(method, context, requests)).await;
+                    drain(self.services.bidirectional(method, context, requests)).await;
                 }
             }
         };
-        drop(tokio::time::timeout(PATIENCE, answered).await);
-        assert!(!self.tasks.is_finished(), "the engine died of it");
+        drop(tokio::time::timeout(CALL_TIMEOUT, answered).await);
+        assert!(!self.tasks.is_finished(), "the request stopped the engine");
     }
 }
 
-fn told(status: &meridian::grpc::Status) {
-    says(&format!("{status:?}"));
+fn check_status(status: &meridian::grpc::Status) {
+    assert_message(&format!("{status:?}"));
 }
 
-async fn hear(begun: Result<Messages, meridian::grpc::Status>) {
+async fn drain(begun: Result<Messages, meridian::grpc::Status>) {
     match begun {
-        Err(status) => told(&status),
+        Err(status) => check_status(&status),
         Ok(mut messages) => {
             for _ in 0..8 {
                 match messages.next().await {
                     Some(Ok(message)) => assert!(message.len() >= 5, "a frame"),
-                    Some(Err(status)) => return told(&status),
+                    Some(Err(status)) => return check_status(&status),
                     None => return,
                 }
             }
@@ -116,8 +116,7 @@ async fn hear(begun: Result<Messages, meridian::grpc::Status>) {
     }
 }
 
-/// A request of a client: the first byte names the method, the rest is its message. All the way: decoded,
-/// checked, ordered, applied, answered.
+/// A client request, run from decoding to the response. The first byte selects the method.
 pub fn request(data: &[u8]) {
     let Some((number, message)) = data.split_first() else { return };
     let method = Method::ALL[usize::from(*number) % Method::ALL.len()];
@@ -130,7 +129,7 @@ pub fn request(data: &[u8]) {
                     None => Store::new().await,
                 };
                 store.ask(method, message).await;
-                if store.asked < REQUESTS {
+                if store.requests < REQUESTS {
                     *kept = Some(store);
                 } else {
                     store.engine.stop();
@@ -169,7 +168,7 @@ pub(super) fn requests() -> Vec<Vec<u8>> {
     seeds.push(of(Method::Watch, watch.encode_to_vec()));
     seeds.push(of(Method::LeaseGrant, grant.encode_to_vec()));
     seeds.push(of(Method::UserAdd, user.encode_to_vec()));
-    // A number, a string and both: what most messages begin with.
+    // Most messages start with numbers, strings or both.
     for method in Method::ALL {
         seeds.push(of(*method, b"\x08\x01\x10\x02".to_vec()));
         seeds.push(of(*method, b"\x0a\x01a\x12\x01b".to_vec()));
@@ -178,7 +177,7 @@ pub(super) fn requests() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// gRPC's framing: in whatever pieces it comes, the messages are the same, and none is over the limit.
+/// gRPC framing. Any chunking must yield the same messages, all within the size limit.
 pub fn framing(data: &[u8]) {
     let Some((step, data)) = data.split_first() else { return };
     let whole = cut(&[data]);
@@ -187,19 +186,19 @@ pub fn framing(data: &[u8]) {
 }
 
 fn cut(pieces: &[&[u8]]) -> (Vec<Bytes>, bool) {
-    let mut decoder = Decoder::new(LARGEST, true);
+    let mut decoder = Decoder::new(MAX_MESSAGE, true);
     let mut messages = Vec::new();
     for piece in pieces {
         decoder.push(Bytes::copy_from_slice(piece));
         loop {
             match decoder.message() {
                 Ok(Some(message)) => {
-                    assert!(message.len() <= LARGEST, "over the limit");
+                    assert!(message.len() <= MAX_MESSAGE, "over the limit");
                     messages.push(message);
                 }
                 Ok(None) => break,
                 Err(status) => {
-                    told(&status);
+                    check_status(&status);
                     return (messages, true);
                 }
             }
@@ -217,14 +216,14 @@ pub(super) fn frames() -> Vec<Vec<u8>> {
     ]
 }
 
-/// What another replica says.
+/// A peer protocol message.
 pub fn peer(data: &[u8]) {
     let data = Bytes::copy_from_slice(data);
     let hello = message::read_hello(data.clone()).map(drop);
     let order = message::read_order(data.clone()).map(drop);
     let news = message::read_news(data).map(drop);
     for error in [hello, order, news].into_iter().filter_map(Result::err) {
-        says(&error);
+        assert_message(&error);
     }
 }
 

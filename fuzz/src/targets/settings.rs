@@ -1,16 +1,16 @@
-//! The configuration: a file, and a command line.
+//! Fuzz targets for the configuration file and the command line.
 
 use meridian::cli::{Invocation, from_process};
 
-use super::says;
+use super::assert_message;
 
-fn judge(args: Vec<String>, text: &str) {
+fn parse(args: Vec<String>, text: &str) {
     match from_process(args.into_iter().map(Into::into), [], |_| Ok(text.to_owned())) {
         Invocation::Refuse { message, exit_code } => {
-            says(&message);
-            assert!(exit_code > 0, "a refusal is no success");
+            assert_message(&message);
+            assert!(exit_code > 0, "an error must not exit with 0");
         }
-        Invocation::Print(text) => says(&text),
+        Invocation::Print(text) => assert_message(&text),
         _ => {}
     }
 }
@@ -18,14 +18,14 @@ fn judge(args: Vec<String>, text: &str) {
 /// A configuration file.
 pub fn config(data: &[u8]) {
     let args = ["meridian", "--config-file=x.yaml"].map(str::to_owned).to_vec();
-    judge(args, &String::from_utf8_lossy(data));
+    parse(args, &String::from_utf8_lossy(data));
 }
 
-/// A command line, an argument a line.
+/// A command line with one argument per line.
 pub fn arguments(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let args = std::iter::once("meridian").chain(text.lines()).map(str::to_owned).collect();
-    judge(args, "name: x");
+    parse(args, "name: x");
 }
 
 pub(super) fn files() -> Vec<Vec<u8>> {

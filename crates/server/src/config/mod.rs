@@ -20,7 +20,7 @@ mod json;
 mod load;
 mod log;
 mod members;
-mod node;
+pub(crate) mod node;
 mod notice;
 mod peers;
 mod resolve;

@@ -84,7 +84,7 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
             continue;
         }
         let result = check.run(services).await;
-        services.metrics.health.note(checks.kind, name, result.is_ok());
+        services.metrics.health.record(checks.kind, name, result.is_ok());
         match result {
             Ok(()) => report.push_str(&format!("[+]{name} ok\n")),
             Err(why) => {

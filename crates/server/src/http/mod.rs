@@ -188,7 +188,8 @@ impl Web for Pages {
 /// Returns the process arguments as JSON array elements. They must hold no secrets anyway, since
 /// every local user can read them.
 fn command_line() -> String {
-    let words = std::env::args_os().map(|word| gateway::quoted(&word.to_string_lossy()));
+    let words =
+        std::env::args_os().map(|word| serde_json::json!(word.to_string_lossy()).to_string());
     words.collect::<Vec<_>>().join(",")
 }
 

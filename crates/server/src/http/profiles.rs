@@ -37,7 +37,8 @@ pub(super) async fn profiles(method: &Method, name: &str, query: &Query<'_>) -> 
         "" => page(StatusCode::OK, "text/html; charset=utf-8", index()),
         "profile" if *method == Method::GET || *method == Method::POST => profile(query).await,
         "cmdline" => {
-            with_nosniff(page(StatusCode::OK, PLAIN, without_secrets(std::env::args()).join("\0")))
+            let args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
+            with_nosniff(page(StatusCode::OK, PLAIN, without_secrets(args).join("\0")))
         }
         _ => match ABSENT.iter().find(|(absent, _)| *absent == name) {
             Some((_, why)) => error(StatusCode::NOT_IMPLEMENTED, why),

@@ -6,14 +6,8 @@ use std::borrow::Cow;
 pub(super) struct Query<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> Query<'a> {
-    /// Skips malformed pairs.
     pub(super) fn parse(text: &'a str) -> Self {
-        let pairs = text.split('&').filter(|pair| !pair.is_empty());
-        let pairs = pairs.filter_map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            Some((decode(name)?, decode(value)?))
-        });
-        Self(pairs.collect())
+        Self(form_urlencoded::parse(text.as_bytes()).collect())
     }
 
     /// Returns true if `name` is present, with or without a value.
@@ -37,27 +31,6 @@ impl<'a> Query<'a> {
     }
 }
 
-/// Decodes `%XX` and `+`. Returns `None` for a bad escape or invalid UTF-8.
-pub(super) fn decode(text: &str) -> Option<Cow<'_, str>> {
-    if !text.contains(['%', '+']) {
-        return Some(Cow::Borrowed(text));
-    }
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        decoded.push(match byte {
-            b'+' => b' ',
-            b'%' => {
-                let digit = |byte: u8| char::from(byte).to_digit(16);
-                let (high, low) = (digit(rest.next()?)?, digit(rest.next()?)?);
-                u8::try_from(high * 16 + low).ok()?
-            }
-            other => other,
-        });
-    }
-    String::from_utf8(decoded).ok().map(Cow::Owned)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -66,7 +39,7 @@ mod tests {
     fn queries() {
         let query = Query::parse("exclude=a&exclude=b%20c&verbose&x=%zz&y=1+2");
         assert!(query.contains("exclude", "a") && query.contains("exclude", "b c"));
-        assert!(query.has("verbose") && !query.has("x"));
+        assert!(query.has("verbose") && query.is("x", "%zz"));
         assert!(query.is("y", "1 2") && !query.is("exclude", "b c"));
         assert!(!Query::parse("").has(""));
     }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use super::histogram::Histogram;
 
-/// Collects metrics as text.
+/// Builds the body of a `/metrics` response.
 #[derive(Debug, Default)]
 pub struct Exposition {
     text: String,
 }
 
-/// What kind of metric it is.
+/// The Prometheus metric type.
 #[derive(Clone, Copy, Debug)]
 pub enum Type {
     /// Only grows.
@@ -26,7 +26,7 @@ pub enum Type {
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Exposition {
-    /// Begins a metric: everything of one name must follow its head.
+    /// Writes the HELP and TYPE lines, which must precede all samples of `name`.
     pub fn head(&mut self, name: &str, kind: Type, help: &str) {
         let kind = match kind {
             Type::Counter => "counter",
@@ -36,27 +36,27 @@ impl Exposition {
         self.line(format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
     }
 
-    /// One value of the metric begun last.
+    /// Writes one sample.
     pub fn value(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
         self.text.push_str(name);
         self.labels(labels, None);
         self.line(format_args!(" {value}\n"));
     }
 
-    /// A metric with one value and no labels.
+    /// Writes a complete metric with one sample and no labels.
     pub fn single(&mut self, name: &str, kind: Type, help: &str, value: impl Display) {
         self.head(name, kind, help);
         self.value(name, &[], value);
     }
 
-    /// A metric that is one histogram without labels.
+    /// Writes a complete histogram without labels.
     pub fn lone_histogram(&mut self, name: &str, help: &str, histogram: &Histogram) {
         self.head(name, Type::Histogram, help);
         self.histogram(name, &[], histogram);
     }
 
-    /// A histogram without labels that somebody else has counted: bounds with how many were at most as
-    /// long, the sum in seconds, and how many there were.
+    /// Writes a complete histogram that another crate recorded. `buckets` has upper bounds with
+    /// cumulative counts; `sum` is in seconds.
     pub fn foreign_histogram(
         &mut self,
         name: &str,
@@ -74,7 +74,7 @@ impl Exposition {
         self.line(format_args!("{name}_sum {sum}\n{name}_count {count}\n"));
     }
 
-    /// The buckets, sum and count of one histogram.
+    /// Writes the buckets, sum and count of one histogram.
     pub fn histogram(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         let mut total = 0;
         for (bound, count) in histogram.buckets() {
@@ -91,14 +91,14 @@ impl Exposition {
         self.line(format_args!(" {total}\n"));
     }
 
-    /// What was collected.
+    /// Returns the text.
     #[must_use]
     pub fn finish(self) -> String {
         self.text
     }
 
     fn line(&mut self, line: std::fmt::Arguments<'_>) {
-        self.text.write_fmt(line).expect("a String takes everything");
+        self.text.write_fmt(line).expect("writing to a String cannot fail");
     }
 
     fn labels(&mut self, labels: Labels<'_>, le: Option<&str>) {
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_what_prometheus_reads() {
+    fn writes_the_text_format_and_escapes_labels() {
         let mut out = Exposition::default();
         out.single("a_total", Type::Counter, "How often.", 3);
         out.head("b", Type::Gauge, "How much.");

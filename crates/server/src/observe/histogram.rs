@@ -1,17 +1,19 @@
-//! The histogram: buckets of whole ticks (nanoseconds, bytes, pieces), one atomic addition to each
-//! of two numbers for a value, or for many equal ones.
+//! A lock-free histogram of integer ticks (nanoseconds, bytes or items).
+//!
+//! `prometheus` and `prometheus-client` record one value per call, the latter under a mutex. The
+//! commit loop needs to record all commands of a batch with two atomic additions.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// What the values are shown in.
+/// The unit in which values are exposed.
 #[derive(Clone, Copy, Debug)]
 pub enum Unit {
     /// Ticks are nanoseconds.
     Seconds,
     /// Ticks are nanoseconds.
     Milliseconds,
-    /// A tick is one of what is counted.
+    /// Ticks are exposed unscaled.
     One,
 }
 
@@ -25,20 +27,20 @@ impl Unit {
     }
 }
 
-/// See the module.
+/// Counts per bucket and their sum. All methods take `&self` and can be called from any thread.
 #[derive(Debug)]
 pub struct Histogram {
     unit: Unit,
     /// The largest value of each bucket but the last, in ticks.
     bounds: Box<[u64]>,
-    /// The same as text, and the last one's.
+    /// The `le` label of each bucket, including `+Inf`.
     labels: Box<[String]>,
     buckets: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
 
 impl Histogram {
-    /// With these upper bounds, in ascending order, and one bucket above them.
+    /// Creates buckets with these ascending upper bounds, plus `+Inf`.
     #[must_use]
     pub fn new(unit: Unit, bounds: impl IntoIterator<Item = f64>) -> Self {
         let shown: Vec<f64> = bounds.into_iter().collect();
@@ -52,13 +54,13 @@ impl Histogram {
         }
     }
 
-    /// `count` bounds, each twice the one before it.
+    /// Creates `count` exponential buckets with factor 2.
     #[must_use]
     pub fn doubling(unit: Unit, first: f64, count: usize) -> Self {
         Self::new(unit, std::iter::successors(Some(first), |bound| Some(bound * 2.0)).take(count))
     }
 
-    /// Of seconds, `count` bounds from `first` on.
+    /// Like [`Self::doubling`], for durations in seconds.
     #[must_use]
     pub fn seconds(first: f64, count: usize) -> Self {
         Self::doubling(Unit::Seconds, first, count)
@@ -76,25 +78,25 @@ impl Histogram {
         self.sum.fetch_add(ticks.saturating_mul(times), Relaxed);
     }
 
-    /// Whether nothing was counted.
+    /// Returns true if no value was recorded.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.buckets.iter().all(|bucket| bucket.load(Relaxed) == 0)
     }
 
-    /// The upper bound of each bucket, as text, and what fell into it.
+    /// Returns each bucket's `le` label and non-cumulative count.
     pub(super) fn buckets(&self) -> impl Iterator<Item = (&str, u64)> {
         let counts = self.buckets.iter().map(|bucket| bucket.load(Relaxed));
         self.labels.iter().map(String::as_str).zip(counts)
     }
 
-    /// Everything that was counted, added up.
+    /// The sum of all values, in the exposed unit.
     pub(super) fn sum(&self) -> f64 {
         self.sum.load(Relaxed) as f64 / self.unit.ticks()
     }
 }
 
-/// As Go writes the shortest form: with an exponent from a million on and below a ten-thousandth.
+/// Formats like Go's `%g`, so that `le` labels equal etcd's.
 fn go_float(value: f64) -> String {
     if value == 0.0 || (1e-4..1e6).contains(&value) {
         return value.to_string();

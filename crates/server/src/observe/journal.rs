@@ -1,12 +1,12 @@
-//! What a journal that replicas share has to tell: whoever opens one says how.
+//! The status interface of a shared journal backend.
 
 use super::exposition::Exposition;
 
-/// See the module.
+/// Supplies a backend's part of `/readyz?verbose` and `/metrics`. Implemented in `start/`.
 pub trait SharedJournal: Send + Sync + 'static {
-    /// What an acknowledged write survives, in one line; as far as is known at this moment.
+    /// Describes in one line the failures that an acknowledged write survives, as currently known.
     fn guarantee(&self) -> String;
 
-    /// Its own metrics.
+    /// Writes the backend's metrics.
     fn expose(&self, out: &mut Exposition);
 }

@@ -1,5 +1,5 @@
-//! systemd's journal, spoken to in its own protocol: one datagram a line, with its level. What the
-//! journal does not take goes to standard error, as in etcd.
+//! Log output in journald's native protocol: one datagram per line, with its priority. As in etcd,
+//! a line that cannot be sent goes to standard error.
 
 use std::io::{self, Write};
 use std::os::unix::net::UnixDatagram;
@@ -7,17 +7,15 @@ use std::path::Path;
 
 use crate::config::LogLevel;
 
-/// Where systemd listens.
 pub(super) const SOCKET: &str = "/run/systemd/journal/socket";
 
-/// See the module.
+/// A connected, non-blocking socket to journald.
 pub(super) struct Journald {
     socket: UnixDatagram,
     program: String,
 }
 
 impl Journald {
-    /// Finds the journal.
     pub(super) fn open(socket: &Path) -> io::Result<Self> {
         let datagrams = UnixDatagram::unbound()?;
         datagrams.connect(socket).map_err(|error| {
@@ -27,14 +25,14 @@ impl Journald {
             );
             io::Error::new(error.kind(), what)
         })?;
-        // A journal that is full must not stop the server.
+        // A full socket buffer must not block the server.
         datagrams.set_nonblocking(true)?;
         let program = std::env::args().next().unwrap_or_default();
         let program = Path::new(&program).file_name().unwrap_or_default().to_string_lossy();
         Ok(Self { socket: datagrams, program: program.into_owned() })
     }
 
-    /// Hands over a line; `caller` is the file that says it.
+    /// Sends one line. `caller` is its source location.
     pub(super) fn line(&self, level: LogLevel, caller: &str, line: &str) {
         let package = caller.rsplit_once('/').map_or(".", |(folder, _)| folder);
         let mut message = Vec::with_capacity(line.len() + 100);
@@ -52,7 +50,7 @@ impl Journald {
     }
 }
 
-/// A value with more lines than one is preceded by its length.
+/// Appends a field. A multi-line value is length-prefixed.
 fn field(out: &mut Vec<u8>, name: &str, value: &str) {
     out.extend_from_slice(name.as_bytes());
     if value.contains('\n') {
@@ -65,7 +63,7 @@ fn field(out: &mut Vec<u8>, name: &str, value: &str) {
     out.push(b'\n');
 }
 
-/// syslog's number of a level.
+/// Maps a level to its syslog priority.
 fn priority(level: LogLevel) -> &'static str {
     match level {
         LogLevel::Debug => "7",
@@ -87,20 +85,20 @@ mod tests {
         assert!(Journald::open(&path).err().unwrap().to_string().contains("can't find journal"));
         let journal = UnixDatagram::bind(&path).unwrap();
         let log = Journald::open(&path).unwrap();
-        log.line(LogLevel::Warn, "serve/door.rs:12", "{\"level\":\"warn\"}\n");
-        let mut heard = [0; 512];
-        let length = journal.recv(&mut heard).unwrap();
-        let heard = std::str::from_utf8(&heard[..length]).unwrap();
-        let rest = heard
+        log.line(LogLevel::Warn, "serve/accept.rs:12", "{\"level\":\"warn\"}\n");
+        let mut received = [0; 512];
+        let length = journal.recv(&mut received).unwrap();
+        let received = std::str::from_utf8(&received[..length]).unwrap();
+        let rest = received
             .strip_prefix("PRIORITY=4\nMESSAGE={\"level\":\"warn\"}\nPACKAGE=serve\n")
             .expect("in this order");
         assert!(rest.starts_with("SYSLOG_IDENTIFIER=") && rest.ends_with('\n'), "{rest}");
         drop(journal);
-        log.line(LogLevel::Info, "a", "the journal is gone: this stands on standard error\n");
+        log.line(LogLevel::Info, "a", "without journald this line goes to standard error\n");
     }
 
     #[test]
-    fn values_of_many_lines_have_a_length() {
+    fn multi_line_values_are_length_prefixed() {
         let mut out = Vec::new();
         field(&mut out, "MESSAGE", "a\nb");
         assert_eq!(out, b"MESSAGE\n\x03\0\0\0\0\0\0\0a\nb\n");

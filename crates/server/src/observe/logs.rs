@@ -1,12 +1,12 @@
-//! The log in etcd's shape: one JSON object a line (`level`, `ts`, `caller`, `msg`, then the
-//! fields), or etcd's console columns. Times are in UTC. A line is written whole; a place that
-//! cannot be written to loses it, for there is nowhere left to complain.
+//! Formats `tracing` events like etcd's log: one JSON object per line (`level`, `ts`, `caller`,
+//! `msg`, then the fields), or console columns. Times are UTC. Write errors are ignored, because
+//! they cannot be reported anywhere.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
@@ -17,64 +17,79 @@ use tracing_subscriber::registry::Registry;
 
 use super::journald::{Journald, SOCKET};
 use super::rotation::RotatingFile;
+pub(crate) use super::timestamp::timestamp;
 use crate::config::{LogFormat, LogLevel, LogOutput, LogSettings, Rotation};
 
-/// The field that lifts an error to etcd's graver levels: `severity = "fatal"`.
+/// The field that raises an error event to a higher etcd level: `severity = "fatal"`.
 const SEVERITY: &str = "severity";
 
-/// Crates whose lines are written at every level; of others only warnings and errors are.
-const OURS: [&str; 7] =
-    ["server", "engine", "journal", "postgres_journal", "cosmos_journal", "state", "meridian"];
-/// What begins the names of crates that warn of what they then put right, and of what we tell of in our own
-/// words: all of it is for who looks closely.
-const TALKATIVE: [&str; 2] = ["azure_", "typespec_"];
+/// Crates that log at every level. Other crates log only warnings and errors.
+const OWN_CRATES: &[&str] = &[
+    "backup",
+    "cosmos_journal",
+    "encryption",
+    "engine",
+    "journal",
+    "meridian",
+    "object_journal",
+    "postgres_journal",
+    "state",
+];
+/// Prefixes of crates that log only with `--log-level=debug`. They warn about errors that they
+/// retry or that Meridian reports itself.
+const NOISY_CRATES: [&str; 2] = ["azure_", "typespec_"];
 
-/// Writes events as lines.
+/// The `tracing` layer that formats events and writes them to all outputs.
 pub struct LogLines {
     level: LogLevel,
     format: LogFormat,
-    places: Mutex<Vec<Box<dyn Write + Send>>>,
+    writers: Mutex<Vec<Box<dyn Write + Send>>>,
     journal: Option<Journald>,
 }
 
 impl LogLines {
-    /// Opens the places that the settings name.
+    /// Opens the configured outputs.
     pub fn open(settings: &LogSettings) -> io::Result<Self> {
-        let (journals, places): (Vec<_>, Vec<_>) =
+        let (journals, writers): (Vec<_>, Vec<_>) =
             settings.outputs.iter().partition(|output| **output == LogOutput::Journal);
-        let places = places.into_iter().map(|output| place(output, settings.rotation));
-        let places = places.collect::<io::Result<Vec<_>>>()?;
+        let writers = writers.into_iter().map(|output| open_output(output, settings.rotation));
+        let writers = writers.collect::<io::Result<Vec<_>>>()?;
         let journal = journals.first().map(|_| Journald::open(Path::new(SOCKET))).transpose()?;
-        Ok(Self { journal, ..Self::to(settings, places) })
+        Ok(Self { journal, ..Self::to(settings, writers) })
     }
 
-    /// Writes to these places instead of those that the settings name.
+    /// Uses `writers` instead of the configured outputs.
     #[must_use]
-    pub fn to(settings: &LogSettings, places: Vec<Box<dyn Write + Send>>) -> Self {
-        let places = Mutex::new(places);
-        Self { level: settings.level, format: settings.format, places, journal: None }
+    pub fn to(settings: &LogSettings, writers: Vec<Box<dyn Write + Send>>) -> Self {
+        let writers = Mutex::new(writers);
+        Self { level: settings.level, format: settings.format, writers, journal: None }
     }
 
-    fn is_wanted(&self, metadata: &Metadata<'_>) -> bool {
+    fn is_enabled(&self, metadata: &Metadata<'_>) -> bool {
         let Some(level) = level_of(*metadata.level()) else { return false };
         let origin = metadata.target().split("::").next().unwrap_or("");
-        let quiet = TALKATIVE.iter().any(|name| origin.starts_with(name));
+        let quiet = NOISY_CRATES.iter().any(|name| origin.starts_with(name));
         if quiet && self.level > LogLevel::Debug {
             return false;
         }
-        // An error may turn out to be fatal, so it is always looked at.
-        let grave = level >= self.level || level == LogLevel::Error;
-        metadata.is_event() && grave && (level >= LogLevel::Warn || OURS.contains(&origin))
+        // Error events always pass here, because their `severity` field may raise the level.
+        let passes_level = level >= self.level || level == LogLevel::Error;
+        metadata.is_event()
+            && passes_level
+            && (level >= LogLevel::Warn || OWN_CRATES.contains(&origin))
     }
 }
 
-/// Makes these settings the log of the whole process.
+/// Installs the global logger.
 pub fn install(settings: &LogSettings) -> io::Result<()> {
     let subscriber = Registry::default().with(LogLines::open(settings)?);
     tracing::subscriber::set_global_default(subscriber).map_err(io::Error::other)
 }
 
-fn place(output: &LogOutput, rotation: Option<Rotation>) -> io::Result<Box<dyn Write + Send>> {
+fn open_output(
+    output: &LogOutput,
+    rotation: Option<Rotation>,
+) -> io::Result<Box<dyn Write + Send>> {
     let path = match output {
         LogOutput::Stderr | LogOutput::Journal => return Ok(Box::new(io::stderr())),
         LogOutput::Stdout => return Ok(Box::new(io::stdout())),
@@ -94,7 +109,7 @@ fn place(output: &LogOutput, rotation: Option<Rotation>) -> io::Result<Box<dyn W
 
 impl<S: Subscriber> Layer<S> for LogLines {
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        self.is_wanted(metadata)
+        self.is_enabled(metadata)
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -108,7 +123,7 @@ impl<S: Subscriber> Layer<S> for LogLines {
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let metadata = event.metadata();
-        if !self.is_wanted(metadata) {
+        if !self.is_enabled(metadata) {
             return;
         }
         let mut line = Line::default();
@@ -123,8 +138,8 @@ impl<S: Subscriber> Layer<S> for LogLines {
             LogFormat::Json => line.json(level, &time, &caller),
             LogFormat::Console => line.console(level, &time, &caller),
         };
-        for place in self.places.lock().iter_mut() {
-            place.write_all(text.as_bytes()).and_then(|()| place.flush()).unwrap_or(());
+        for writer in self.writers.lock().iter_mut() {
+            writer.write_all(text.as_bytes()).and_then(|()| writer.flush()).unwrap_or(());
         }
         if let Some(journal) = &self.journal {
             journal.line(level, &caller, &text);
@@ -149,7 +164,7 @@ fn caller(metadata: &Metadata<'_>) -> String {
     format!("{short}:{}", metadata.line().unwrap_or(0))
 }
 
-/// What an event says, its fields already written as JSON.
+/// An event's message and its JSON-encoded fields.
 #[derive(Default)]
 struct Line {
     message: String,
@@ -244,45 +259,9 @@ impl Visit for Line {
     }
 }
 
-/// A JSON string.
+/// Appends `text` as a JSON string.
 fn quote(out: &mut String, text: &str) {
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            // Writing to a String cannot fail.
-            c if c < ' ' || c == '\u{7f}' => drop(write!(out, "\\u{:04x}", u32::from(c))),
-            c => out.push(c),
-        }
-    }
-    out.push('"');
-}
-
-/// `2006-01-02T15:04:05.000000Z`, the time etcd writes on a machine that runs in UTC.
-pub(crate) fn timestamp(now: SystemTime) -> String {
-    let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let (days, seconds) = (since.as_secs() / 86_400, since.as_secs() % 86_400);
-    let (year, month, day) = date(days);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let micros = since.subsec_micros();
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
-}
-
-/// The Gregorian date of a day counted from 1970. Years begin in March here, so that the leap day
-/// is the last of its year, and 400 of them make a whole cycle.
-fn date(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let (cycle, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, next) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    (cycle * 400 + year + next, month, day)
+    out.push_str(&serde_json::Value::from(text).to_string());
 }
 
 #[cfg(test)]

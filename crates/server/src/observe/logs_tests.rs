@@ -1,4 +1,4 @@
-//! Every line is one JSON object of etcd's shape, whatever is logged.
+//! Log formats, levels and outputs.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use super::{LogLines, timestamp};
 use crate::config::{LogFormat, LogLevel, LogOutput, LogSettings};
 
 #[derive(Clone, Default)]
-struct Paper(Arc<Mutex<Vec<u8>>>);
+struct Buffer(Arc<Mutex<Vec<u8>>>);
 
-impl Write for Paper {
+impl Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
@@ -26,12 +26,12 @@ impl Write for Paper {
     }
 }
 
-fn written(level: LogLevel, format: LogFormat, say: impl FnOnce()) -> String {
-    let paper = Paper::default();
+fn written(level: LogLevel, format: LogFormat, log: impl FnOnce()) -> String {
+    let buffer = Buffer::default();
     let settings = LogSettings { level, format, outputs: Vec::new(), rotation: None };
-    let lines = LogLines::to(&settings, vec![Box::new(paper.clone())]);
-    tracing::subscriber::with_default(Registry::default().with(lines), say);
-    let bytes = paper.0.lock().clone();
+    let lines = LogLines::to(&settings, vec![Box::new(buffer.clone())]);
+    tracing::subscriber::with_default(Registry::default().with(lines), log);
+    let bytes = buffer.0.lock().clone();
     String::from_utf8(bytes).unwrap()
 }
 
@@ -50,7 +50,7 @@ fn levels(level: LogLevel) -> Vec<String> {
 }
 
 #[test]
-fn every_line_is_one_json_object_of_etcd_s_shape() {
+fn every_line_is_one_json_object_with_the_etcd_fields() {
     let error = std::io::Error::other("no \"luck\"\n");
     let nasty: String = (0..0x100).filter_map(char::from_u32).collect();
     let text = written(LogLevel::Debug, LogFormat::Json, || {
@@ -94,7 +94,7 @@ fn console_lines_are_columns() {
 }
 
 #[test]
-fn levels_are_etcd_s() {
+fn filters_by_level() {
     let all = ["debug", "info", "warn", "error", "panic", "fatal"];
     assert_eq!(levels(LogLevel::Debug), all);
     assert_eq!(levels(LogLevel::Info), all[1..]);
@@ -105,7 +105,7 @@ fn levels_are_etcd_s() {
 }
 
 #[test]
-fn other_crates_are_heard_from_warnings_on() {
+fn other_crates_log_only_warnings_and_errors() {
     let text = written(LogLevel::Debug, LogFormat::Json, || {
         tracing::debug!(target: "h2::codec", "frame");
         tracing::info!(target: "hyper", "connection");

@@ -1,4 +1,5 @@
-//! Counters of the server: one atomic addition each on the path of a request, text when asked for.
+//! The server's request metrics. Recording is an atomic addition; text is produced only on a
+//! scrape.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -8,6 +9,7 @@ use parking_lot::RwLock;
 
 use super::exposition::{Exposition, Type};
 use super::histogram::{Histogram, Unit};
+pub use super::method::MethodName;
 use super::peers::PeerMetrics;
 use super::process::Started;
 use super::spans::Spans;
@@ -19,26 +21,13 @@ pub use meter::Meter;
 
 /// The bounds of the histograms that `--metrics extensive` adds, in seconds.
 const HANDLING: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-/// Client versions told apart; any more are counted together.
+/// Limit on distinct client version labels. Further versions count as `other`.
 const MAX_VERSIONS: usize = 16;
 
-/// A method as the metrics name it.
-#[derive(Clone, Copy, Debug)]
-pub struct MethodName {
-    /// `etcdserverpb.KV`
-    pub service: &'static str,
-    /// `Put`
-    pub method: &'static str,
-    /// Its shape.
-    pub kind: Kind,
-    /// etcd's name for the request, if its duration is measured.
-    pub timed: Option<&'static str>,
-}
-
-/// etcd shows the calls of these services only once there were any.
+/// As in etcd, methods of these services appear only after their first call.
 const SHOWN_WHEN_CALLED: [&str; 2] = ["v3lockpb.Lock", "v3electionpb.Election"];
 
-/// What is measured, and when it is too much.
+/// The flags that affect metrics.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// `--metrics extensive`: the duration of every call.
@@ -60,21 +49,21 @@ pub struct Metrics {
     sent_bytes: AtomicU64,
     received_bytes: AtomicU64,
     versions: RwLock<Vec<ClientVersion>>,
-    /// What the journal and the writer measure.
+    /// Journal and apply metrics.
     pub store: Arc<StoreMetrics>,
-    /// What goes over lines to other replicas.
+    /// Peer connection metrics.
     pub peers: PeerMetrics,
-    /// Commands that were ordered, or were to be, and whose outcome nobody learnt.
+    /// Proposed commands that ended without a known outcome.
     pub proposals_failed: AtomicU64,
     /// Reads that could not be made linearizable.
     pub read_indexes_failed: AtomicU64,
-    /// Leases made, renewed and ended on request.
+    /// Lease grants, renewals and revocations.
     pub leases: Leases,
-    /// What the health pages said.
+    /// Results of the health endpoints.
     pub health: Health,
-    /// When the server began.
+    /// The process start time.
     pub started: Started,
-    /// Follows calls for traces, if any are to be.
+    /// The tracer, if tracing is enabled.
     pub spans: Option<Arc<Spans>>,
 }
 
@@ -90,15 +79,15 @@ pub struct Leases {
 /// See [`Metrics::health`].
 #[derive(Debug, Default)]
 pub struct Health {
-    /// `/health` said yes.
+    /// Successful `/health` requests.
     pub success: AtomicU64,
-    /// `/health` said no.
+    /// Failed `/health` requests.
     pub failures: AtomicU64,
-    /// Each check's last result and how often it went well and badly.
+    /// Results per check.
     pub checks: RwLock<Vec<CheckCount>>,
 }
 
-/// How one check of `/livez` or `/readyz` fared.
+/// The last result and the totals of one `/livez` or `/readyz` check.
 #[derive(Debug)]
 #[allow(missing_docs)]
 pub struct CheckCount {
@@ -128,7 +117,7 @@ struct ClientVersion {
 }
 
 impl Metrics {
-    /// For these methods; a [`Meter`] names one by its place.
+    /// Creates counters for `methods`. A [`Meter`] refers to a method by its index.
     #[must_use]
     pub fn new(methods: impl Iterator<Item = MethodName>, settings: Settings) -> Self {
         Self {
@@ -163,7 +152,7 @@ impl Metrics {
         versions.push(new);
     }
 
-    /// Adds the counters of calls.
+    /// Writes all recorded metrics.
     pub fn expose(&self, out: &mut Exposition) {
         self.expose_calls(out);
         self.expose_durations(out);
@@ -205,7 +194,7 @@ impl Metrics {
         let Some(spans) = &self.spans else { return };
         let counts = spans.counts();
         for (name, help, count) in [
-            ("meridian_spans_exported_total", "Spans that the collector took.", &counts.exported),
+            ("meridian_spans_exported_total", "Spans accepted by the collector.", &counts.exported),
             ("meridian_spans_dropped_total", "Spans that were dropped.", &counts.dropped),
         ] {
             out.single(name, Type::Counter, help, count.load(Relaxed));
@@ -227,7 +216,7 @@ impl Metrics {
         ];
         for (name, what, read) in counts {
             out.head(name, Type::Counter, &format!("Total number of {what}."));
-            for counters in self.shown() {
+            for counters in self.exposed_methods() {
                 out.value(name, &counters.name.labels(), read(counters).load(Relaxed));
             }
         }
@@ -235,7 +224,7 @@ impl Metrics {
         let help =
             "Total number of RPCs completed on the server, regardless of success or failure.";
         out.head(name, Type::Counter, help);
-        for counters in self.shown() {
+        for counters in self.exposed_methods() {
             let [method, service, kind] = counters.name.labels();
             for (code, count) in Code::ALL.iter().zip(&counters.handled) {
                 let labels = [("grpc_code", code.name()), method, service, kind];
@@ -266,15 +255,14 @@ impl Metrics {
             return;
         }
         out.head(name, Type::Histogram, help);
-        for counters in self.shown() {
+        for counters in self.exposed_methods() {
             if let Some(histogram) = &counters.handling {
                 out.histogram(name, &counters.name.labels(), histogram);
             }
         }
     }
 
-    /// The methods that are shown.
-    fn shown(&self) -> impl Iterator<Item = &Counters> {
+    fn exposed_methods(&self) -> impl Iterator<Item = &Counters> {
         self.methods.iter().filter(|counters| {
             let called = counters.started.load(Relaxed) > 0;
             called || !SHOWN_WHEN_CALLED.contains(&counters.name.service)
@@ -311,29 +299,18 @@ impl Metrics {
 }
 
 impl Health {
-    /// Notes the result of one check.
-    pub fn note(&self, kind: &'static str, name: &'static str, healthy: bool) {
+    /// Records the result of one check.
+    pub fn record(&self, kind: &'static str, name: &'static str, healthy: bool) {
         let mut checks = self.checks.write();
-        let place = checks.iter().position(|check| check.kind == kind && check.name == name);
-        let place = place.unwrap_or_else(|| {
+        let index = checks.iter().position(|check| check.kind == kind && check.name == name);
+        let index = index.unwrap_or_else(|| {
             checks.push(CheckCount { kind, name, healthy, successes: 0, errors: 0 });
             checks.len() - 1
         });
-        let check = &mut checks[place];
+        let check = &mut checks[index];
         check.healthy = healthy;
         let count = if healthy { &mut check.successes } else { &mut check.errors };
         *count += 1;
-    }
-}
-
-impl MethodName {
-    fn labels(&self) -> [(&'static str, &'static str); 3] {
-        let kind = match self.kind {
-            Kind::Unary => "unary",
-            Kind::ServerStream => "server_stream",
-            Kind::Bidirectional => "bidi_stream",
-        };
-        [("grpc_method", self.method), ("grpc_service", self.service), ("grpc_type", kind)]
     }
 }
 

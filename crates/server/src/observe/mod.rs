@@ -1,16 +1,18 @@
-//! What the server tells of itself: metrics, logs, and its supervisor how far it is.
+//! Observability: metrics, logs, traces, CPU profiles and systemd notification.
 
 pub mod exposition;
 pub mod histogram;
 pub mod journal;
 mod journald;
 pub mod logs;
+mod method;
 pub mod metrics;
 pub mod peers;
 pub mod process;
 pub mod profile;
 pub mod request;
-mod rotation;
+pub(crate) mod rotation;
 pub mod spans;
 pub mod store;
 pub mod supervisor;
+mod timestamp;

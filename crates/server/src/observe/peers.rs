@@ -1,4 +1,4 @@
-//! What goes over the lines between replicas, by member, under etcd's names for its peers.
+//! Peer connection metrics per remote member, under etcd's `etcd_network_*` names.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,71 +10,72 @@ use parking_lot::Mutex;
 use super::exposition::{Exposition, Type};
 use super::histogram::Histogram;
 
-/// Members told apart; what goes to any more is not counted.
-const MOST_PEERS: usize = 256;
+/// Limit on tracked members. Traffic of further members is not counted.
+const MAX_PEERS: usize = 256;
 
-/// See the module. A clone counts the same.
+/// The counters of all remote members. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct PeerMetrics(Arc<Mutex<BTreeMap<u64, Arc<Peer>>>>);
 
-/// What is counted of one other member.
+/// The counters of one remote member.
 #[derive(Debug)]
 pub struct Peer {
     sent: AtomicU64,
     received: AtomicU64,
     failures: AtomicU64,
-    lines: AtomicU64,
-    ended: AtomicU64,
+    connections: AtomicU64,
+    disconnects: AtomicU64,
     round_trip: Histogram,
 }
 
 impl Default for Peer {
     fn default() -> Self {
-        let [sent, received, failures, lines, ended] = [(); 5].map(|()| AtomicU64::new(0));
+        let [sent, received, failures, connections, disconnects] =
+            [(); 5].map(|()| AtomicU64::new(0));
         let round_trip = Histogram::seconds(0.0001, 16);
-        Self { sent, received, failures, lines, ended, round_trip }
+        Self { sent, received, failures, connections, disconnects, round_trip }
     }
 }
 
 impl Peer {
-    /// So many bytes of messages went there.
+    /// Counts bytes sent to the member.
     pub fn sent(&self, bytes: usize) {
         self.sent.fetch_add(bytes as u64, Relaxed);
     }
 
-    /// So many came from there.
+    /// Counts bytes received from the member.
     pub fn received(&self, bytes: usize) {
         self.received.fetch_add(bytes as u64, Relaxed);
     }
 
-    /// No line to it could be opened.
+    /// Counts a failed connection attempt.
     pub fn failed(&self) {
         self.failures.fetch_add(1, Relaxed);
     }
 
-    /// It answered the first message of a line after so long.
+    /// Records the round-trip time of a connection's first message.
     pub fn answered(&self, took: Duration) {
         self.round_trip.observe(took);
     }
 }
 
-/// A line stands for as long as this is there.
+/// Counts a peer connection as active until dropped.
 #[derive(Debug)]
 pub struct Standing(pub Arc<Peer>);
 
 impl Standing {
-    /// With this member.
+    /// Marks a connection to `peer` as active.
     #[must_use]
     pub fn with(peer: Arc<Peer>) -> Self {
-        peer.lines.fetch_add(1, Relaxed);
+        peer.connections.fetch_add(1, Relaxed);
         Self(peer)
     }
 }
 
 impl Drop for Standing {
     fn drop(&mut self) {
-        self.0.ended.fetch_add(1, Relaxed);
-        self.0.lines.fetch_sub(1, Relaxed);
+        self.0.disconnects.fetch_add(1, Relaxed);
+        self.0.connections.fetch_sub(1, Relaxed);
     }
 }
 
@@ -83,13 +84,13 @@ impl PeerMetrics {
     #[must_use]
     pub fn of(&self, member: u64) -> Arc<Peer> {
         let mut peers = self.0.lock();
-        if !peers.contains_key(&member) && peers.len() >= MOST_PEERS {
+        if !peers.contains_key(&member) && peers.len() >= MAX_PEERS {
             return Arc::default();
         }
         Arc::clone(peers.entry(member).or_default())
     }
 
-    /// All of it, as `local` sees it.
+    /// Writes the peer metrics. `local` is this member's id.
     pub fn expose(&self, out: &mut Exposition, local: &str) {
         let peers: Vec<_> =
             self.0.lock().iter().map(|(id, peer)| (format!("{id:x}"), Arc::clone(peer))).collect();
@@ -99,13 +100,17 @@ impl PeerMetrics {
         let name = "etcd_network_active_peers";
         out.head(name, Type::Gauge, "The current number of active peer connections.");
         for (remote, peer) in &peers {
-            let active = u8::from(peer.lines.load(Relaxed) > 0);
+            let active = u8::from(peer.connections.load(Relaxed) > 0);
             out.value(name, &[("Local", local), ("Remote", remote)], active);
         }
         let name = "etcd_network_disconnected_peers_total";
         out.head(name, Type::Counter, "The total number of disconnected peers.");
         for (remote, peer) in &peers {
-            out.value(name, &[("Local", local), ("Remote", remote)], peer.ended.load(Relaxed));
+            out.value(
+                name,
+                &[("Local", local), ("Remote", remote)],
+                peer.disconnects.load(Relaxed),
+            );
         }
         type Count = fn(&Peer) -> &AtomicU64;
         let counters: [(&str, &str, &str, Count); 3] = [

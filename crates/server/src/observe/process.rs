@@ -1,23 +1,23 @@
-//! What the kernel says of this process: memory, descriptors, CPU time. Linux's `/proc`; elsewhere
-//! nothing is said.
+//! Process metrics from Linux's `/proc`, and resource limits. Metrics that cannot be read are
+//! omitted.
 
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rustix::process::{Resource, Rlimit};
+use rustix::process::{Resource, Rlimit, getrlimit};
 
 use super::exposition::{Exposition, Type};
 
-/// Clock ticks a second in `/proc`: 100 on every Linux that anybody runs.
+/// USER_HZ, which is 100 on all common Linux platforms.
 const TICKS: f64 = 100.0;
 const PAGE: u64 = 4096;
 
-/// When this process began to be watched; taken at start, since `/proc` counts from boot.
+/// The process start time. Recorded at startup, because `/proc` gives it relative to boot.
 #[derive(Clone, Copy, Debug)]
 pub struct Started(SystemTime);
 
 impl Started {
-    /// Now.
+    /// Records the current time.
     #[must_use]
     pub fn now() -> Self {
         Self(SystemTime::now())
@@ -43,10 +43,9 @@ pub fn expose(out: &mut Exposition, started: Started) {
         let help = "Virtual memory size in bytes.";
         out.single("process_virtual_memory_bytes", Type::Gauge, help, virtual_bytes);
     }
-    if let Some(most) = limit("Max address space") {
-        let help = "Maximum amount of virtual memory available in bytes.";
-        out.single("process_virtual_memory_max_bytes", Type::Gauge, help, most);
-    }
+    let help = "Maximum amount of virtual memory available in bytes.";
+    let max = getrlimit(Resource::As).current.unwrap_or(u64::MAX);
+    out.single("process_virtual_memory_max_bytes", Type::Gauge, help, max);
     if let Some((received, sent)) = network() {
         let help = "Number of bytes received by the process over the network.";
         out.single("process_network_receive_bytes_total", Type::Counter, help, received);
@@ -65,68 +64,60 @@ pub fn expose(out: &mut Exposition, started: Started) {
     }
 }
 
-/// How many descriptors the process may have open.
+/// The soft limit on open file descriptors.
 #[must_use]
 pub fn descriptor_limit() -> Option<u64> {
-    limit("Max open files")
+    getrlimit(Resource::Nofile).current
 }
 
-/// A soft limit; the largest number there is, if there is none.
-fn limit(name: &str) -> Option<u64> {
-    let limits = fs::read_to_string("/proc/self/limits").ok()?;
-    let rest = limits.lines().find_map(|line| line.strip_prefix(name))?;
-    let soft = rest.split_whitespace().next()?;
-    if soft == "unlimited" { Some(u64::MAX) } else { soft.parse().ok() }
-}
-
-/// Bytes received and sent by the network that the process is in, all of whose processes share them.
+/// Bytes received and sent by all processes in this network namespace.
 fn network() -> Option<(u64, u64)> {
     let counts = fs::read_to_string("/proc/self/net/netstat").ok()?;
     let mut lines = counts.lines().filter_map(|line| line.strip_prefix("IpExt:"));
     let (names, values) = (lines.next()?, lines.next()?);
     let value = |wanted: &str| {
-        let place = names.split_whitespace().position(|name| name == wanted)?;
-        values.split_whitespace().nth(place)?.parse().ok()
+        let index = names.split_whitespace().position(|name| name == wanted)?;
+        values.split_whitespace().nth(index)?.parse().ok()
     };
     Some((value("InOctets")?, value("OutOctets")?))
 }
 
-/// Raises the limit of descriptors to the most that the system allows this process, as Go's programs
-/// do when they start: the usual soft limit of 1,024 is meant for programs that use `select`.
+/// Raises the soft descriptor limit to the hard limit, as Go programs do. The usual 1,024 exists
+/// only for programs that use `select`.
 ///
 /// # Errors
-/// The system's refusal; the limit is then what it was.
+/// If `setrlimit` fails; the limit is then unchanged.
 pub fn raise_descriptor_limit() -> std::io::Result<()> {
-    let limit = rustix::process::getrlimit(Resource::Nofile);
+    let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     Ok(rustix::process::setrlimit(Resource::Nofile, raised)?)
 }
 
-/// Keeps all memory, of now and of later, from being swapped out; pages count once they are used.
-/// Under a limit the store could grow into it, and the process would end for want of memory: so there
-/// must be none, or the right to pass it.
+/// Locks current and future pages into memory as they are touched.
 ///
 /// # Errors
-/// What stands in the way.
+/// If `mlockall` fails, or if RLIMIT_MEMLOCK is finite and CAP_IPC_LOCK is missing: the store would
+/// eventually reach the limit and abort the process.
 pub fn lock_memory() -> std::io::Result<()> {
     use rustix::mm::MlockAllFlags as Flags;
-    let limit = rustix::process::getrlimit(Resource::Memlock).current;
+    let limit = getrlimit(Resource::Memlock).current;
     if let Some(limit) = limit
         && !may_lock()
     {
-        let what = format!("{limit} bytes may be locked, and the store is to grow");
+        let what = format!("only {limit} bytes may be locked, which the store could outgrow");
         return Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, what));
     }
     Ok(rustix::mm::mlockall(Flags::CURRENT | Flags::FUTURE | Flags::ONFAULT)?)
 }
 
-/// Whether this process has the right to lock any amount (CAP_IPC_LOCK).
+/// Returns true if the process has CAP_IPC_LOCK.
 fn may_lock() -> bool {
     const CAP_IPC_LOCK: u64 = 1 << 14;
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let rights = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let rights = rights.and_then(|rights| u64::from_str_radix(rights.trim(), 16).ok());
-    rights.is_some_and(|rights| rights & CAP_IPC_LOCK != 0)
+    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+    let capabilities =
+        capabilities.and_then(|capabilities| u64::from_str_radix(capabilities.trim(), 16).ok());
+    capabilities.is_some_and(|capabilities| capabilities & CAP_IPC_LOCK != 0)
 }
 
 fn open_descriptors() -> Option<usize> {
@@ -141,7 +132,7 @@ fn memory() -> Option<(u64, u64)> {
 
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The name, which may hold anything, ends with the last parenthesis.
+    // The command name can contain any character and ends at the last parenthesis.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_whitespace().skip(11).map(|field| field.parse::<f64>().ok());
     Some((fields.next()?? + fields.next()??) / TICKS)

@@ -1,5 +1,8 @@
-//! A CPU profile of the process in pprof's format: who was running, a hundred times a second of
-//! processor time. Nothing is measured, and nothing costs, while nobody asks.
+//! CPU profiles in pprof format. The `pprof` crate samples stacks, only while a profile is
+//! requested.
+//!
+//! The crate's own encoder is not used: it keeps one line number per function, and needs a second
+//! protobuf compiler in the build.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -13,47 +16,46 @@ use prost::Message;
 
 use crate::wire::profile::{Function, Label, Line, Location, Mapping, Profile, Sample, ValueType};
 
-/// Samples a second, as Go takes them.
+/// Samples per second of CPU time, as in Go.
 const FREQUENCY: i32 = 100;
 const PERIOD: Duration = Duration::from_millis(1000 / FREQUENCY as u64);
-/// Their stacks cannot be walked from within a signal.
+/// Libraries whose stacks cannot be unwound safely in a signal handler.
 const UNWALKABLE: &[&str] = &["libc", "libgcc", "pthread", "vdso"];
 
-/// A profile that is being taken. It ends when this is dropped; there is only ever one.
+/// A running profile, stopped on drop. At most one exists at a time.
 pub struct Profiling {
     guard: ProfilerGuard<'static>,
     began: SystemTime,
-    _turn: Turn,
+    _lock: ProfilerLock,
 }
 
-/// Whether a profile is being taken.
-static TAKEN: AtomicBool = AtomicBool::new(false);
+static RUNNING: AtomicBool = AtomicBool::new(false);
 
-/// The right to take one: whoever came first has it, also while the beginning takes its time.
-struct Turn;
+/// Exclusive use of the profiler, acquired before its slow initialization.
+struct ProfilerLock;
 
-impl Turn {
+impl ProfilerLock {
     fn take() -> Result<Self, String> {
-        if TAKEN.swap(true, Ordering::AcqRel) {
+        if RUNNING.swap(true, Ordering::AcqRel) {
             return Err("cpu profiling already in use".to_owned());
         }
         Ok(Self)
     }
 }
 
-impl Drop for Turn {
+impl Drop for ProfilerLock {
     fn drop(&mut self) {
-        TAKEN.store(false, Ordering::Release);
+        RUNNING.store(false, Ordering::Release);
     }
 }
 
 impl Profiling {
-    /// Begins one.
+    /// Starts sampling.
     ///
     /// # Errors
-    /// When another is being taken.
+    /// If another profile is running or the sample file cannot be created.
     pub fn begin() -> Result<Self, String> {
-        let turn = Turn::take()?;
+        let lock = ProfilerLock::take()?;
         let builder = ProfilerGuardBuilder::default().frequency(FREQUENCY).blocklist(UNWALKABLE);
         let guard = builder.build().map_err(|error| match error {
             pprof::Error::CreatingError => {
@@ -61,13 +63,13 @@ impl Profiling {
             }
             other => other.to_string(),
         })?;
-        Ok(Self { guard, began: SystemTime::now(), _turn: turn })
+        Ok(Self { guard, began: SystemTime::now(), _lock: lock })
     }
 
-    /// Ends it; what was seen, compressed. Finding the names takes a while.
+    /// Stops sampling and returns the gzipped profile. Resolving symbols is slow.
     ///
     /// # Errors
-    /// When the samples cannot be read.
+    /// If the samples cannot be read.
     pub fn end(self) -> Result<Vec<u8>, String> {
         let took = self.began.elapsed().unwrap_or_default();
         let report = self.guard.report().build().map_err(|error| error.to_string())?;
@@ -106,7 +108,7 @@ fn profile(report: &Report, began: SystemTime, took: Duration) -> Profile {
         has_line_numbers: true,
         has_inline_frames: true,
     };
-    let Tables { texts, functions, locations } = tables;
+    let Tables { strings, functions, locations } = tables;
     Profile {
         sample_type,
         sample,
@@ -123,7 +125,7 @@ fn profile(report: &Report, began: SystemTime, took: Duration) -> Profile {
             system_name,
             filename,
         }),
-        string_table: in_order(texts, |text, _| text),
+        string_table: in_order(strings, |text, _| text),
         time_nanos: nanoseconds(began.duration_since(UNIX_EPOCH).unwrap_or_default()),
         duration_nanos: nanoseconds(took),
         period_type,
@@ -131,24 +133,24 @@ fn profile(report: &Report, began: SystemTime, took: Duration) -> Profile {
     }
 }
 
-/// What samples refer to by number.
+/// The interned strings, functions and locations that samples refer to.
 #[derive(Default)]
 struct Tables {
-    texts: BTreeMap<String, u64>,
-    /// Name, name as the linker has it, file.
+    strings: BTreeMap<String, u64>,
+    /// Keyed by name, mangled name and file.
     functions: BTreeMap<(i64, i64, i64), u64>,
     locations: BTreeMap<(u64, i64), u64>,
 }
 
 impl Tables {
-    /// The place of a text, from 0.
+    /// Returns the index of `text` in the string table.
     fn text(&mut self, text: &str) -> i64 {
-        let next = self.texts.len() as u64;
-        let place = match self.texts.get(text) {
-            Some(place) => *place,
-            None => *self.texts.entry(text.to_owned()).or_insert(next),
+        let next = self.strings.len() as u64;
+        let position = match self.strings.get(text) {
+            Some(position) => *position,
+            None => *self.strings.entry(text.to_owned()).or_insert(next),
         };
-        i64::try_from(place).unwrap_or(i64::MAX)
+        i64::try_from(position).unwrap_or(i64::MAX)
     }
 
     fn sample(&mut self, frames: &Frames, count: i64, thread: i64) -> Sample {
@@ -159,9 +161,9 @@ impl Tables {
         Sample { location_id, value: vec![count, count * nanoseconds(PERIOD)], label }
     }
 
-    /// Numbers of functions and locations begin with 1.
+    /// Function and location ids start at 1.
     fn location(&mut self, symbol: &Symbol) -> u64 {
-        let name = self.text(&placed(symbol.name(), &symbol.filename()));
+        let name = self.text(&qualified(symbol.name(), &symbol.filename()));
         let names = (name, self.text(&symbol.sys_name()), self.text(&symbol.filename()));
         let next = self.functions.len() as u64 + 1;
         let function = *self.functions.entry(names).or_insert(next);
@@ -170,16 +172,16 @@ impl Tables {
     }
 }
 
-/// A function's name with its place. What was inlined is known by its bare name alone, unless the binary has all that
-/// debuggers like; the file it stands in says the rest: `poll` in `h2-0.4.1/src/proto/connection.rs` is
+/// Qualifies a bare function name with the module path of its file. Without full debug info,
+/// inlined functions have only bare names: `poll` in `h2-0.4.1/src/proto/connection.rs` becomes
 /// `h2::proto::connection::poll`.
-fn placed(name: String, file: &str) -> String {
-    let place = file.rsplit_once("/src/").filter(|_| !name.contains("::"));
-    let Some((folder, module)) = place else { return name };
+fn qualified(name: String, file: &str) -> String {
+    let position = file.rsplit_once("/src/").filter(|_| !name.contains("::"));
+    let Some((folder, module)) = position else { return name };
     let package = folder.rsplit('/').next().unwrap_or_default();
     let versioned = package.rsplit_once('-').filter(|(_, version)| version.contains('.'));
     let package = versioned.map_or(package, |(package, _)| package).replace('-', "_");
-    // The one package of ours whose folder has another name.
+    // The `meridian` package is in `crates/server`.
     let package = if package == "server" { env!("CARGO_CRATE_NAME").to_owned() } else { package };
     let module = module.strip_suffix(".rs").unwrap_or(module);
     let parts = module.split('/').filter(|part| !["lib", "main", "mod"].contains(part));
@@ -188,7 +190,7 @@ fn placed(name: String, file: &str) -> String {
     parts.join("::")
 }
 
-/// The rows of a table by their numbers.
+/// Returns the rows of a table, sorted by id.
 fn in_order<K, T>(table: BTreeMap<K, u64>, row: impl Fn(K, u64) -> T) -> Vec<T> {
     let mut rows: Vec<(K, u64)> = table.into_iter().collect();
     rows.sort_by_key(|(_, number)| *number);
@@ -201,10 +203,10 @@ fn nanoseconds(time: Duration) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::placed;
+    use super::qualified;
 
     #[test]
-    fn a_bare_name_gets_the_place_of_its_file() {
+    fn bare_names_get_the_module_path_of_their_file() {
         let cases = [
             ("{closure#0}", "/x/crates/server/src/grpc/io.rs", "meridian::grpc::io::{closure#0}"),
             ("poll", "/r/h2-0.4.20/src/proto/mod.rs", "h2::proto::poll"),
@@ -217,8 +219,8 @@ mod tests {
             ("<a::B>::c", "/x/crates/server/src/a.rs", "<a::B>::c"),
             ("memcpy", "Unknown", "memcpy"),
         ];
-        for (name, file, placed_name) in cases {
-            assert_eq!(placed(name.to_owned(), file), placed_name);
+        for (name, file, expected) in cases {
+            assert_eq!(qualified(name.to_owned(), file), expected);
         }
     }
 }

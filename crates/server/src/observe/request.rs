@@ -1,5 +1,5 @@
-//! Requests as the log shows them, in etcd's words: keys and numbers, of values only their size,
-//! and never more than a line can bear.
+//! Formats requests for the slow-request log in etcd's protobuf text style. Values appear only as
+//! sizes, and the output is truncated.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -10,17 +10,17 @@ use state::{
 
 use crate::config::go_duration;
 
-/// Where a description is cut.
-const MOST: usize = 1 << 10;
-/// Where a key is cut.
-const MOST_OF_A_KEY: usize = 256;
-/// How many commands of a batch are shown.
-const MOST_COMMANDS: usize = 4;
+/// Limit on the length of a description.
+const MAX_LEN: usize = 1 << 10;
+/// Limit on the length of a key in a description.
+const MAX_KEY_LEN: usize = 256;
+/// Limit on the commands logged per batch.
+const MAX_COMMANDS: usize = 4;
 
-/// Says that applying a batch took long.
-pub(super) fn warn_of_slow_batch(took: Duration, expected: Duration, commands: &[Command]) {
+/// Logs a batch that exceeded `--warning-apply-duration`.
+pub(super) fn log_slow_batch(took: Duration, expected: Duration, commands: &[Command]) {
     let mut request = String::new();
-    for command in commands.iter().take(MOST_COMMANDS) {
+    for command in commands.iter().take(MAX_COMMANDS) {
         if !request.is_empty() {
             request.push(' ');
         }
@@ -36,7 +36,7 @@ pub(super) fn warn_of_slow_batch(took: Duration, expected: Duration, commands: &
     );
 }
 
-/// Says that a read took long.
+/// Logs a read that exceeded `--warning-apply-duration`.
 pub fn warn_of_slow_read(
     took: Duration,
     expected: Duration,
@@ -54,7 +54,7 @@ pub fn warn_of_slow_read(
     );
 }
 
-/// A command.
+/// Describes a command.
 #[must_use]
 pub fn of_command(command: &Command) -> String {
     let mut out = String::new();
@@ -115,10 +115,10 @@ pub fn of_command(command: &Command) -> String {
         Command::Auth(change) => auth_change(&mut out, change),
         Command::Authenticated(by) => return of_command(&by.command),
     }
-    cut(out)
+    truncate(out)
 }
 
-/// Whom it is about, and nothing that must not be shown.
+/// Writes only the user or role name, never a password or token.
 fn auth_change(out: &mut String, change: &AuthChange) {
     let (what, name) = match change {
         AuthChange::Enable => ("auth_enable", ""),
@@ -133,30 +133,30 @@ fn auth_change(out: &mut String, change: &AuthChange) {
         AuthChange::RoleGrantPermission { role, .. } => ("auth_role_grant_permission", &**role),
         AuthChange::RoleRevokePermission { role, .. } => ("auth_role_revoke_permission", &**role),
         AuthChange::TokenIssue { user, .. } => ("authenticate", &**user),
-        AuthChange::TokenExpire { .. } => ("tokens_end", ""),
+        AuthChange::TokenExpire { .. } => ("token_expire", ""),
     };
     put_text(out, format_args!("{what}:<name:{name:?}>"));
 }
 
-/// A put, without its wrapping.
+/// Describes the fields of a put.
 #[must_use]
 pub fn of_put(put: &Put) -> String {
     collected(|out| put_fields(out, put))
 }
 
-/// A deletion, without its wrapping.
+/// Describes the fields of a delete.
 #[must_use]
 pub fn of_delete(delete: &DeleteRange) -> String {
     collected(|out| delete_fields(out, delete))
 }
 
-/// A read, without its wrapping.
+/// Describes the fields of a range request.
 #[must_use]
 pub fn of_range(query: &RangeQuery) -> String {
     collected(|out| range_fields(out, query))
 }
 
-/// A transaction, without its wrapping.
+/// Describes the fields of a transaction.
 #[must_use]
 pub fn of_txn(txn: &Txn) -> String {
     collected(|out| txn_fields(out, txn))
@@ -165,12 +165,12 @@ pub fn of_txn(txn: &Txn) -> String {
 fn collected(fields: impl FnOnce(&mut String)) -> String {
     let mut out = String::new();
     fields(&mut out);
-    cut(out)
+    truncate(out)
 }
 
-fn cut(mut out: String) -> String {
-    if out.len() > MOST {
-        let end = (0..=MOST).rev().find(|end| out.is_char_boundary(*end)).unwrap_or(0);
+fn truncate(mut out: String) -> String {
+    if out.len() > MAX_LEN {
+        let end = (0..=MAX_LEN).rev().find(|end| out.is_char_boundary(*end)).unwrap_or(0);
         out.truncate(end);
         out.push_str("...");
     }
@@ -179,15 +179,15 @@ fn cut(mut out: String) -> String {
 }
 
 fn put_text(out: &mut String, text: std::fmt::Arguments<'_>) {
-    // What is cut off in the end need not be written.
-    if out.len() <= MOST {
-        out.write_fmt(text).expect("a String takes everything");
+    // Skip text that would be truncated anyway.
+    if out.len() <= MAX_LEN {
+        out.write_fmt(text).expect("writing to a String cannot fail");
     }
 }
 
 fn wrapped(out: &mut String, name: &str, fields: impl FnOnce(&mut String)) {
     put_text(out, format_args!("{name}:<"));
-    if out.len() <= MOST {
+    if out.len() <= MAX_LEN {
         fields(out);
     }
     put_text(out, format_args!("> "));
@@ -262,12 +262,12 @@ fn range_keys(out: &mut String, range: &KeyRange) {
     }
 }
 
-/// As protobuf's text form has them.
+/// Writes a bytes field in protobuf text format.
 fn bytes(out: &mut String, name: &str, bytes: &[u8]) {
     if bytes.is_empty() {
         return;
     }
-    let shown = bytes.get(..MOST_OF_A_KEY).unwrap_or(bytes);
+    let shown = bytes.get(..MAX_KEY_LEN).unwrap_or(bytes);
     let dots = if shown.len() < bytes.len() { "..." } else { "" };
     put_text(out, format_args!("{name}:\"{}{dots}\" ", shown.escape_ascii()));
 }
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_reads_as_in_etcd() {
+    fn transaction_format_matches_etcd() {
         let words = of_txn(&txn());
         assert_eq!(
             words,
@@ -333,11 +333,11 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_an_end() {
+    fn long_descriptions_are_truncated() {
         let long = put(&"\u{1}".repeat(10_000), "");
         let many = Txn { success: vec![Op::Put(long); 1_000], ..Txn::default() };
         let text = of_command(&Command::Txn(many));
-        assert!((MOST..MOST + 10).contains(&text.len()), "{}", text.len());
+        assert!((MAX_LEN..MAX_LEN + 10).contains(&text.len()), "{}", text.len());
         assert!(text.ends_with("..."));
     }
 }

@@ -1,6 +1,9 @@
-//! A log file that is put aside when it has grown, under the names that etcd's library gives: what
-//! was `etcd.log` is then `etcd-2006-01-02T15-04-05.000.log`, and `.gz` if it is compressed. Old
-//! ones are compressed and removed on a thread of their own: no line waits for that.
+//! Size-based log rotation with etcd's (lumberjack's) file names: `etcd.log` becomes
+//! `etcd-2006-01-02T15-04-05.000.log`, plus `.gz` if compressed. A background thread compresses and
+//! removes old files.
+//!
+//! `file-rotate` is not used: it compresses inside `write`, which would stall every thread that
+//! logs.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -12,64 +15,64 @@ use std::time::{Duration, SystemTime};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use super::logs::timestamp;
+use super::timestamp::timestamp;
 use crate::config::Rotation;
 
-/// A new log file is its owner's alone.
+/// Permissions of a new log file.
 const MODE: u32 = 0o600;
 const COMPRESSED: &str = ".gz";
 /// `2006-01-02T15-04-05.000`
 const STAMP: usize = 23;
 
-/// See the module.
-pub(super) struct RotatingFile {
+/// A log file that rotates itself before a write would exceed the size limit.
+pub(crate) struct RotatingFile {
     path: PathBuf,
     rotation: Rotation,
     file: File,
     size: u64,
-    /// The next that is put aside is named for no earlier time, so that names keep the order of lines.
+    /// Lower bound for the next backup's timestamp, so that names sort in log order.
     not_before: SystemTime,
-    tidier: SyncSender<()>,
+    cleaner: SyncSender<()>,
 }
 
 impl RotatingFile {
-    /// Goes on at the end of the file, or begins it.
-    pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
-        let file = begin(path, MODE)?;
+    /// Opens or creates the file for appending, and starts the cleanup thread.
+    pub(crate) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
+        let file = open_append(path, MODE)?;
         let size = file.metadata()?.len();
-        // One that waits is enough: it finds all that is to do.
-        let (tidier, wanted) = sync_channel(1);
-        let old = Old { path: path.to_owned(), rotation };
+        // One pending wake-up is enough, because each cleanup scans all backups.
+        let (cleaner, wakeups) = sync_channel(1);
+        let backups = Backups { path: path.to_owned(), rotation };
         std::thread::Builder::new().name("old-logs".to_owned()).spawn(move || {
-            while wanted.recv().is_ok() {
-                // What could not be done now is tried after the next file.
-                drop(old.tidy(SystemTime::now()));
+            while wakeups.recv().is_ok() {
+                // A failed cleanup is retried after the next rotation.
+                drop(backups.clean_up(SystemTime::now()));
             }
         })?;
         let not_before = SystemTime::UNIX_EPOCH;
-        let file = Self { path: path.to_owned(), rotation, file, size, not_before, tidier };
-        file.tidy();
+        let file = Self { path: path.to_owned(), rotation, file, size, not_before, cleaner };
+        file.clean_up();
         Ok(file)
     }
 
-    fn tidy(&self) {
-        // It is full while the thread has something to do already.
-        self.tidier.try_send(()).unwrap_or(());
+    fn clean_up(&self) {
+        // A full channel means that a cleanup is already pending.
+        self.cleaner.try_send(()).unwrap_or(());
     }
 
     fn rotate(&mut self) -> io::Result<()> {
         let mode = self.file.metadata()?.permissions().mode();
         let mut now = SystemTime::now().max(self.not_before);
-        let mut aside = put_aside(&self.path, now);
-        while aside.exists() {
+        let mut backup = backup_path(&self.path, now);
+        while backup.exists() {
             now += Duration::from_millis(1);
-            aside = put_aside(&self.path, now);
+            backup = backup_path(&self.path, now);
         }
         self.not_before = now + Duration::from_millis(1);
-        fs::rename(&self.path, aside)?;
-        self.file = begin(&self.path, mode)?;
+        fs::rename(&self.path, backup)?;
+        self.file = open_append(&self.path, mode)?;
         self.size = 0;
-        self.tidy();
+        self.clean_up();
         Ok(())
     }
 }
@@ -78,7 +81,7 @@ impl Write for RotatingFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let length = line.len() as u64;
         if self.size > 0 && self.size + length > self.rotation.max_bytes {
-            // Where it cannot be put aside it goes on growing: that loses nothing.
+            // If rotation fails, the file keeps growing and no line is lost.
             self.rotate().unwrap_or(());
         }
         let written = self.file.write(line)?;
@@ -91,14 +94,14 @@ impl Write for RotatingFile {
     }
 }
 
-fn begin(path: &Path, mode: u32) -> io::Result<File> {
+fn open_append(path: &Path, mode: u32) -> io::Result<File> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
     }
     OpenOptions::new().append(true).create(true).mode(mode).open(path)
 }
 
-/// The two parts of a log file's name between which the time goes.
+/// Returns the parts of a backup's name before and after the timestamp.
 fn parts(path: &Path) -> (String, String) {
     let text =
         |part: Option<&std::ffi::OsStr>| part.unwrap_or_default().to_string_lossy().into_owned();
@@ -106,35 +109,35 @@ fn parts(path: &Path) -> (String, String) {
     (format!("{}-", text(path.file_stem())), extension.unwrap_or_default())
 }
 
-fn put_aside(path: &Path, now: SystemTime) -> PathBuf {
+fn backup_path(path: &Path, now: SystemTime) -> PathBuf {
     let (before, after) = parts(path);
     path.with_file_name(format!("{before}{}{after}", stamp(now)))
 }
 
-/// Milliseconds of UTC, without the colons that some file systems mind.
+/// Formats a UTC time in milliseconds, without colons, which some file systems reject.
 fn stamp(time: SystemTime) -> String {
     let time = timestamp(time).replace(':', "-");
     time.get(..STAMP).unwrap_or(&time).to_owned()
 }
 
-/// The files of one log that were put aside.
-struct Old {
+/// The rotated files of one log.
+struct Backups {
     path: PathBuf,
     rotation: Rotation,
 }
 
-impl Old {
-    /// Removes what is too old or too much, and compresses the rest if it is to be.
-    fn tidy(&self, now: SystemTime) -> io::Result<()> {
+impl Backups {
+    /// Removes backups beyond the age and count limits, and compresses the rest if configured.
+    fn clean_up(&self, now: SystemTime) -> io::Result<()> {
         let oldest = self.rotation.max_age.and_then(|age| now.checked_sub(age)).map(stamp);
-        let most = self.rotation.max_backups.unwrap_or(usize::MAX);
+        let max = self.rotation.max_backups.unwrap_or(usize::MAX);
         let mut kept: Vec<String> = Vec::new();
         for (time, path) in self.list()? {
-            // Of one and the same, the file and its compressed copy count once.
+            // A file and its compressed copy count as one backup.
             if kept.last() != Some(&time) {
                 kept.push(time.clone());
             }
-            if kept.len() > most || oldest.as_ref().is_some_and(|oldest| time < *oldest) {
+            if kept.len() > max || oldest.as_ref().is_some_and(|oldest| time < *oldest) {
                 fs::remove_file(&path)?;
             } else if self.rotation.compress && !is_compressed(&path) {
                 compress(&path)?;
@@ -143,7 +146,7 @@ impl Old {
         Ok(())
     }
 
-    /// When each was put aside, the newest first.
+    /// Lists the backups with their timestamps, newest first.
     fn list(&self) -> io::Result<Vec<(String, PathBuf)>> {
         let (before, after) = parts(&self.path);
         let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
@@ -163,7 +166,7 @@ impl Old {
     }
 }
 
-/// Whether a name has the shape of a [`stamp`]: no other file is ever touched.
+/// Returns true for the format of [`stamp`]. Cleanup touches no other file.
 fn is_stamp(text: &str) -> bool {
     let fits = |(at, byte): (usize, u8)| match at {
         4 | 7 | 13 | 16 => byte == b'-',
@@ -193,7 +196,7 @@ fn compress(path: &Path) -> io::Result<()> {
     match compressed() {
         Ok(()) => fs::remove_file(path),
         Err(error) => {
-            // Half a copy is worse than none; the file itself is still there.
+            // Remove the partial copy; the original still exists.
             drop(fs::remove_file(&target));
             Err(error)
         }

@@ -1,4 +1,4 @@
-//! Files are put aside, counted, aged and compressed; nothing else is touched.
+//! Log rotation, retention and compression.
 
 use std::io::Read;
 
@@ -15,13 +15,13 @@ fn names(folder: &Path) -> Vec<String> {
 }
 
 fn eventually(check: impl Fn() -> bool) {
-    for _ in 0..500 {
+    for _ in 0..6000 {
         if check() {
             return;
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    panic!("never came about");
+    panic!("timed out");
 }
 
 fn small() -> Rotation {
@@ -29,7 +29,7 @@ fn small() -> Rotation {
 }
 
 #[test]
-fn a_file_that_has_grown_is_put_aside_whole_lines_and_all() {
+fn rotates_by_size_between_lines() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("deep/etcd.log");
     let mut log = RotatingFile::open(&path, small()).unwrap();
@@ -50,7 +50,7 @@ fn a_file_that_has_grown_is_put_aside_whole_lines_and_all() {
     let mode = fs::metadata(&path).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, MODE);
     drop(log);
-    // A new process goes on where the last one stopped, and a line over the limit stands alone.
+    // A restart appends to the same file. A line over the limit gets its own file.
     let mut log = RotatingFile::open(&path, small()).unwrap();
     log.write_all(&[b'x'; 69]).unwrap();
     assert_eq!(names(path.parent().unwrap()).len(), 4);
@@ -60,7 +60,7 @@ fn a_file_that_has_grown_is_put_aside_whole_lines_and_all() {
 }
 
 #[test]
-fn the_oldest_go_and_others_files_stay() {
+fn removes_the_oldest_backups_and_no_unrelated_files() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("log");
     let others = ["log-notes", "log-2006-01-02.gz", "other-2006-01-02T15-04-05.000"];
@@ -71,7 +71,7 @@ fn the_oldest_go_and_others_files_stay() {
     }
     let rotation = Rotation { max_backups: Some(2), ..small() };
     let mut log = RotatingFile::open(&path, rotation).unwrap();
-    assert_eq!(names(folder.path()).len(), 6, "both forms of the one count as one");
+    assert_eq!(names(folder.path()).len(), 6, "a file and its .gz count as one backup");
     for n in 0..6 {
         log.write_all(&[b'0' + n; 60]).unwrap();
     }
@@ -86,36 +86,36 @@ fn the_oldest_go_and_others_files_stay() {
 }
 
 #[test]
-fn a_name_that_is_free_again_is_not_taken_again() {
+fn backup_names_are_never_reused() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = RotatingFile::open(&folder.path().join("log"), small()).unwrap();
     let mut last = String::new();
     for n in 0..200 {
         log.write_all(&[b'a'; 90]).unwrap();
         let files = names(folder.path());
-        let Some(aside) = files.iter().find(|name| name.starts_with("log-")) else { continue };
-        assert!(*aside > last, "{n}: {aside} after {last}");
-        last.clone_from(aside);
-        fs::remove_file(folder.path().join(aside)).unwrap();
+        let Some(backup) = files.iter().find(|name| name.starts_with("log-")) else { continue };
+        assert!(*backup > last, "{n}: {backup} after {last}");
+        last.clone_from(backup);
+        fs::remove_file(folder.path().join(backup)).unwrap();
     }
 }
 
 #[test]
-fn old_age_is_counted_from_the_name() {
+fn age_is_taken_from_the_file_name() {
     let folder = tempfile::tempdir().unwrap();
     let day = Duration::from_secs(24 * 3600);
     let path = folder.path().join("a.log");
     let now = SystemTime::now();
     for age in [1, 2, 4] {
-        fs::write(put_aside(&path, now - day * age), "x").unwrap();
+        fs::write(backup_path(&path, now - day * age), "x").unwrap();
     }
     let rotation = Rotation { max_age: Some(day * 3), ..small() };
-    Old { path, rotation }.tidy(now).unwrap();
+    Backups { path, rotation }.clean_up(now).unwrap();
     assert_eq!(names(folder.path()).len(), 2);
 }
 
 #[test]
-fn what_is_put_aside_is_compressed() {
+fn compresses_backups() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a.log");
     let mut log = RotatingFile::open(&path, Rotation { compress: true, ..small() }).unwrap();

@@ -1,5 +1,5 @@
-//! What the journal and the writer measure of themselves, one call a batch each, under etcd's names
-//! where etcd has a name for it. `docs/metrics.md` says what each of them means.
+//! Journal, apply, compaction and checkpoint metrics, under etcd's names where etcd has an
+//! equivalent. See `docs/metrics.md`.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::exposition::{Exposition, Type};
 use super::histogram::{Histogram, Unit};
 use super::request;
 
-/// etcd's names of what is applied.
+/// The `op` label values of `etcd_server_apply_duration_seconds`.
 const OPS: [&str; 20] = [
     "Put",
     "DeleteRange",
@@ -36,7 +36,8 @@ const OPS: [&str; 20] = [
     "DowngradeInfoSet",
 ];
 
-/// See the module.
+/// The engine's [`Observer`], called once per batch. RPC handlers record the public fields
+/// directly.
 #[derive(Debug)]
 pub struct StoreMetrics {
     sync: Histogram,
@@ -47,7 +48,7 @@ pub struct StoreMetrics {
     lag: Histogram,
     batch_commands: Histogram,
     batch_bytes: Histogram,
-    /// By what was applied, and whether it was refused or carried out.
+    /// Indexed by operation, then by success.
     apply: [[Histogram; 2]; OPS.len()],
     apply_batch: Histogram,
     checkpoint: Histogram,
@@ -57,28 +58,28 @@ pub struct StoreMetrics {
     lease_ttl: Histogram,
     /// Operations that were applied.
     pub operations: Operations,
-    /// Reads, those of transactions that only read included, by whether they were answered.
+    /// Duration of ranges and read-only transactions, indexed by success.
     pub range: [Histogram; 2],
-    /// Hashing all of the newest revision.
+    /// Duration of Hash.
     pub hash: Histogram,
-    /// Hashing up to a revision.
+    /// Duration of HashKV.
     pub hash_revision: Histogram,
-    /// From a client's asking for a snapshot to its end, or the client's.
+    /// Duration of Snapshot, until it completes or the client disconnects.
     pub snapshot: Histogram,
-    /// Defragmenting, as far as there is such a thing.
+    /// Duration of Defragment, which does nothing.
     pub defragment: Histogram,
-    /// Learners that this member promoted while it was the writer.
+    /// Learners promoted while this member was the leader.
     pub promotions: AtomicU64,
-    /// What took longer than it should.
+    /// Batches and reads that exceeded `warn_after`.
     pub slow_applies: AtomicU64,
-    /// Beyond this, an application or a read is slow.
+    /// `--warning-apply-duration`.
     pub warn_after: Duration,
 }
 
-/// See [`StoreMetrics::operations`].
+/// Counts of key operations, including those inside transactions.
 #[derive(Debug, Default)]
 pub struct Operations {
-    /// Also those inside transactions, as all of these.
+    /// Puts.
     pub puts: AtomicU64,
     /// Deletions of a range.
     pub deletes: AtomicU64,
@@ -86,12 +87,12 @@ pub struct Operations {
     pub ranges: AtomicU64,
     /// Transactions of more than one operation.
     pub txns: AtomicU64,
-    /// Keys and values that were put.
+    /// Bytes of keys and values put.
     pub put_bytes: AtomicU64,
 }
 
 impl StoreMetrics {
-    /// Nothing measured; `warn_after` is `--warning-apply-duration`.
+    /// `warn_after` is `--warning-apply-duration`.
     #[must_use]
     pub fn new(warn_after: Duration) -> Self {
         let latency = || Histogram::seconds(0.001, 14);
@@ -124,7 +125,7 @@ impl StoreMetrics {
         }
     }
 
-    /// The journal has synced a write.
+    /// Records a write and sync of the file journal.
     pub fn flushed(&self, flush: &Flush) {
         self.write.observe(flush.write);
         self.sync.observe(flush.sync);
@@ -138,12 +139,12 @@ impl StoreMetrics {
         self.durable.load(Relaxed)
     }
 
-    /// Adds everything.
+    /// Writes all store metrics.
     pub fn expose(&self, out: &mut Exposition) {
         self.expose_disk(out);
         self.expose_applied(out);
         self.expose_operations(out);
-        self.expose_rare(out);
+        self.expose_maintenance(out);
     }
 
     fn expose_disk(&self, out: &mut Exposition) {
@@ -152,12 +153,12 @@ impl StoreMetrics {
             ("etcd_disk_wal_write_duration_seconds", "Writes to the journal.", &self.write),
             (
                 "etcd_disk_backend_commit_duration_seconds",
-                "From the offer of a batch to the journal until the writer learns that it is durable.",
+                "Time from appending a batch until the leader knows that it is durable.",
                 &self.append,
             ),
             (
                 "meridian_journal_append_duration_seconds",
-                "From the offer of a batch to the journal until the writer learns that it is durable.",
+                "Time from appending a batch until the leader knows that it is durable.",
                 &self.append,
             ),
             ("meridian_batch_commands", "Commands in a batch.", &self.batch_commands),
@@ -197,7 +198,7 @@ impl StoreMetrics {
             }
         }
         let name = "etcd_server_range_duration_seconds";
-        out.head(name, Type::Histogram, "The time reads took.");
+        out.head(name, Type::Histogram, "Duration of reads.");
         for (success, histogram) in ["false", "true"].into_iter().zip(&self.range) {
             if !histogram.is_empty() {
                 out.histogram(name, &[("success", success)], histogram);
@@ -207,7 +208,7 @@ impl StoreMetrics {
         let slow = self.slow_applies.load(Relaxed);
         out.single("etcd_server_slow_apply_total", Type::Counter, help, slow);
         let name = "etcd_server_learner_promote_successes";
-        let help = "Learners that were promoted while this member was the writer.";
+        let help = "Learners that were promoted while this member was the leader.";
         out.single(name, Type::Counter, help, self.promotions.load(Relaxed));
     }
 
@@ -227,7 +228,7 @@ impl StoreMetrics {
         out.single(name, Type::Gauge, help, put_bytes.load(Relaxed));
     }
 
-    fn expose_rare(&self, out: &mut Exposition) {
+    fn expose_maintenance(&self, out: &mut Exposition) {
         let histograms = [
             (
                 "etcd_debugging_snap_save_total_duration_seconds",
@@ -236,7 +237,7 @@ impl StoreMetrics {
             ),
             (
                 "meridian_checkpoint_duration_seconds",
-                "Writing a checkpoint, trimming the journal left out.",
+                "Writing a checkpoint, without trimming the journal.",
                 &self.checkpoint,
             ),
             (
@@ -246,20 +247,20 @@ impl StoreMetrics {
             ),
             (
                 "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-                "From the order to compact until it is carried out.",
+                "Time from a compaction request until it is complete.",
                 &self.compaction,
             ),
             (
                 "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-                "How long one step of compaction held up the writer.",
+                "Time that one compaction step paused the commit loop.",
                 &self.compaction_pause,
             ),
             (
                 "etcd_debugging_lease_ttl_total",
-                "Seconds that leases were granted.",
+                "TTLs of granted leases in seconds.",
                 &self.lease_ttl,
             ),
-            ("etcd_mvcc_hash_duration_seconds", "Hashing all that is stored.", &self.hash),
+            ("etcd_mvcc_hash_duration_seconds", "Hashing the whole store.", &self.hash),
             (
                 "etcd_mvcc_hash_rev_duration_seconds",
                 "Hashing up to a revision.",
@@ -272,7 +273,7 @@ impl StoreMetrics {
             ),
             (
                 "etcd_disk_backend_defrag_duration_seconds",
-                "Defragmentation, which has nothing to do here.",
+                "Defragment calls, which do nothing.",
                 &self.defragment,
             ),
         ];
@@ -281,9 +282,9 @@ impl StoreMetrics {
         }
     }
 
-    /// Counts what one command did, and gives its place in [`OPS`] and whether it was carried out.
-    fn note(&self, command: &Command, outcome: &Outcome) -> Option<(usize, bool)> {
-        let carried_out = outcome.result.is_ok();
+    /// Counts a command's operations. Returns its index in [`OPS`] and whether it succeeded.
+    fn record(&self, command: &Command, outcome: &Outcome) -> Option<(usize, bool)> {
+        let succeeded = outcome.result.is_ok();
         let op = match (command.bare(), &outcome.result) {
             (_, Ok(Reply::Void)) => return None,
             (
@@ -330,7 +331,7 @@ impl StoreMetrics {
             (Command::Auth(change), _) => auth_op(change)?,
             (Command::Downgrade { .. }, _) => 19,
         };
-        Some((op, carried_out))
+        Some((op, succeeded))
     }
 }
 
@@ -348,7 +349,7 @@ fn auth_op(change: &AuthChange) -> Option<usize> {
         AuthChange::RoleDelete { .. } => 16,
         AuthChange::RoleGrantPermission { .. } => 17,
         AuthChange::RoleRevokePermission { .. } => 18,
-        // etcd forgets tokens without a word to Raft.
+        // etcd expires tokens without a Raft entry, so it has no label for this.
         AuthChange::TokenExpire { .. } => return None,
     })
 }
@@ -390,8 +391,8 @@ impl Operations {
 
 fn promotions(batch: &Applied<'_>) -> u64 {
     let promotes = |command: &Command| matches!(command.bare(), Command::MemberPromote { .. });
-    let settled = batch.commands.iter().zip(batch.outcomes);
-    settled.filter(|(command, outcome)| promotes(command) && outcome.result.is_ok()).count() as u64
+    let applied = batch.commands.iter().zip(batch.outcomes);
+    applied.filter(|(command, outcome)| promotes(command) && outcome.result.is_ok()).count() as u64
 }
 
 impl Observer for StoreMetrics {
@@ -406,8 +407,8 @@ impl Observer for StoreMetrics {
         self.batch_bytes.observe_equal(batch.bytes, 1);
         let mut counts = [[0; 2]; OPS.len()];
         for (command, outcome) in batch.commands.iter().zip(batch.outcomes) {
-            if let Some((op, carried_out)) = self.note(command, outcome) {
-                counts[op][usize::from(carried_out)] += 1;
+            if let Some((op, succeeded)) = self.record(command, outcome) {
+                counts[op][usize::from(succeeded)] += 1;
             }
         }
         let nanoseconds = u64::try_from(batch.apply.as_nanos()).unwrap_or(u64::MAX);
@@ -421,7 +422,7 @@ impl Observer for StoreMetrics {
         }
         if batch.apply > self.warn_after {
             self.slow_applies.fetch_add(1, Relaxed);
-            request::warn_of_slow_batch(batch.apply, self.warn_after, batch.commands);
+            request::log_slow_batch(batch.apply, self.warn_after, batch.commands);
         }
     }
 

@@ -1,6 +1,5 @@
-//! Telling the supervisor that started this process (systemd, by `Type=notify`) when it serves and
-//! when it stops. Without `NOTIFY_SOCKET` nothing is sent. A supervisor that does not listen is
-//! logged, never fatal.
+//! Readiness notification for systemd's `Type=notify`. Without `NOTIFY_SOCKET` nothing is sent.
+//! Failures are logged and never fatal.
 
 use std::ffi::OsStr;
 use std::io;
@@ -9,54 +8,54 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
-/// A supervisor whose queue is full holds a message up no longer than this.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Limit on blocking when the supervisor's queue is full.
+const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Who wants to know how far this process is; nobody, mostly.
+/// The notification socket of the supervisor, if there is one.
 pub struct Supervisor(Option<SocketAddr>);
 
 impl Supervisor {
-    /// The one that `NOTIFY_SOCKET` names.
+    /// Reads `NOTIFY_SOCKET`.
     #[must_use]
-    pub fn of_this_process() -> Self {
+    pub fn from_env() -> Self {
         let Some(name) = std::env::var_os("NOTIFY_SOCKET") else { return Self(None) };
         let address = address(&name);
         if let Err(error) = &address {
-            tracing::warn!(socket = ?name, %error, "NOTIFY_SOCKET is no address, nobody is told");
+            tracing::warn!(socket = ?name, %error, "ignoring an invalid NOTIFY_SOCKET");
         }
         Self(address.ok())
     }
 
-    /// Says that clients are answered from now on, and on which addresses.
+    /// Reports that the member serves clients on `addresses`.
     pub fn ready(&self, addresses: &str) {
-        self.tell(&format!("READY=1\nSTATUS=serving {addresses}"));
+        self.notify(&format!("READY=1\nSTATUS=serving {addresses}"));
     }
 
-    /// Says that the way out has begun.
+    /// Reports that shutdown has begun.
     pub fn stopping(&self) {
-        self.tell("STOPPING=1\nSTATUS=stopping");
+        self.notify("STOPPING=1\nSTATUS=stopping");
     }
 
-    fn tell(&self, message: &str) {
+    fn notify(&self, message: &str) {
         let Some(address) = &self.0 else { return };
         match send(address, message.as_bytes()) {
-            Ok(()) => tracing::debug!(message, "told the supervisor"),
-            Err(error) => tracing::warn!(message, %error, "cannot tell the supervisor"),
+            Ok(()) => tracing::debug!(message, "notified the supervisor"),
+            Err(error) => tracing::warn!(message, %error, "cannot notify the supervisor"),
         }
     }
 }
 
-/// A path, or after an `@` a name that no file stands for.
+/// Parses a path, or an abstract socket name after `@`.
 fn address(name: &OsStr) -> io::Result<SocketAddr> {
     match name.as_bytes() {
         [b'/', ..] => SocketAddr::from_pathname(name),
-        [b'@', hidden @ ..] => SocketAddr::from_abstract_name(hidden),
+        [b'@', name @ ..] => SocketAddr::from_abstract_name(name),
         _ => Err(io::Error::new(io::ErrorKind::InvalidInput, "it starts with neither / nor @")),
     }
 }
 
 fn send(address: &SocketAddr, message: &[u8]) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
-    socket.set_write_timeout(Some(PATIENCE))?;
+    socket.set_write_timeout(Some(SEND_TIMEOUT))?;
     socket.send_to_addr(message, address).map(drop)
 }

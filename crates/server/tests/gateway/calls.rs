@@ -1,4 +1,4 @@
-//! Calls of every shape.
+//! Unary and streaming calls.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,7 @@ use super::support::Server;
 const KEY: &str = r#"{"key":"Zm9v"}"#;
 
 #[tokio::test]
-async fn one_message_each_way() {
+async fn unary_calls() {
     let server = Server::start().await;
     let put = post(&server, "/v3/kv/put", r#"{"key":"Zm9v","value":"YmFy"}"#).await;
     assert_eq!(put.code, 200);
@@ -29,7 +29,7 @@ async fn one_message_each_way() {
 }
 
 #[tokio::test]
-async fn refusals() {
+async fn error_responses() {
     let server = Server::start().await;
     for (path, headers, body, code, expected) in [
         ("/v3/kv/put", "", "{}", 400, r#"{"code":3,"message":"etcdserver: key is not provided"}"#),
@@ -38,7 +38,7 @@ async fn refusals() {
             "",
             "xx",
             400,
-            r#"{"code":3,"message":"invalid character 'x' looking for beginning of value"}"#,
+            r#"{"code":3,"message":"invalid JSON request: expected an object"}"#,
         ),
         ("/v3/nope", "", "{}", 404, r#"{"code":5,"message":"Not Found"}"#),
         (
@@ -63,17 +63,18 @@ async fn refusals() {
             r#"{"code":3,"message":"invalid grpc-timeout: x"}"#,
         ),
     ] {
-        let answer = Exchange::post(&server, path, headers, body.as_bytes()).await.answer().await;
-        assert_eq!((answer.code, &*answer.body), (code, expected), "{path} {body}");
-        assert!(!answer.head.contains("grpc-metadata"), "{}", answer.head);
+        let response =
+            Exchange::post(&server, path, headers, body.as_bytes()).await.response().await;
+        assert_eq!((response.code, &*response.body), (code, expected), "{path} {body}");
+        assert!(!response.head.contains("grpc-metadata"), "{}", response.head);
     }
     let mut get = Exchange::send(&server, b"GET /v3/kv/range HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    let get = get.answer().await;
+    let get = get.response().await;
     assert_eq!((get.code, &*get.body), (501, r#"{"code":12,"message":"Method Not Allowed"}"#));
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_when_its_body_has_ended() {
+async fn watch_continues_after_the_request_body_ends() {
     let server = Server::start().await;
     let create = r#"{"create_request":{"key":"Zm9v"}}"#;
     let mut watch = Exchange::post(&server, "/v3/watch", "", create.as_bytes()).await;
@@ -88,7 +89,7 @@ async fn a_watch_goes_on_when_its_body_has_ended() {
 }
 
 #[tokio::test]
-async fn a_client_may_say_more_on_a_stream() {
+async fn client_can_send_more_requests_on_a_stream() {
     let server = Server::start().await;
     let mut watch = Exchange::open(&server, "/v3/watch").await;
     watch.chunk(r#"{"create_request":{"key":"YQ==","wat"#).await;
@@ -97,7 +98,7 @@ async fn a_client_may_say_more_on_a_stream() {
     assert!(watch.next().await.contains(r#""watch_id":"5","created":true"#));
     watch.chunk(r#"{"cancel_request":{"watch_id":5}}"#).await;
     assert!(watch.next().await.contains(r#""watch_id":"5","canceled":true"#));
-    // What is no JSON ends what the client says, and no more.
+    // Invalid JSON ends only the request side of the stream.
     watch.chunk(r#"{"create_request":{"key":"YQ=="}} oops"#).await;
     assert!(watch.next().await.contains(r#""created":true"#));
     post(&server, "/v3/kv/put", r#"{"key":"YQ=="}"#).await;
@@ -108,31 +109,32 @@ async fn a_client_may_say_more_on_a_stream() {
 async fn leases_are_kept_alive_line_by_line() {
     let server = Server::start().await;
     post(&server, "/v3/lease/grant", r#"{"TTL":60,"ID":7}"#).await;
-    let said = br#"{"ID":"7"} {"ID":8}"#;
-    let answer = Exchange::post(&server, "/v3/lease/keepalive", "", said).await.answer().await;
-    let told: Vec<_> = answer.body.split("}{").collect();
-    assert!(told[0].ends_with(r#""ID":"7","TTL":"60"}"#), "{}", answer.body);
-    assert!(told[1].ends_with(r#""ID":"8"}}"#), "{}", answer.body);
-    let nothing = Exchange::post(&server, "/v3/lease/keepalive", "", b"").await.answer().await;
+    let requests = br#"{"ID":"7"} {"ID":8}"#;
+    let response =
+        Exchange::post(&server, "/v3/lease/keepalive", "", requests).await.response().await;
+    let lines: Vec<_> = response.body.split("}{").collect();
+    assert!(lines[0].ends_with(r#""ID":"7","TTL":"60"}"#), "{}", response.body);
+    assert!(lines[1].ends_with(r#""ID":"8"}}"#), "{}", response.body);
+    let nothing = Exchange::post(&server, "/v3/lease/keepalive", "", b"").await.response().await;
     assert_eq!((nothing.code, &*nothing.body), (200, ""));
     assert!(!nothing.head.contains("\ncontent-type"), "{}", nothing.head);
 }
 
 #[tokio::test]
-async fn a_stream_without_time_says_so_in_its_last_line() {
+async fn expired_stream_ends_with_an_error_line() {
     let server = Server::start().await;
     let create = br#"{"create_request":{"key":"YQ=="}}"#;
     let headers = "grpc-timeout: 200m\r\n";
-    let answer = Exchange::post(&server, "/v3/watch", headers, create).await.answer().await;
+    let response = Exchange::post(&server, "/v3/watch", headers, create).await.response().await;
     let end = r#"{"error":{"code":4,"message":"context deadline exceeded"}}"#;
-    assert!(answer.code == 200 && answer.body.ends_with(end), "{answer:?}");
-    let answer = Exchange::post(&server, "/v3/watch", headers, b"").await.answer().await;
-    assert_eq!((answer.code, &*answer.body), (504, end));
+    assert!(response.code == 200 && response.body.ends_with(end), "{response:?}");
+    let response = Exchange::post(&server, "/v3/watch", headers, b"").await.response().await;
+    assert_eq!((response.code, &*response.body), (504, end));
 }
 
-/// A list that is sent while it is made.
+/// A response of this size is streamed.
 #[tokio::test]
-async fn a_large_list_is_whole() {
+async fn large_range_is_complete() {
     let server = Server::start().await;
     let value = STANDARD.encode(vec![b'v'; 300_000]);
     for number in 0..20 {
@@ -148,7 +150,7 @@ async fn a_large_list_is_whole() {
 }
 
 #[tokio::test]
-async fn calls_are_counted_as_calls() {
+async fn calls_appear_in_grpc_metrics() {
     let server = Server::start().await;
     post(&server, "/v3/kv/put", KEY).await;
     post(&server, "/v3/kv/put", "{}").await;

@@ -1,4 +1,4 @@
-//! The OpenAPI document: what is served is what is checked in, and says what it should.
+//! The OpenAPI document is complete and matches `docs/openapi.json`.
 
 use std::fs;
 use std::path::Path;
@@ -7,9 +7,9 @@ use super::support::Server;
 
 const FILE: &str = "../../docs/openapi.json";
 
-/// `UPDATE=1 cargo test -p meridian --test gateway document` writes it anew.
+/// `UPDATE=1 cargo test -p meridian --test gateway document` regenerates the file.
 #[test]
-fn the_document_that_is_checked_in_is_the_one_that_is_served() {
+fn checked_in_document_is_current() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(FILE);
     let made = String::from_utf8(meridian::http::openapi().to_vec()).expect("text");
     if std::env::var_os("UPDATE").is_some() {
@@ -20,7 +20,7 @@ fn the_document_that_is_checked_in_is_the_one_that_is_served() {
 }
 
 #[tokio::test]
-async fn it_is_served_and_complete() {
+async fn document_is_served_and_complete() {
     let server = Server::start().await;
     let reply = server.http("GET /v3/openapi.json").await;
     let (head, body) = reply.split_once("\r\n\r\n").unwrap();
@@ -28,7 +28,7 @@ async fn it_is_served_and_complete() {
     let document: serde_json::Value = serde_json::from_str(body).unwrap();
     let paths = document["paths"].as_object().unwrap();
     assert_eq!(paths.len(), 51);
-    // Every reference leads somewhere.
+    // Every reference resolves.
     for (at, _) in body.match_indices("#/components/schemas/") {
         let name = body[at..].split('"').next().unwrap().rsplit('/').next().unwrap();
         assert!(document["components"]["schemas"].get(name).is_some(), "{name}");

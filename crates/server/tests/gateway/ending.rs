@@ -1,4 +1,4 @@
-//! Pitfall ab, for streams over HTTP/1: they end with their client, and only with it.
+//! Pitfall ab over HTTP/1: a stream ends when its client disconnects, and not before.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -21,7 +21,7 @@ async fn watching(server: &Server) -> Vec<Exchange> {
     watches
 }
 
-/// Nothing is written on these streams: only the end of what the client sends tells.
+/// The server writes nothing on these streams, so it must notice the EOF by reading.
 #[tokio::test]
 async fn watchers_end_with_their_clients() {
     let server = Server::start().await;
@@ -35,9 +35,9 @@ async fn watchers_end_with_their_clients() {
     .await;
 }
 
-/// As Go's server does: who sends no more has gone.
+/// Go's HTTP server does the same.
 #[tokio::test]
-async fn a_silent_client_counts_as_gone() {
+async fn half_close_ends_a_watch() {
     let server = Server::start().await;
     let mut watches = watching(&server).await;
     for watch in &mut watches {
@@ -47,7 +47,7 @@ async fn a_silent_client_counts_as_gone() {
 }
 
 #[tokio::test]
-async fn a_body_that_breaks_off_ends_its_call() {
+async fn truncated_body_ends_the_call() {
     let server = Server::start().await;
     let mut watch = Exchange::open(&server, "/v3/watch").await;
     watch.chunk(r#"{"create_request":{"key":"YQ=="}}"#).await;
@@ -58,9 +58,9 @@ async fn a_body_that_breaks_off_ends_its_call() {
     eventually("no watcher is left", || server.engine.watch_counts().watchers == 0).await;
 }
 
-/// A page is given to a client that has no more to ask, as `printf | nc` does.
+/// `printf | nc` closes its write side after the request.
 #[tokio::test]
-async fn a_page_is_given_to_the_silent() {
+async fn plain_endpoints_answer_after_a_half_close() {
     let server = Server::start().await;
     for path in ["/health", "/livez", "/version", "/metrics", "/nope"] {
         let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n");

@@ -1,4 +1,4 @@
-//! HTTP/1, as a client writes it.
+//! A minimal HTTP/1 client.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use tokio::net::TcpStream;
 use super::support::Server;
 
 /// A test that waits longer than this for a byte has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One connection with one request on it.
 pub(crate) struct Exchange {
     pub(crate) socket: BufReader<TcpStream>,
 }
 
-/// An answer as a whole.
+/// A complete response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) code: u16,
-    /// In lower case, a line each.
+    /// In lower case, one header per line.
     pub(crate) head: String,
     pub(crate) body: String,
 }
@@ -45,13 +45,13 @@ impl Exchange {
         Self { socket: BufReader::new(socket) }
     }
 
-    /// One more chunk of the body; an empty one is its end.
+    /// Sends a chunk. An empty one ends the body.
     pub(crate) async fn chunk(&mut self, bytes: &str) {
         let chunk = format!("{:x}\r\n{bytes}\r\n", bytes.len());
         self.socket.get_mut().write_all(chunk.as_bytes()).await.unwrap();
     }
 
-    /// The next line, without its end.
+    /// Reads a line and strips its terminator.
     pub(crate) async fn line(&mut self) -> String {
         let mut line = Vec::new();
         let read = async {
@@ -59,11 +59,11 @@ impl Exchange {
                 line.push(self.socket.read_u8().await.unwrap());
             }
         };
-        tokio::time::timeout(PATIENCE, read).await.expect("a line in time");
+        tokio::time::timeout(TIMEOUT, read).await.expect("a line in time");
         String::from_utf8(line).unwrap().trim_end().to_owned()
     }
 
-    /// The head of the answer, in lower case.
+    /// Reads the status line and headers, in lower case.
     pub(crate) async fn head(&mut self) -> String {
         let mut head = String::new();
         loop {
@@ -76,17 +76,17 @@ impl Exchange {
         }
     }
 
-    /// The next chunk of a body that grows.
+    /// Reads the next chunk of a chunked body.
     pub(crate) async fn next(&mut self) -> String {
         let length = usize::from_str_radix(&self.line().await, 16).unwrap();
         let mut chunk = vec![0; length + 2];
         let read = self.socket.read_exact(&mut chunk);
-        tokio::time::timeout(PATIENCE, read).await.expect("a chunk in time").unwrap();
+        tokio::time::timeout(TIMEOUT, read).await.expect("a chunk in time").unwrap();
         String::from_utf8(chunk).unwrap().trim_end().to_owned()
     }
 
-    /// The answer, its body as a whole.
-    pub(crate) async fn answer(&mut self) -> Answer {
+    /// Reads the whole response.
+    pub(crate) async fn response(&mut self) -> Response {
         let head = self.head().await;
         let code = head.split(' ').nth(1).unwrap().parse().unwrap();
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
@@ -105,11 +105,11 @@ impl Exchange {
                 body += &chunk;
             },
         }
-        Answer { code, head, body }
+        Response { code, head, body }
     }
 }
 
-/// The answer to a POST of JSON.
-pub(crate) async fn post(server: &Server, path: &str, body: &str) -> Answer {
-    Exchange::post(server, path, "", body.as_bytes()).await.answer().await
+/// Posts JSON and reads the response.
+pub(crate) async fn post(server: &Server, path: &str, body: &str) -> Response {
+    Exchange::post(server, path, "", body.as_bytes()).await.response().await
 }

@@ -1,5 +1,4 @@
-//! The JSON gateway over real sockets: what does not need an etcd beside it. That it answers as
-//! etcd's does is judged by `conformance/gateway`.
+//! The JSON gateway over real sockets. `conformance/gateway` compares it with etcd's.
 
 mod calls;
 mod document;

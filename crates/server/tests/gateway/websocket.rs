@@ -23,13 +23,13 @@ async fn open(server: &Server, path: &str) -> Socket {
     let mut exchange = Exchange::send(server, handshake(path, "").as_bytes()).await;
     let head = exchange.head().await;
     assert!(head.starts_with("http/1.1 101 "), "{head}");
-    // RFC 6455 has this very example.
+    // The example from RFC 6455.
     assert!(head.contains("sec-websocket-accept: s3pplmbitxaq9kygzzhzrbk+xoo="), "{head}");
     assert!(!head.contains("access-control"), "{head}");
     WebSocketStream::from_raw_socket(exchange.socket, Role::Client, None).await
 }
 
-async fn heard(socket: &mut Socket) -> String {
+async fn receive(socket: &mut Socket) -> String {
     let next = tokio::time::timeout(std::time::Duration::from_secs(20), socket.next());
     next.await.expect("in time").expect("a message").unwrap().into_text().unwrap().to_string()
 }
@@ -39,13 +39,13 @@ async fn a_watch_over_a_websocket() {
     let server = Server::start().await;
     let mut socket = open(&server, "/v3/watch").await;
     socket.send(Message::text(r#"{"create_request":{"key":"YQ=="}}"#)).await.unwrap();
-    assert!(heard(&mut socket).await.contains(r#""created":true"#));
+    assert!(receive(&mut socket).await.contains(r#""created":true"#));
     post(&server, "/v3/kv/put", r#"{"key":"YQ==","value":"MQ=="}"#).await;
-    let event = heard(&mut socket).await;
+    let event = receive(&mut socket).await;
     assert!(event.starts_with(r#"{"result":{"#) && event.contains("MQ==") && event.ends_with('}'));
     let more = r#"{"create_request":{"key":"Yg==","watch_id":"7"}}"#;
     socket.send(Message::binary(more.as_bytes().to_vec())).await.unwrap();
-    assert!(heard(&mut socket).await.contains(r#""watch_id":"7","created":true"#));
+    assert!(receive(&mut socket).await.contains(r#""watch_id":"7","created":true"#));
     assert_eq!(server.engine.watch_counts().watchers, 2);
     socket.close(None).await.unwrap();
     eventually("no watcher is left", || server.engine.watch_counts().watchers == 0).await;
@@ -59,7 +59,7 @@ async fn a_websocket_ends_with_its_client_and_with_the_server() {
     for _ in 0..2 {
         let mut socket = open(&server, "/v3beta/watch").await;
         socket.send(Message::text(r#"{"create_request":{"key":"YQ=="}}"#)).await.unwrap();
-        heard(&mut socket).await;
+        receive(&mut socket).await;
         drop(socket);
     }
     eventually("nothing is left", || {
@@ -68,21 +68,21 @@ async fn a_websocket_ends_with_its_client_and_with_the_server() {
     .await;
     let mut socket = open(&server, "/v3/watch").await;
     socket.send(Message::text(r#"{"create_request":{"key":"YQ=="}}"#)).await.unwrap();
-    heard(&mut socket).await;
+    receive(&mut socket).await;
     server.shut_down();
     assert!(!matches!(socket.next().await, Some(Ok(Message::Text(_)))));
     assert_eq!(server.engine.watch_counts().watchers, 0);
 }
 
 #[tokio::test]
-async fn what_is_no_stream_is_told_so() {
+async fn unary_and_unknown_paths_are_rejected() {
     let server = Server::start().await;
-    for (path, words) in [
+    for (path, expected) in [
         ("/v3/nope", r#"{"code":5,"message":"Not Found"}"#),
         ("/v3/kv/range", r#"{"code":12,"message":"Method Not Allowed"}"#),
     ] {
         let mut socket = open(&server, path).await;
-        assert_eq!(heard(&mut socket).await, words);
+        assert_eq!(receive(&mut socket).await, expected);
         assert!(matches!(socket.next().await, Some(Ok(Message::Close(_)))));
     }
 }
@@ -100,8 +100,8 @@ async fn handshakes() {
         ("GET", "POST", 405),
     ] {
         let bad = good.replace(from, to);
-        let answer = Exchange::send(&server, bad.as_bytes()).await.answer().await;
-        assert_eq!(answer.code, code, "{to}");
-        assert!(answer.head.contains("sec-websocket-version: 13\n"), "{}", answer.head);
+        let response = Exchange::send(&server, bad.as_bytes()).await.response().await;
+        assert_eq!(response.code, code, "{to}");
+        assert!(response.head.contains("sec-websocket-version: 13\n"), "{}", response.head);
     }
 }

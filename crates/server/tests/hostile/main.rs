@@ -1,5 +1,5 @@
-//! The targets of `fuzz/`, on stable and for seconds: seeded mutations of valid bytes. None panics, none
-//! takes memory without bound, every error says something.
+//! Runs the `fuzz/` targets for a few seconds on stable Rust, with seeded mutations of valid input.
+//! They must not panic, allocate without bound or return an empty error.
 
 #[path = "../../../../fuzz/src/targets/mod.rs"]
 #[allow(unreachable_pub, missing_docs, reason = "a crate of its own, where it is fuzzed")]
@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 
 use mutate::Random;
 
-/// Each target runs so long, but so often at least and at most.
-const EACH: Duration = Duration::from_millis(1500);
-const LEAST: u64 = 50;
-const MOST: u64 = 20_000;
-/// Address space that all of it may take beyond what there was: a length that is believed takes more.
+/// Time per target, within the minimum and maximum number of runs.
+const TIME_PER_TARGET: Duration = Duration::from_millis(1500);
+const MIN_RUNS: u64 = 50;
+const MAX_RUNS: u64 = 20_000;
+/// Limit on address space growth. Allocating from an unchecked length field exceeds it.
 const MEMORY: u64 = 700 << 20;
 
-/// The largest size that this process ever had.
+/// The peak virtual size of this process.
 fn peak() -> u64 {
     let page = std::fs::read_to_string("/proc/self/status").expect("a page");
     let line = page.lines().find_map(|line| line.strip_prefix("VmPeak:")).expect("a size");
@@ -26,16 +26,16 @@ fn peak() -> u64 {
 }
 
 #[test]
-fn nothing_that_is_handed_in_does_harm() {
+fn mutated_inputs_cause_no_panic_or_unbounded_allocation() {
     let before = peak();
     for target in &targets::ALL {
         let seeds = (target.seeds)();
         assert!(!seeds.is_empty());
         seeds.iter().for_each(|seed| (target.run)(seed));
         let (begun, mut runs) = (Instant::now(), 0);
-        while runs < LEAST || (runs < MOST && begun.elapsed() < EACH) {
+        while runs < MIN_RUNS || (runs < MAX_RUNS && begun.elapsed() < TIME_PER_TARGET) {
             runs += 1;
-            // The number is all that is needed to see a failure again.
+            // The run number reproduces a failure.
             let mut random = Random(runs);
             let input = random.mutated(&seeds);
             let run = std::panic::catch_unwind(|| (target.run)(&input));

@@ -1,11 +1,11 @@
-//! A mutator: what libFuzzer does, without what it learns.
+//! A mutator like libFuzzer's, without coverage feedback.
 
-/// Numbers that are the same for the same seed.
+/// A seeded random number generator (SplitMix64).
 pub(crate) struct Random(pub(crate) u64);
 
-/// Where lengths and numbers turn over.
+/// Boundary values for lengths and integers.
 const EDGES: [u64; 8] = [0, 1, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, u64::MAX];
-const MOST: usize = 1 << 17;
+const MAX_LEN: usize = 1 << 17;
 
 impl Random {
     fn below(&mut self, limit: usize) -> usize {
@@ -22,12 +22,12 @@ impl Random {
         for _ in 0..=self.below(6) {
             self.change(&mut bytes, seeds);
         }
-        bytes.truncate(MOST);
+        bytes.truncate(MAX_LEN);
         bytes
     }
 
     fn change(&mut self, bytes: &mut Vec<u8>, seeds: &[Vec<u8>]) {
-        // Half of the changes near the beginning, where heads are.
+        // Half of the changes hit the first bytes, where headers are.
         let within = if self.below(2) == 0 { bytes.len().min(64) } else { bytes.len() };
         let at = self.below(within);
         if bytes.is_empty() {

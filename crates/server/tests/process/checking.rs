@@ -1,4 +1,4 @@
-//! `meridian check` on what a real process has left.
+//! `meridian check` on the data directory of a real process.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use super::running::{Process, free_address, meridian, run};
 
-/// The exit code, and what was said.
+/// Returns the exit code and the output.
 fn check(data: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
     let output = command.arg("check").arg(data).output().expect("the binary");
@@ -14,7 +14,7 @@ fn check(data: &Path) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&text).into_owned())
 }
 
-fn said(data: &Path, code: i32, words: &[&str]) {
+fn assert_check(data: &Path, code: i32, words: &[&str]) {
     let (exit, text) = check(data);
     assert_eq!(exit, Some(code), "{text}");
     for word in words {
@@ -22,7 +22,7 @@ fn said(data: &Path, code: i32, words: &[&str]) {
     }
 }
 
-async fn left(data: &Path) -> Process {
+async fn start_with_data(data: &Path) -> Process {
     let process = Process::start(data);
     let mut client = process.client().await;
     for n in 0..20 {
@@ -32,32 +32,36 @@ async fn left(data: &Path) -> Process {
 }
 
 #[tokio::test]
-async fn a_directory_is_checked_when_its_server_has_gone() {
+async fn check_needs_a_stopped_server_and_finds_damage() {
     let dir = tempfile::tempdir().expect("a directory");
-    let process = left(dir.path()).await;
-    said(dir.path(), 2, &["in use by process", &process.id().to_string()]);
+    let process = start_with_data(dir.path()).await;
+    assert_check(dir.path(), 2, &["in use by process", &process.id().to_string()]);
     process.signal("KILL");
     drop(process.ended());
-    said(dir.path(), 0, &["no damage", "revision 21", "20 keys", "epoch 1", "journal: 1 files"]);
+    assert_check(
+        dir.path(),
+        0,
+        &["no damage", "revision 21", "20 keys", "epoch 1", "journal: 1 files"],
+    );
     let process = Process::start(dir.path());
     process.signal("TERM");
     drop(process.ended());
-    said(dir.path(), 0, &["no damage", "revision 21", "epoch 2"]);
+    assert_check(dir.path(), 0, &["no damage", "revision 21", "epoch 2"]);
     let segment = dir.path().join("00000000000000000001.journal");
     let mut contents = fs::read(&segment).expect("read");
     contents[4096 + 60] ^= 4;
     fs::write(&segment, contents).expect("written");
-    said(dir.path(), 1, &["DAMAGE", "00000000000000000001.journal at byte 4096", "slot 1"]);
-    said(&dir.path().join("absent"), 2, &["absent"]);
-    said(Path::new("--fast"), 2, &["unknown flag"]);
-    said(Path::new("--help"), 0, &["Exit code"]);
+    assert_check(dir.path(), 1, &["DAMAGE", "00000000000000000001.journal at byte 4096", "slot 1"]);
+    assert_check(&dir.path().join("absent"), 2, &["absent"]);
+    assert_check(Path::new("--fast"), 2, &["unknown flag"]);
+    assert_check(Path::new("--help"), 0, &["Exit code"]);
 }
 
-/// Every bit of it: who a member is is never taken from a file that was damaged.
+/// A member never takes its ids from a damaged file.
 #[tokio::test]
-async fn a_flip_in_the_identity_is_named_or_means_nothing() {
+async fn damaged_identity_file_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
-    let process = left(dir.path()).await;
+    let process = start_with_data(dir.path()).await;
     process.signal("TERM");
     drop(process.ended());
     let file = dir.path().join("identity");
@@ -66,13 +70,13 @@ async fn a_flip_in_the_identity_is_named_or_means_nothing() {
     let mut flipped = whole.clone();
     flipped[digit] ^= 1;
     fs::write(&file, flipped).expect("written");
-    said(dir.path(), 1, &["DAMAGE", "identity", "checksum"]);
+    assert_check(dir.path(), 1, &["DAMAGE", "identity", "checksum"]);
     run(meridian(dir.path(), free_address())).said(1, &["identity"]);
-    // As releases wrote it that had no checksum.
+    // Older releases wrote no checksum.
     let text = String::from_utf8(whole).expect("text");
     let two: Vec<_> = text.lines().take(2).map(|line| format!("{line}\n")).collect();
     fs::write(&file, two.concat()).expect("written");
-    said(dir.path(), 0, &["no damage"]);
+    assert_check(dir.path(), 0, &["no damage"]);
     fs::write(&file, text + "journal shared\n").expect("written");
-    said(dir.path(), 2, &["that of a replica"]);
+    assert_check(dir.path(), 2, &["that of a replica"]);
 }

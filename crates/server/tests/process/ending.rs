@@ -1,4 +1,5 @@
-//! Pitfall ac: the last line says why the process stops, and only a stop that was asked for is 0.
+//! Pitfall ac: the last log line gives the reason for the exit, and only a requested stop exits
+//! with 0.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -9,27 +10,27 @@ use std::time::Duration;
 use super::running::{Process, free_address, meridian, run};
 
 #[tokio::test]
-async fn a_signal_ends_it_in_good_order() {
+async fn sigterm_and_sigint_shut_down_gracefully() {
     for name in ["TERM", "INT"] {
         let dir = tempfile::tempdir().unwrap();
         let process = Process::start(dir.path());
         let mut client = process.client().await;
         client.put("a", "1").await;
-        // An open watch does not hold it up.
+        // An open watch does not delay the shutdown.
         let watch = super::support::Client::talk::<_, meridian::wire::etcdserverpb::WatchResponse>;
         let path = "/etcdserverpb.Watch/Watch";
         let create = meridian::wire::etcdserverpb::WatchRequest::default();
-        let (say, _hear) = watch(&mut client, path).await;
-        say.send(create).await.unwrap();
+        let (requests, _responses) = watch(&mut client, path).await;
+        requests.send(create).await.unwrap();
         process.signal(name);
         let words = ["\"stopped\"", &format!("SIG{name}")];
         tokio::task::spawn_blocking(move || process.ended()).await.unwrap().said(0, &words);
     }
 }
 
-/// Scripts for log rotation send the first two.
+/// Log rotation scripts send the first two.
 #[tokio::test]
-async fn signals_of_scripts_and_terminals_do_not_end_it() {
+async fn other_signals_are_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let process = Process::start(dir.path());
     for name in
@@ -37,14 +38,14 @@ async fn signals_of_scripts_and_terminals_do_not_end_it() {
     {
         process.signal(name);
     }
-    // It has received them all before it answers.
+    // All signals are delivered before this put returns.
     process.client().await.put("a", "1").await;
     process.signal("TERM");
     tokio::task::spawn_blocking(move || process.ended()).await.unwrap().said(0, &["SIGTERM"]);
 }
 
 #[test]
-fn a_signal_ends_it_while_the_database_does_not_answer() {
+fn sigterm_interrupts_waiting_for_the_database() {
     let dir = tempfile::tempdir().unwrap();
     let key = dir.path().join("key");
     fs::write(&key, "a2V5").unwrap();
@@ -58,12 +59,12 @@ fn a_signal_ends_it_while_the_database_does_not_answer() {
         let process = Process::spawn(command, address);
         let _silent = database.accept().unwrap();
         process.signal("TERM");
-        // What gives up waiting for the database ends with 1.
+        // A startup timeout would exit with 1.
         process.ended().said(0, &["\"stopped\"", "SIGTERM"]);
     }
 }
 
-/// A start that waits for the system: the file that it reads is a pipe, into which nothing is written.
+/// Starts a process that blocks in a system call: its identity file is a FIFO without data.
 fn stuck(data: &Path) -> (Process, File) {
     fs::create_dir(data).unwrap();
     let pipe = data.join("identity");
@@ -74,7 +75,7 @@ fn stuck(data: &Path) -> (Process, File) {
     command.arg("--max-wals=7");
     let process = Process::spawn(command, address);
     process.says(&["max-wals"]);
-    // Without waiting it can be opened only once somebody reads from it.
+    // A non-blocking open succeeds only once the FIFO has a reader.
     let mut options = File::options();
     options.write(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
     loop {
@@ -86,7 +87,7 @@ fn stuck(data: &Path) -> (Process, File) {
 }
 
 #[test]
-fn a_signal_ends_it_in_time_whatever_it_waits_for() {
+fn blocked_process_exits_after_the_shutdown_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let (process, _pipe) = stuck(&dir.path().join("data"));
     process.signal("TERM");
@@ -94,7 +95,7 @@ fn a_signal_ends_it_in_time_whatever_it_waits_for() {
 }
 
 #[test]
-fn a_second_signal_ends_it_at_once() {
+fn second_signal_exits_immediately() {
     let dir = tempfile::tempdir().unwrap();
     let (process, _pipe) = stuck(&dir.path().join("data"));
     process.signal(&format!("TERM {0}; kill -INT", process.id()));
@@ -102,17 +103,17 @@ fn a_second_signal_ends_it_at_once() {
 }
 
 #[test]
-fn a_flag_that_is_none_is_named() {
+fn unknown_flag_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = meridian(&dir.path().join("data"), free_address());
     command.arg("--no-such-flag=1");
     let ended = run(command);
     ended.said(2, &["no-such-flag"]);
-    assert!(!dir.path().join("data").exists(), "nothing was made before the flags were read");
+    assert!(!dir.path().join("data").exists(), "the data directory was created");
 }
 
 #[test]
-fn a_value_that_is_none_is_named_with_its_flag() {
+fn invalid_value_is_named_with_its_flag() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = meridian(dir.path(), free_address());
     command.arg("--quota-backend-bytes=plenty");
@@ -124,7 +125,7 @@ fn a_value_that_is_none_is_named_with_its_flag() {
 }
 
 #[test]
-fn a_port_in_use_is_named_and_nothing_is_made() {
+fn port_in_use_is_named_and_no_files_are_created() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -133,9 +134,9 @@ fn a_port_in_use_is_named_and_nothing_is_made() {
     assert!(!data.exists());
 }
 
-/// Of unix sockets, one that a dead process left is taken over; a file is not touched.
+/// A stale socket is replaced, but a regular file is not.
 #[test]
-fn a_file_in_the_place_of_a_unix_socket_is_left_alone() {
+fn regular_file_at_a_socket_path_is_preserved() {
     let dir = tempfile::tempdir().unwrap();
     let (file, data) = (dir.path().join("notes"), dir.path().join("data"));
     fs::write(&file, b"of somebody").unwrap();
@@ -153,11 +154,11 @@ fn a_file_in_the_place_of_a_unix_socket_is_left_alone() {
     let process = Process::run(listen(&left), free_address());
     process.signal("TERM");
     process.ended().said(0, &["SIGTERM"]);
-    assert!(!left.exists(), "as etcd, it takes its socket's file along");
+    assert!(!left.exists(), "the socket file must be removed, as etcd does");
 }
 
 #[test]
-fn a_second_process_on_a_directory_is_told_so() {
+fn second_process_on_a_data_directory_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let first = Process::start(dir.path());
     let folder = dir.path().to_str().unwrap();
@@ -167,7 +168,7 @@ fn a_second_process_on_a_directory_is_told_so() {
 }
 
 #[test]
-fn an_etcds_directory_is_refused_and_left_alone() {
+fn etcd_data_directory_is_rejected_and_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     for folder in ["member/snap", "member/wal"] {
         fs::create_dir_all(dir.path().join(folder)).unwrap();
@@ -198,7 +199,7 @@ async fn a_damaged_journal_is_refused_with_file_and_offset() {
     fs::write(&file, &bytes).unwrap();
     let name = file.file_name().unwrap().to_str().unwrap();
     run(meridian(dir.path(), free_address())).said(1, &["stopped", name, "at byte"]);
-    assert_eq!(fs::read(&file).unwrap(), bytes, "the damage is left to look at");
+    assert_eq!(fs::read(&file).unwrap(), bytes, "the damaged file must be preserved");
 }
 
 fn names(folder: &Path) -> Vec<String> {

@@ -1,4 +1,5 @@
-//! Members whose database has lost what they acknowledged: a failover to an asynchronous standby of PostgreSQL.
+//! Members whose database lost acknowledged writes in a failover to an asynchronous PostgreSQL
+//! standby.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,14 +11,14 @@ use super::running::{Process, free_address, meridian, run};
 use super::standby::Pair;
 use super::support::everything;
 
-/// Where a member is reached, through all its starts.
-struct Place {
+/// The name and addresses of a member, stable across restarts.
+struct MemberSpec {
     name: String,
     clients: SocketAddr,
     peers: SocketAddr,
 }
 
-impl Place {
+impl MemberSpec {
     fn new(n: u8) -> Self {
         Self { name: format!("member{n}"), clients: free_address(), peers: free_address() }
     }
@@ -39,7 +40,7 @@ impl Place {
         ]
     }
 
-    /// What `meridian repair` says.
+    /// Runs `meridian repair` and returns its output.
     fn repair(&self, pair: &Pair, dir: &Path, keep: Option<&str>) -> String {
         let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
         command.arg("repair").args(keep).arg("--data-dir").arg(dir.join(&self.name));
@@ -50,17 +51,17 @@ impl Place {
     }
 }
 
-async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.expect("it ends")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_stop_and_say_why_until_somebody_decides() {
+async fn members_stop_after_data_loss_until_repaired() {
     let Some(pair) = Pair::start() else { return };
     let dir = tempfile::tempdir().unwrap();
-    let places = [Place::new(1), Place::new(2)];
-    let start = |place: &Place| Process::run(place.command(&pair, dir.path()), place.clients);
-    let members: Vec<Process> = places.iter().map(start).collect();
+    let specs = [MemberSpec::new(1), MemberSpec::new(2)];
+    let start = |spec: &MemberSpec| Process::run(spec.command(&pair, dir.path()), spec.clients);
+    let members: Vec<Process> = specs.iter().map(start).collect();
     let mut client = members[1].client().await;
     client.put("kept", "1").await;
     pair.detach_standby();
@@ -72,24 +73,24 @@ async fn members_stop_and_say_why_until_somebody_decides() {
         assert_eq!(found.count, 5);
     }
     pair.fail_over();
-    // Nobody asks them anything.
+    // The members notice without any client request.
     for process in members {
-        let ended = aside(move || process.ended()).await;
+        let ended = blocking(move || process.ended()).await;
         ended
             .said(DIVERGED.into(), &["has lost entries", "it ends before slot", "meridian repair"]);
     }
-    // A supervisor that starts one again gets the same answer.
+    // A restart by a supervisor fails in the same way.
     for _ in 0..2 {
-        let command = places[0].command(&pair, dir.path());
-        aside(move || run(command)).await.said(DIVERGED.into(), &["lost entries"]);
+        let command = specs[0].command(&pair, dir.path());
+        blocking(move || run(command)).await.said(DIVERGED.into(), &["lost entries"]);
     }
 
-    let said = places[0].repair(&pair, dir.path(), None);
+    let said = specs[0].repair(&pair, dir.path(), None);
     for words in ["revision 2, 1 keys", "revision 6, 5 keys", "lost are 4 revisions", "(3 to 6)"] {
         assert!(said.contains(words), "no {words:?} in {said}");
     }
-    places[0].repair(&pair, dir.path(), Some("--keep=member"));
-    let members: Vec<Process> = places.iter().map(start).collect();
+    specs[0].repair(&pair, dir.path(), Some("--keep=member"));
+    let members: Vec<Process> = specs.iter().map(start).collect();
     for member in &members {
         let found = member.client().await.range(everything()).await.unwrap();
         assert_eq!(found.count, 5, "all that was acknowledged is back");

@@ -1,4 +1,4 @@
-//! Files, directories and sockets as their owners name and save them.
+//! Unusual paths, encodings and URL forms.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -12,15 +12,20 @@ use flate2::read::GzDecoder;
 use super::running::{Process, free_address, meridian};
 
 #[test]
-fn a_directory_whose_name_is_not_utf8_is_that_directory() {
+fn data_directory_name_need_not_be_utf8() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join(OsStr::from_bytes(b"d\xe9"));
-    let _process = Process::start(&data);
+    let address = free_address();
+    let mut command = meridian(&data, address);
+    command.arg("--enable-pprof");
+    let _process = Process::run(command, address);
+    let (head, _) = get(TcpStream::connect(address).unwrap(), "/debug/pprof/cmdline", "");
+    assert!(head.starts_with("http/1.1 200"), "{head}");
     assert!(data.join("identity").exists());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing else is made");
 }
 
-/// As PowerShell's `>` saves it.
+/// PowerShell's `>` writes UTF-16.
 #[test]
 fn a_config_file_may_be_utf16() {
     let dir = tempfile::tempdir().unwrap();
@@ -61,7 +66,7 @@ fn get(mut stream: impl Read + Write, path: &str, headers: &str) -> (String, Vec
     (String::from_utf8(answer).unwrap().to_ascii_lowercase(), body)
 }
 
-/// gRPC's way to write it has no empty host.
+/// gRPC writes `unix:/path`, without the empty host.
 #[test]
 fn a_unix_socket_may_be_written_as_grpc_does() {
     let dir = tempfile::tempdir().unwrap();
@@ -77,7 +82,7 @@ fn a_unix_socket_may_be_written_as_grpc_does() {
 }
 
 #[test]
-fn metrics_are_compressed_for_those_who_ask() {
+fn metrics_are_gzipped_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let process = Process::start(dir.path());
     let ask = |headers| get(TcpStream::connect(process.address).unwrap(), "/metrics", headers);

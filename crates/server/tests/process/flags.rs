@@ -1,4 +1,4 @@
-//! Flags whose effect is the whole process's: its log, its memory, its disk, its last words.
+//! Flags that affect the whole process: logging, memory locking, fsync, tracing and sockets.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -10,7 +10,7 @@ use super::collector::collector;
 use super::running::{Process, free_address, meridian, run};
 
 #[test]
-fn a_flag_without_effect_is_named_once_and_the_log_goes_where_it_is_told() {
+fn ignored_flags_are_logged_once_to_the_configured_file() {
     let dir = tempfile::tempdir().unwrap();
     let (log, address) = (dir.path().join("m.log"), free_address());
     let mut command = meridian(&dir.path().join("data"), address);
@@ -30,12 +30,12 @@ fn a_flag_without_effect_is_named_once_and_the_log_goes_where_it_is_told() {
 }
 
 #[test]
-fn memory_is_locked_or_the_reason_told() {
+fn mlock_succeeds_or_names_the_limit() {
     let dir = tempfile::tempdir().unwrap();
     let address = free_address();
-    let rights = std::fs::read_to_string("/proc/self/status").unwrap();
-    let rights = rights.lines().find_map(|line| line.strip_prefix("CapEff:")).unwrap();
-    let may = u64::from_str_radix(rights.trim(), 16).unwrap() & 1 << 14 != 0;
+    let capabilities = std::fs::read_to_string("/proc/self/status").unwrap();
+    let capabilities = capabilities.lines().find_map(|line| line.strip_prefix("CapEff:")).unwrap();
+    let may = u64::from_str_radix(capabilities.trim(), 16).unwrap() & 1 << 14 != 0;
     let plain = meridian(dir.path(), address);
     let mut limited = std::process::Command::new("sh");
     limited.args(["-c", "ulimit -l 64 && exec \"$0\" \"$@\""]).arg(plain.get_program());
@@ -51,7 +51,7 @@ fn memory_is_locked_or_the_reason_told() {
 }
 
 #[tokio::test]
-async fn without_sync_the_data_outlive_the_process_all_the_same() {
+async fn unsynced_data_survives_a_process_kill() {
     let dir = tempfile::tempdir().unwrap();
     let unsynced = |address| {
         let mut command = meridian(dir.path(), address);
@@ -71,7 +71,7 @@ async fn without_sync_the_data_outlive_the_process_all_the_same() {
 }
 
 #[test]
-fn profiles_are_there_when_asked_for() {
+fn pprof_is_served_only_if_enabled() {
     for (flag, code) in [("--enable-pprof", "200"), ("--enable-pprof=false", "404")] {
         let dir = tempfile::tempdir().unwrap();
         let address = free_address();
@@ -89,8 +89,8 @@ fn profiles_are_there_when_asked_for() {
 }
 
 #[tokio::test]
-async fn the_last_spans_are_told_before_the_end() {
-    let (collector, mut hears) = collector(0).await;
+async fn spans_are_flushed_at_shutdown() {
+    let (collector, mut exports) = collector(0).await;
     let dir = tempfile::tempdir().unwrap();
     let address = free_address();
     let mut command = meridian(dir.path(), address);
@@ -105,13 +105,13 @@ async fn the_last_spans_are_told_before_the_end() {
     let ended = tokio::task::spawn_blocking(move || process.ended()).await.unwrap();
     assert!(ended.status.success());
     let request =
-        tokio::time::timeout(Duration::from_secs(5), hears.recv()).await.unwrap().unwrap();
+        tokio::time::timeout(Duration::from_secs(5), exports.recv()).await.unwrap().unwrap();
     let spans = &request.resource_spans[0].scope_spans[0].spans;
     assert_eq!(spans[0].name, "etcdserverpb.KV/Put");
 }
 
 #[tokio::test]
-async fn two_may_share_a_port_if_both_are_told_to() {
+async fn reuse_port_lets_two_processes_share_a_port() {
     let address = free_address();
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let shared = |dir: &tempfile::TempDir| {

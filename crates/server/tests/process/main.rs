@@ -1,4 +1,4 @@
-//! The `meridian` binary as an operator meets it: why it stops, and what memory it takes.
+//! Tests of the `meridian` binary: startup, shutdown, flags and memory use.
 
 mod checking;
 mod ending;

@@ -1,4 +1,5 @@
-//! Pitfalls q and aa: memory is what the data needs, however many ask for it and however it came in.
+//! Pitfalls q and aa: memory use follows the data size, not the number of readers or the size of
+//! receive buffers.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use super::support::{Client, everything};
 const MIB: u64 = 1 << 20;
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
-/// So many keys of 64 KiB.
+/// Writes `keys` values of 64 KiB.
 async fn load(client: &mut Client, keys: usize) {
     let value = bytes::Bytes::from(vec![b'v'; 64 << 10]);
     let keys: Vec<_> = (0..keys).map(|n| format!("key{n:04}")).collect();
@@ -26,8 +27,7 @@ async fn load(client: &mut Client, keys: usize) {
     }
 }
 
-/// Pitfall q: 32 clients are in the middle of receiving a list of everything, 64 MiB each; were
-/// it made for each of them, that would be 2 GiB.
+/// Pitfall q: 32 clients each receive a 64 MiB range. A copy per client would take 2 GiB.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_of_everything_do_not_multiply_memory() {
     let dir = tempfile::tempdir().unwrap();
@@ -38,7 +38,7 @@ async fn lists_of_everything_do_not_multiply_memory() {
     assert!(before > 64 * MIB, "the store holds its data: {before}");
     let mut lists: Vec<Streaming<pb::RangeResponse>> = Vec::new();
     for _ in 0..32 {
-        // The head has come, and the client's window is all that is read of the rest.
+        // The client has the headers and reads no more than its window.
         let mut caller = process.client().await;
         let list = caller.stream::<pb::RangeRequest, _>(RANGE, everything()).await;
         lists.push(list.unwrap());
@@ -52,10 +52,10 @@ async fn lists_of_everything_do_not_multiply_memory() {
     drop(client);
 }
 
-/// Pitfall aa: each small value comes in beside 12 KiB of something that is not kept. With a store
-/// that keeps what a value came in, this takes 90 MiB.
+/// Pitfall aa: each small value arrives next to 12 KiB of transient data. Retaining the receive
+/// buffers would take 90 MiB.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn small_values_do_not_keep_what_they_came_in() {
+async fn small_values_do_not_retain_receive_buffers() {
     let dir = tempfile::tempdir().unwrap();
     let process = Process::start(dir.path());
     let client = process.client().await;

@@ -1,4 +1,4 @@
-//! One running `meridian`, its log and its memory.
+//! Starts `meridian` processes and observes their log, exit status and memory.
 
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::support::Client;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How a process ended.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub(crate) struct Ended {
 }
 
 impl Ended {
-    /// That it ended with `code`, and that its last line has all these words.
+    /// Asserts the exit code, and that the last log line contains all `words`.
     pub(crate) fn said(&self, code: i32, words: &[&str]) {
         assert_eq!(self.status.code(), Some(code), "{self:?}");
         for word in words {
@@ -28,7 +28,7 @@ impl Ended {
     }
 }
 
-/// A `meridian` that serves; killed with this.
+/// A running `meridian`, killed on drop.
 pub(crate) struct Process {
     pub(crate) address: SocketAddr,
     child: Child,
@@ -36,20 +36,20 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts one and waits until it serves.
+    /// Starts a server and waits until it is ready.
     pub(crate) fn start(data: &Path) -> Self {
         let address = free_address();
         Self::run(meridian(data, address), address)
     }
 
-    /// Runs a command that serves there, and waits until it does.
+    /// Runs `command`, which listens on `address`, and waits until it is ready.
     pub(crate) fn run(command: Command, address: SocketAddr) -> Self {
         let process = Self::spawn(command, address);
         process.says(&["ready to serve client requests"]);
         process
     }
 
-    /// Runs a command that may not come to serve.
+    /// Runs `command` without waiting.
     pub(crate) fn spawn(mut command: Command, address: SocketAddr) -> Self {
         let mut child = command.spawn().expect("the binary");
         let (sender, lines) = std::sync::mpsc::channel();
@@ -62,11 +62,11 @@ impl Process {
         Self { address, child, lines }
     }
 
-    /// Waits for the next line of its log that has all these words; those before it are gone.
+    /// Consumes the log up to the next line that contains all `words`.
     pub(crate) fn says(&self, words: &[&str]) -> String {
         loop {
-            let line = self.lines.recv_timeout(PATIENCE);
-            let line = line.unwrap_or_else(|_| panic!("it never says {words:?}"));
+            let line = self.lines.recv_timeout(TIMEOUT);
+            let line = line.unwrap_or_else(|_| panic!("no log line contains {words:?}"));
             if words.iter().all(|word| line.contains(word)) {
                 return line;
             }
@@ -81,7 +81,7 @@ impl Process {
         self.child.id()
     }
 
-    /// Bytes of memory that are really there.
+    /// The resident set size in bytes.
     pub(crate) fn resident(&self) -> u64 {
         let page = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = page.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
@@ -95,7 +95,7 @@ impl Process {
         assert!(sent.expect("a shell").success());
     }
 
-    /// Waits for the end.
+    /// Waits for the process to exit.
     pub(crate) fn ended(mut self) -> Ended {
         let status = wait(&mut self.child);
         let last = self.lines.iter().filter(|line| !line.trim().is_empty()).last();
@@ -116,9 +116,9 @@ fn wait(child: &mut Child) -> ExitStatus {
         if let Some(status) = child.try_wait().expect("a child") {
             return status;
         }
-        if started.elapsed() > PATIENCE {
+        if started.elapsed() > TIMEOUT {
             drop(child.kill());
-            panic!("it does not end");
+            panic!("the process did not exit");
         }
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -134,7 +134,7 @@ pub(crate) fn meridian(data: &Path, address: SocketAddr) -> Command {
     command
 }
 
-/// Runs something that is not to serve, to its end.
+/// Runs a command that is expected to exit.
 pub(crate) fn run(mut command: Command) -> Ended {
     let mut child = command.spawn().expect("the binary");
     let log = BufReader::new(child.stderr.take().expect("piped"));
@@ -146,7 +146,7 @@ pub(crate) fn run(mut command: Command) -> Ended {
     Ended { status, last: reader.join().expect("a reader") }
 }
 
-/// An address that nobody listened on a moment ago.
+/// Returns an address that was free a moment ago.
 pub(crate) fn free_address() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.local_addr().expect("an address")

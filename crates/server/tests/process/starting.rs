@@ -1,4 +1,4 @@
-//! What a process makes of the place it is started in.
+//! Startup under resource limits and in an existing directory.
 
 use std::process::Command;
 
@@ -20,7 +20,7 @@ fn the_soft_limit_of_open_files_is_raised_to_the_hard_one() {
 }
 
 #[tokio::test]
-async fn an_empty_folder_called_member_is_no_etcd() {
+async fn empty_member_directory_is_not_mistaken_for_etcd() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("member")).unwrap();
     let process = Process::start(dir.path());

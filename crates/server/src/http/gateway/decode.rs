@@ -1,180 +1,168 @@
-//! JSON to a message on the wire, as Go's `protojson` reads it with unknown fields discarded: names
-//! in either case, integers as numbers or strings, enums by name or number, any base64.
+//! Transcodes JSON to protobuf wire format with `serde_json`, by the rules of Go's `protojson`:
+//! snake or camel case names, integers as numbers or strings, enums by name or number, and unknown
+//! fields ignored.
+//!
+//! The mapping of `prost-reflect` is not used: it rejects input that etcd accepts, such as `"1e2"`
+//! and base64 with line breaks.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::fmt;
 
 use base64::alphabet::{Alphabet, STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, Engine, GeneralPurpose, GeneralPurposeConfig};
 use prost::encoding::{WireType, encode_key, encode_varint};
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
+use serde_json::value::RawValue;
 
-use super::number::{signed, unsigned};
-use super::schema::{Field, Kind, Schema};
-use super::token::{Kind as Said, Reader, Refusal, Token};
+use super::number::integer;
+use super::schema::{Field, Kind, Message, Schema};
 
-/// Messages within messages: as deep as protobuf is read behind it.
-const DEEPEST: usize = 100;
+/// The nesting limit of prost, which decodes the result.
+const MAX_DEPTH: usize = 100;
 
-/// What the text, one JSON value, says as the message at this place of the schema.
-///
-/// # Errors
-/// What is wrong with it, in the words of `protojson`.
-pub(super) fn decode(schema: &Schema, message: usize, text: &[u8]) -> Result<Vec<u8>, Refusal> {
-    let mut decoder = Decoder { schema, reader: Reader::new(text), depth: 0 };
-    let mut wire = Vec::with_capacity(text.len());
-    decoder.message(message, &mut wire)?;
-    Ok(wire)
+/// Transcodes one JSON object as the message with schema index `message`.
+pub(super) fn decode(schema: &Schema, message: usize, json: &[u8]) -> serde_json::Result<Vec<u8>> {
+    let json = std::str::from_utf8(json).map_err(serde_json::Error::custom)?;
+    let mut parser = serde_json::Deserializer::from_str(json);
+    // MAX_DEPTH bounds the recursion instead. serde_json skips unknown values without recursing.
+    parser.disable_recursion_limit();
+    parser.deserialize_map(MessageVisitor { schema, message: &schema.messages[message], depth: 1 })
 }
 
-struct Decoder<'a> {
+/// Turns a JSON object into the wire bytes of a message.
+#[derive(Clone, Copy)]
+struct MessageVisitor<'a> {
     schema: &'a Schema,
-    reader: Reader<'a>,
+    message: &'a Message,
     depth: usize,
 }
 
-/// The members of one object that were seen.
-#[derive(Default)]
-struct SeenMembers {
-    fields: BTreeSet<u32>,
-    oneofs: BTreeSet<usize>,
+impl<'de> Visitor<'de> for MessageVisitor<'_> {
+    type Value = Vec<u8>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "an object for {}", self.message.name)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Vec<u8>, A::Error> {
+        if self.depth > MAX_DEPTH {
+            return Err(Error::custom(format!("messages are nested more than {MAX_DEPTH} deep")));
+        }
+        let mut wire = Vec::new();
+        let (mut seen_fields, mut seen_oneofs) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(key) = map.next_key::<String>()? {
+            let matches = |field: &&Field| field.json_name == key || field.name == key;
+            let Some(field) = self.message.fields.iter().find(matches) else {
+                map.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            if !seen_fields.insert(field.number) {
+                return Err(Error::custom(format!("duplicate field {key}")));
+            }
+            let value = ValueSeed { parent: self, field, wire: &mut wire };
+            if map.next_value_seed(FieldSeed(value))?
+                && let Some(oneof) = field.oneof
+                && !seen_oneofs.insert(oneof)
+            {
+                let (name, oneof) = (&field.name, &self.message.oneofs[oneof]);
+                return Err(Error::custom(format!("{name}: oneof {oneof} is already set")));
+            }
+        }
+        Ok(wire)
+    }
 }
 
-impl<'a> Decoder<'a> {
-    fn message(&mut self, place: usize, wire: &mut Vec<u8>) -> Result<(), Refusal> {
-        self.depth += 1;
-        if self.depth > DEEPEST {
-            return Err("proto: exceeded max recursion depth".to_owned());
-        }
-        let token = self.reader.next()?;
-        if token.kind != Said::ObjectOpen {
-            return Err(self.reader.unexpected(&token));
-        }
-        let mut seen = SeenMembers::default();
-        loop {
-            let token = self.reader.next()?;
-            match &token.kind {
-                Said::ObjectClose => break,
-                Said::Text(name) => self.member(place, name, &token, &mut seen, wire)?,
-                _ => return Err(self.reader.unexpected(&token)),
-            }
-        }
-        self.depth -= 1;
-        Ok(())
+/// Transcodes a whole field: `null`, a single value or an array. Yields false for `null`.
+struct FieldSeed<'a>(ValueSeed<'a>);
+
+impl<'de> DeserializeSeed<'de> for FieldSeed<'_> {
+    type Value = bool;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<bool, D::Error> {
+        parser.deserialize_option(self)
+    }
+}
+
+impl<'de> Visitor<'de> for FieldSeed<'_> {
+    type Value = bool;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "an array for {}", self.0.field.name)
     }
 
-    fn member(
-        &mut self,
-        place: usize,
-        name: &str,
-        token: &Token<'_>,
-        seen: &mut SeenMembers,
-        wire: &mut Vec<u8>,
-    ) -> Result<(), Refusal> {
-        let message = &self.schema.messages[place];
-        let named = |field: &&Field| field.json_name == name || field.name == name;
-        let Some(field) = message.fields.iter().find(named) else { return self.skip() };
-        if !seen.fields.insert(field.number) {
-            let what = format!("duplicate field {}", token.raw());
-            return Err(self.reader.refuse(token.at, &what));
+    fn visit_none<E: Error>(self) -> Result<bool, E> {
+        Ok(false)
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, parser: D) -> Result<bool, D::Error> {
+        if self.0.field.repeated {
+            return parser.deserialize_seq(self);
         }
-        let value = self.reader.next()?;
-        if value.kind == Said::Null {
+        self.0.deserialize(parser).map(|()| true)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<bool, A::Error> {
+        let ValueSeed { parent, field, wire } = self.0;
+        while array.next_element_seed(ValueSeed { parent, field, wire })?.is_some() {}
+        Ok(true)
+    }
+}
+
+/// Appends one value of `field` to `wire`.
+struct ValueSeed<'a> {
+    parent: MessageVisitor<'a>,
+    field: &'a Field,
+    wire: &'a mut Vec<u8>,
+}
+
+impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
+        let Self { parent: MessageVisitor { schema, depth, .. }, field, wire } = self;
+        if let Kind::Message(index) = field.kind {
+            let visitor =
+                MessageVisitor { schema, message: &schema.messages[index], depth: depth + 1 };
+            put_bytes(field, &parser.deserialize_map(visitor)?, wire);
             return Ok(());
         }
-        if field.repeated {
-            return self.list(field, value, wire);
-        }
-        if let Some(oneof) = field.oneof
-            && !seen.oneofs.insert(oneof)
-        {
-            let set = format!("{}.{}", message.name, message.oneofs[oneof]);
-            let what = format!("error parsing {}, oneof {set} is already set", token.raw());
-            return Err(self.reader.refuse(token.at, &what));
-        }
-        self.single(field, value, wire)
+        put_scalar(schema, field, <&RawValue>::deserialize(parser)?.get(), wire).ok_or_else(|| {
+            Error::custom(format!("invalid {} in field {}", field.kind.name(), field.name))
+        })
     }
+}
 
-    fn list(&mut self, field: &Field, open: Token<'a>, wire: &mut Vec<u8>) -> Result<(), Refusal> {
-        if open.kind != Said::ListOpen {
-            return Err(self.reader.unexpected(&open));
-        }
-        loop {
-            let token = self.reader.next()?;
-            if token.kind == Said::ListClose {
-                return Ok(());
-            }
-            self.single(field, token, wire)?;
-        }
-    }
-
-    /// One value of a field, whose first token was read.
-    fn single(
-        &mut self,
-        field: &Field,
-        token: Token<'a>,
-        wire: &mut Vec<u8>,
-    ) -> Result<(), Refusal> {
-        if let Kind::Message(place) = field.kind {
-            let mut inner = Vec::new();
-            self.reader.again(&token);
-            self.message(place, &mut inner)?;
-            put_bytes(field, &inner, wire);
-            return Ok(());
-        }
-        if self.scalar(field, &token.kind, wire).is_some() {
-            return Ok(());
-        }
-        let (kind, name) = (field.kind.name(), &field.json_name);
-        let what = format!("invalid value for {kind} field {name}: {}", token.raw());
-        Err(self.reader.refuse(token.at, &what))
-    }
-
-    /// Writes a scalar; nothing, if it is not one of the field's kind.
-    fn scalar(&self, field: &Field, said: &Said<'_>, wire: &mut Vec<u8>) -> Option<()> {
-        let number = match (field.kind, said) {
-            (Kind::Bool, Said::Bool(value)) => u64::from(*value),
-            (Kind::Int32, _) => signed(said, 32)?.cast_unsigned(),
-            (Kind::Int64, _) => signed(said, 64)?.cast_unsigned(),
-            (Kind::Uint32, _) => unsigned(said, 32)?,
-            (Kind::Uint64, _) => unsigned(said, 64)?,
-            (Kind::Enum(_), Said::Number(_)) => signed(said, 32)?.cast_unsigned(),
-            (Kind::Enum(place), Said::Text(name)) => {
-                let values = &self.schema.enums[place].values;
-                // A name that is not known counts as a field that is not known.
-                let Some((_, number)) = values.iter().find(|(one, _)| one == name) else {
-                    return Some(());
-                };
-                i64::from(*number).cast_unsigned()
-            }
-            (Kind::Text, Said::Text(text)) => {
-                put_bytes(field, text.as_bytes(), wire);
-                return Some(());
-            }
-            (Kind::Bytes, Said::Text(text)) => {
-                put_bytes(field, &base64(text)?, wire);
-                return Some(());
-            }
-            _ => return None,
-        };
-        encode_key(field.number, WireType::Varint, wire);
-        encode_varint(number, wire);
-        Some(())
-    }
-
-    /// Passes over a value of any kind.
-    fn skip(&mut self) -> Result<(), Refusal> {
-        let mut open = 0_usize;
-        loop {
-            match self.reader.next()?.kind {
-                Said::ObjectOpen | Said::ListOpen => open += 1,
-                Said::ObjectClose | Said::ListClose => open = open.saturating_sub(1),
-                Said::End => return Err("proto: unexpected EOF".to_owned()),
-                _ => {}
-            }
-            if open == 0 {
-                return Ok(());
+/// Appends the scalar whose JSON text is `raw`. Returns `None` if it does not fit the field's type.
+fn put_scalar(schema: &Schema, field: &Field, raw: &str, wire: &mut Vec<u8>) -> Option<()> {
+    let string: Option<Cow<'_, str>> = match raw.strip_prefix('"') {
+        Some(_) if raw.contains('\\') => Some(serde_json::from_str(raw).ok()?),
+        Some(rest) => Some(rest.strip_suffix('"')?.into()),
+        None => None,
+    };
+    let text = string.as_deref().unwrap_or(raw);
+    let varint = match field.kind {
+        Kind::Bool => raw.parse::<bool>().ok()?.into(),
+        Kind::Enum(index) if string.is_some() => {
+            match schema.enums[index].values.iter().find(|(name, _)| name == text) {
+                Some((_, number)) => i64::from(*number).cast_unsigned(),
+                // An unknown name is ignored like an unknown field.
+                None => return Some(()),
             }
         }
-    }
+        Kind::Int32 | Kind::Enum(_) => i64::from(integer::<i32>(text)?).cast_unsigned(),
+        Kind::Int64 => integer::<i64>(text)?.cast_unsigned(),
+        Kind::Uint32 => integer::<u32>(text)?.into(),
+        Kind::Uint64 => integer(text)?,
+        Kind::Text => return string.map(|text| put_bytes(field, text.as_bytes(), wire)),
+        Kind::Bytes => return base64(&string?).map(|bytes| put_bytes(field, &bytes, wire)),
+        Kind::Message(_) => return None,
+    };
+    encode_key(field.number, WireType::Varint, wire);
+    encode_varint(varint, wire);
+    Some(())
 }
 
 fn put_bytes(field: &Field, bytes: &[u8], wire: &mut Vec<u8>) {
@@ -183,8 +171,8 @@ fn put_bytes(field: &Field, bytes: &[u8], wire: &mut Vec<u8>) {
     wire.extend_from_slice(bytes);
 }
 
-/// Bytes from base64 of either alphabet, padded or not, as Go reads it: line ends count for nothing
-/// but the length.
+/// Decodes base64 like `protojson`: either alphabet, with or without padding. Line breaks are
+/// skipped, but count toward the length that decides whether padding is expected.
 pub(super) fn base64(text: &str) -> Option<Vec<u8>> {
     const fn engine(alphabet: &Alphabet, padding: DecodePaddingMode) -> GeneralPurpose {
         let config = GeneralPurposeConfig::new()

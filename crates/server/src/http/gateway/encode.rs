@@ -1,5 +1,8 @@
-//! A message on the wire to JSON, as Go's `protojson` writes it with the names of `proto/` and
-//! without what is not set: 64-bit integers as strings, bytes as base64, enums by name.
+//! Transcodes protobuf wire format to JSON like Go's `protojson`: original field names, no default
+//! values, 64-bit integers as strings, bytes as base64, enums by name.
+//!
+//! It works on wire bytes, not on a decoded message as `prost-reflect` does, so that a large range
+//! can be streamed field by field.
 
 use std::fmt::Write as _;
 
@@ -9,16 +12,16 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::schema::{Field, Kind, Schema};
 
-/// Messages within messages: as deep as protobuf is read elsewhere.
-const DEEPEST: usize = 100;
+/// The nesting limit of prost.
+const MAX_DEPTH: usize = 100;
 
-/// The message is not what its descriptor says.
+/// The wire bytes do not match the message's descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-/// What a field holds on the wire.
+/// A field value in wire format.
 #[derive(Clone, Copy)]
-pub(super) enum Held<'a> {
+pub(super) enum WireValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
@@ -38,19 +41,19 @@ pub(super) fn encode(
 
 fn object(
     schema: &Schema,
-    place: usize,
+    index: usize,
     wire: &[u8],
     json: &mut String,
     depth: usize,
 ) -> Result<(), Malformed> {
-    if depth > DEEPEST {
+    if depth > MAX_DEPTH {
         return Err(Malformed);
     }
-    let fields = &schema.messages[place].fields;
-    let held = held(fields, wire)?;
+    let fields = &schema.messages[index].fields;
+    let raw = read_fields(fields, wire)?;
     json.push('{');
     let mut first = true;
-    for run in held.chunk_by(|(one, _), (other, _)| one == other) {
+    for run in raw.chunk_by(|(one, _), (other, _)| one == other) {
         let (at, last) = run[run.len() - 1];
         let field = &fields[at];
         if !field.repeated && field.oneof.is_none() && is_default(field.kind, last) {
@@ -59,8 +62,7 @@ fn object(
         if !std::mem::take(&mut first) {
             json.push(',');
         }
-        string(&field.name, json);
-        json.push(':');
+        key(field, json);
         if field.repeated {
             list(schema, field.kind, run, json, depth)?;
         } else {
@@ -71,68 +73,74 @@ fn object(
     Ok(())
 }
 
-/// What the message holds, in the order of its fields: a field's values stand together.
-fn held<'a>(fields: &[Field], mut wire: &'a [u8]) -> Result<Vec<(usize, Held<'a>)>, Malformed> {
-    let mut held = Vec::new();
+/// Returns each value with its field's index, sorted by declaration order.
+fn read_fields<'a>(
+    fields: &[Field],
+    mut wire: &'a [u8],
+) -> Result<Vec<(usize, WireValue<'a>)>, Malformed> {
+    let mut raw = Vec::new();
     while !wire.is_empty() {
         let (number, wire_type) = decode_key(&mut wire).map_err(|_| Malformed)?;
-        let value = one(wire_type, &mut wire)?;
+        let value = read_value(wire_type, &mut wire)?;
         let Some(at) = fields.iter().position(|field| field.number == number) else { continue };
         match (value, fields[at].kind) {
-            // Numbers of a list may be packed into one field.
-            (Held::Bytes(mut packed), kind) if !is_delimited(kind) => {
+            // A packed repeated field.
+            (WireValue::Bytes(mut packed), kind) if !is_delimited(kind) => {
                 while !packed.is_empty() {
-                    held.push((at, one(WireType::Varint, &mut packed)?));
+                    raw.push((at, read_value(WireType::Varint, &mut packed)?));
                 }
             }
-            (Held::Number(_), kind) if is_delimited(kind) => return Err(Malformed),
-            (value, _) => held.push((at, value)),
+            (WireValue::Number(_), kind) if is_delimited(kind) => return Err(Malformed),
+            (value, _) => raw.push((at, value)),
         }
     }
-    held.sort_by_key(|(at, _)| *at);
-    Ok(held)
+    raw.sort_by_key(|(at, _)| *at);
+    Ok(raw)
 }
 
-/// Takes one value off the wire.
-pub(super) fn one<'a>(wire_type: WireType, wire: &mut &'a [u8]) -> Result<Held<'a>, Malformed> {
+/// Reads one value and advances `wire`.
+pub(super) fn read_value<'a>(
+    wire_type: WireType,
+    wire: &mut &'a [u8],
+) -> Result<WireValue<'a>, Malformed> {
     let number = match wire_type {
         WireType::Varint | WireType::LengthDelimited => {
             decode_varint(wire).map_err(|_| Malformed)?
         }
-        // No message of etcd has any other.
+        // etcd's messages use no other wire type.
         _ => return Err(Malformed),
     };
     if wire_type == WireType::Varint {
-        return Ok(Held::Number(number));
+        return Ok(WireValue::Number(number));
     }
     let length = usize::try_from(number).map_err(|_| Malformed)?;
     let (bytes, rest) = wire.split_at_checked(length).ok_or(Malformed)?;
     *wire = rest;
-    Ok(Held::Bytes(bytes))
+    Ok(WireValue::Bytes(bytes))
 }
 
 const fn is_delimited(kind: Kind) -> bool {
     matches!(kind, Kind::Text | Kind::Bytes | Kind::Message(_))
 }
 
-pub(super) const fn is_default(kind: Kind, held: Held<'_>) -> bool {
-    match (kind, held) {
+pub(super) const fn is_default(kind: Kind, raw: WireValue<'_>) -> bool {
+    match (kind, raw) {
         (Kind::Message(_), _) => false,
-        (_, Held::Number(number)) => number == 0,
-        (_, Held::Bytes(bytes)) => bytes.is_empty(),
+        (_, WireValue::Number(number)) => number == 0,
+        (_, WireValue::Bytes(bytes)) => bytes.is_empty(),
     }
 }
 
 fn list(
     schema: &Schema,
     kind: Kind,
-    values: &[(usize, Held<'_>)],
+    values: &[(usize, WireValue<'_>)],
     json: &mut String,
     depth: usize,
 ) -> Result<(), Malformed> {
-    for (number, (_, held)) in values.iter().enumerate() {
+    for (number, (_, raw)) in values.iter().enumerate() {
         json.push(if number == 0 { '[' } else { ',' });
-        value(schema, kind, *held, json, depth)?;
+        value(schema, kind, *raw, json, depth)?;
     }
     json.push(']');
     Ok(())
@@ -142,75 +150,61 @@ fn list(
 pub(super) fn value(
     schema: &Schema,
     kind: Kind,
-    held: Held<'_>,
+    raw: WireValue<'_>,
     json: &mut String,
     depth: usize,
 ) -> Result<(), Malformed> {
-    let written = match (kind, held) {
-        (Kind::Bool, Held::Number(number)) => write!(json, "{}", number != 0),
-        // The lower 32 bits count, as in every implementation.
-        (Kind::Int32, Held::Number(number)) => write!(json, "{}", number as i32),
-        (Kind::Uint32, Held::Number(number)) => write!(json, "{}", number as u32),
-        (Kind::Int64, Held::Number(number)) => write!(json, "\"{}\"", number.cast_signed()),
-        (Kind::Uint64, Held::Number(number)) => write!(json, "\"{number}\""),
-        (Kind::Enum(place), Held::Number(number)) => {
+    let written = match (kind, raw) {
+        (Kind::Bool, WireValue::Number(number)) => write!(json, "{}", number != 0),
+        // Protobuf truncates to the lower 32 bits.
+        (Kind::Int32, WireValue::Number(number)) => write!(json, "{}", number as i32),
+        (Kind::Uint32, WireValue::Number(number)) => write!(json, "{}", number as u32),
+        (Kind::Int64, WireValue::Number(number)) => write!(json, "\"{}\"", number.cast_signed()),
+        (Kind::Uint64, WireValue::Number(number)) => write!(json, "\"{number}\""),
+        (Kind::Enum(index), WireValue::Number(number)) => {
             let number = number as i32;
-            match schema.enums[place].values.iter().find(|(_, one)| *one == number) {
+            match schema.enums[index].values.iter().find(|(_, one)| *one == number) {
                 Some((name, _)) => write!(json, "\"{name}\""),
                 None => write!(json, "{number}"),
             }
         }
-        (Kind::Text, Held::Bytes(bytes)) => {
-            string(&String::from_utf8_lossy(bytes), json);
+        (Kind::Text, WireValue::Bytes(bytes)) => {
+            json.push_str(&serde_json::Value::from(String::from_utf8_lossy(bytes)).to_string());
             return Ok(());
         }
-        (Kind::Bytes, Held::Bytes(bytes)) => {
+        (Kind::Bytes, WireValue::Bytes(bytes)) => {
             json.push('"');
             STANDARD.encode_string(bytes, json);
             json.push('"');
             return Ok(());
         }
-        (Kind::Message(place), Held::Bytes(bytes)) => {
-            return object(schema, place, bytes, json, depth + 1);
+        (Kind::Message(index), WireValue::Bytes(bytes)) => {
+            return object(schema, index, bytes, json, depth + 1);
         }
         _ => return Err(Malformed),
     };
     written.map_err(|_| Malformed)
 }
 
-/// Appends a string with its quotes.
-pub(super) fn string(text: &str, json: &mut String) {
-    json.push('"');
-    for character in text.chars() {
-        match character {
-            '"' => json.push_str("\\\""),
-            '\\' => json.push_str("\\\\"),
-            '\u{8}' => json.push_str("\\b"),
-            '\u{c}' => json.push_str("\\f"),
-            '\n' => json.push_str("\\n"),
-            '\r' => json.push_str("\\r"),
-            '\t' => json.push_str("\\t"),
-            '\0'..' ' => json.push_str(&format!("\\u{:04x}", u32::from(character))),
-            _ => json.push(character),
-        }
-    }
-    json.push('"');
+/// Appends `"name":`. Protobuf field names need no escaping.
+pub(super) fn key(field: &Field, json: &mut String) {
+    json.extend(["\"", &field.name, "\":"]);
 }
 
-/// As Go's `encoding/json` passes on JSON that others wrote: fit to stand in HTML. What it changes
-/// stands in strings alone.
-pub(super) fn fit_for_html(json: String) -> String {
+/// Escapes HTML-sensitive characters, as etcd does in stream responses. They occur only inside
+/// strings.
+pub(super) fn escape_html(json: String) -> String {
     if !json.contains(['<', '>', '&', '\u{2028}', '\u{2029}']) {
         return json;
     }
-    let mut fit = String::with_capacity(json.len() + 32);
+    let mut escaped = String::with_capacity(json.len() + 32);
     for character in json.chars() {
         match character {
             '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                fit.push_str(&format!("\\u{:04x}", u32::from(character)));
+                escaped.push_str(&format!("\\u{:04x}", u32::from(character)));
             }
-            _ => fit.push(character),
+            _ => escaped.push(character),
         }
     }
-    fit
+    escaped
 }

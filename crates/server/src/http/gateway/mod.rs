@@ -1,5 +1,5 @@
-//! The JSON gateway: etcd's API as POSTs of JSON under `/v3/`, as grpc-gateway gives it there. It
-//! goes through [`crate::grpc::Service`] alone: what a method does is not known here.
+//! The JSON gateway: etcd's API as JSON POSTs under `/v3/`, compatible with grpc-gateway. It
+//! transcodes messages and calls [`crate::grpc::Service`], with no knowledge of individual methods.
 
 mod decode;
 mod encode;
@@ -9,13 +9,10 @@ mod openapi;
 mod pieces;
 mod reply;
 mod routes;
-mod scan;
 mod schema;
-mod token;
 mod values;
 mod websocket;
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -24,6 +21,7 @@ use bytes::Bytes;
 use futures::stream;
 use http::{HeaderMap, Method as Verb, Request, Response, header};
 use hyper::body::Incoming;
+use percent_encoding::percent_decode_str;
 use tokio::time::Instant;
 
 use crate::grpc::{
@@ -33,18 +31,18 @@ use crate::observe::metrics::Meter;
 use crate::rpc::{Method, Services};
 pub use openapi::document;
 use schema::SCHEMA;
-use values::{Unread, Values};
+use values::{BodyError, ObjectReader};
 
-/// How much longer than its message JSON may be: base64, spaces, escapes.
+/// JSON may be this many times larger than the message limit, for base64, whitespace and escapes.
 const JSON_PER_BYTE: usize = 4;
 
-/// How long a client that is refused may go on sending.
-const REFUSED_AFTER: Duration = Duration::from_millis(500);
+/// Time spent draining the body of a rejected request.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 const NOT_FOUND: Status = Status::fixed(Code::NotFound, "Not Found");
 const NOT_ALLOWED: Status = Status::fixed(Code::Unimplemented, "Method Not Allowed");
 
-/// A route with the places of its messages in the schema.
+/// A route's method and the schema indexes of its messages.
 #[derive(Clone, Copy)]
 struct Target {
     method: Method,
@@ -53,33 +51,33 @@ struct Target {
 }
 
 static TARGETS: LazyLock<BTreeMap<&'static str, Target>> = LazyLock::new(|| {
-    let place = |name| SCHEMA.find(name).unwrap_or(schema::EMPTY);
+    let index = |name| SCHEMA.find(name).unwrap_or(schema::EMPTY);
     let target = |route: &routes::Route| {
         let target = Target {
             method: route.method,
-            request: place(route.request),
-            reply: place(route.reply),
+            request: index(route.request),
+            reply: index(route.reply),
         };
         (route.path, target)
     };
     routes::ROUTES.iter().map(target).collect()
 });
 
-/// The gateway for one client.
+/// The gateway handler of one client connection.
 #[derive(Clone)]
 pub(super) struct Gateway {
     pub(super) services: Services,
     pub(super) peer: Peer,
 }
 
-/// A request that was found to be a call.
+/// A routed request whose body is not yet read.
 struct Call {
     target: Target,
     context: Context,
-    until: Option<Instant>,
-    values: Values,
-    /// Whether the client may be sending when the answer is there.
-    may_send_on: bool,
+    deadline: Option<Instant>,
+    values: ObjectReader,
+    /// The client may keep sending after the response, as on a WebSocket.
+    keeps_sending: bool,
 }
 
 impl Gateway {
@@ -89,28 +87,28 @@ impl Gateway {
         path: &str,
         request: Request<Incoming>,
     ) -> Response<ReplyBody> {
-        if websocket::is_wanted(request.headers()) {
-            return websocket::begin(self, path, request);
+        if websocket::is_upgrade(request.headers()) {
+            return websocket::accept(self, path, request);
         }
-        let overridden = overridden(&request);
+        let overridden = method_override(&request);
         let target = match target(path) {
             Ok(target) => target,
-            Err(status) => return reply::refusal(&status),
+            Err(status) => return reply::error(&status),
         };
         if overridden.as_deref().unwrap_or(request.method().as_str()) != Verb::POST {
-            return reply::refusal(&NOT_ALLOWED);
+            return reply::error(&NOT_ALLOWED);
         }
         let (head, body) = request.into_parts();
-        let values = Values::of_body(body, self.longest_json());
-        let values = if overridden.is_some() { values.unread() } else { values };
+        let values = ObjectReader::from_body(body, self.max_json_len());
+        let values = if overridden.is_some() { values.consumed() } else { values };
         let host = metadata::host(&head.headers, &head.uri);
         match self.call(target, &head.headers, host.as_deref(), values) {
-            Ok(call) => self.make(call).await,
-            Err(status) => reply::refusal(&status),
+            Ok(call) => self.dispatch(call).await,
+            Err(status) => reply::error(&status),
         }
     }
 
-    async fn make(&self, call: Call) -> Response<ReplyBody> {
+    async fn dispatch(&self, call: Call) -> Response<ReplyBody> {
         match call.target.method.name().kind {
             Kind::Unary => self.unary(call).await,
             Kind::ServerStream => self.server_stream(call).await,
@@ -123,18 +121,19 @@ impl Gateway {
         target: Target,
         headers: &HeaderMap,
         host: Option<&str>,
-        values: Values,
+        values: ObjectReader,
     ) -> Result<Call, Status> {
         let timeout = metadata::timeout(headers)?;
         let metadata = metadata::metadata(headers, host, &self.peer)?;
-        // Who the connection proves to be is not who calls: in etcd the gateway itself calls.
+        // Drop the TLS identity. In etcd the gateway makes the gRPC call, so the client's
+        // certificate does not authenticate it.
         let peer = Peer { address: self.peer.address, ..Peer::default() };
-        let until = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let context = Context { metadata, peer };
-        Ok(Call { target, context, until, values, may_send_on: false })
+        Ok(Call { target, context, deadline, values, keeps_sending: false })
     }
 
-    fn longest_json(&self) -> usize {
+    fn max_json_len(&self) -> usize {
         self.max_message().saturating_mul(JSON_PER_BYTE)
     }
 
@@ -142,105 +141,112 @@ impl Gateway {
         self.services.limits.max_message()
     }
 
-    /// Reads the call's message, and sees that there is time left for it.
-    async fn taken(&self, call: &mut Call) -> Result<Bytes, Status> {
-        let message = self.only(call).await?;
-        if call.until.is_some_and(|until| until <= Instant::now()) {
+    /// Reads the request message and checks the deadline.
+    async fn read_request(&self, call: &mut Call) -> Result<Bytes, Status> {
+        let message = self.read_single_message(call).await?;
+        if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(EXCEEDED);
         }
         Ok(message)
     }
 
     async fn unary(&self, mut call: Call) -> Response<ReplyBody> {
-        let message = match self.taken(&mut call).await {
+        let message = match self.read_request(&mut call).await {
             Ok(message) => message,
-            Err(status) => return reply::refusal(&status),
+            Err(status) => return reply::error(&status),
         };
         let mut meter = self.services.meter(call.target.method);
         let work = async {
-            within(self.max_message(), message.len())?;
+            check_size(self.max_message(), message.len())?;
             meter.received(message.len());
             self.services.unary(call.target.method, call.context, message).await
         };
-        match bound(call.until, work).await {
+        match bound(call.deadline, work).await {
             Ok(payload) => reply::unary(call.target.reply, payload, meter),
             Err(status) => {
                 meter.ended(&status);
-                reply::refusal(&status)
+                reply::error(&status)
             }
         }
     }
 
     async fn server_stream(&self, mut call: Call) -> Response<ReplyBody> {
-        let message = match self.taken(&mut call).await {
+        let message = match self.read_request(&mut call).await {
             Ok(message) => message,
-            Err(status) => return reply::refusal(&status),
+            Err(status) => return reply::error(&status),
         };
         let mut meter = self.services.meter(call.target.method);
         let work = async {
-            within(self.max_message(), message.len())?;
+            check_size(self.max_message(), message.len())?;
             meter.received(message.len());
             self.services.server_stream(call.target.method, call.context, message).await
         };
-        match bound(call.until, work).await {
-            Ok(messages) => reply::streamed(call.target.reply, messages, call.until, meter).await,
+        match bound(call.deadline, work).await {
+            Ok(messages) => {
+                reply::streamed(call.target.reply, messages, call.deadline, meter).await
+            }
             Err(status) => {
                 meter.ended(&status);
-                reply::refusal_of_stream(&status)
+                reply::stream_error(&status)
             }
         }
     }
 
     async fn bidirectional(&self, call: Call) -> Response<ReplyBody> {
-        let Call { target, context, until, values, .. } = call;
+        let Call { target, context, deadline, values, .. } = call;
         let mut meter = self.services.meter(target.method);
-        let said = Said { values, target, max_message: self.max_message(), meter: meter.counter() };
-        match self.services.bidirectional(target.method, context, said.into_requests()) {
-            Ok(messages) => reply::streamed(target.reply, messages, until, meter).await,
+        let requests = RequestStream {
+            values,
+            target,
+            max_message: self.max_message(),
+            meter: meter.counter(),
+        };
+        match self.services.bidirectional(target.method, context, requests.into_requests()) {
+            Ok(messages) => reply::streamed(target.reply, messages, deadline, meter).await,
             Err(status) => {
                 meter.ended(&status);
-                reply::refusal_of_stream(&status)
+                reply::stream_error(&status)
             }
         }
     }
 
-    /// The one message of a call that has one; an empty body is an empty message.
-    async fn only(&self, call: &mut Call) -> Result<Bytes, Status> {
+    /// Reads the only message of a request. An empty body is an empty message.
+    async fn read_single_message(&self, call: &mut Call) -> Result<Bytes, Status> {
         let message = match call.values.next().await {
             Ok(Some(value)) => decode(call.target, &value),
             Ok(None) => Ok(Bytes::new()),
-            Err(unread) => Err(unread.status(self.max_message())),
+            Err(error) => Err(body_status(error, self.max_message())),
         };
-        if call.may_send_on {
+        if call.keeps_sending {
             return message;
         }
         if message.is_ok() {
             call.values.discard().await;
         } else {
-            // One that is still sending would see its connection broken, and no answer.
-            drop(tokio::time::timeout(REFUSED_AFTER, call.values.discard()).await);
+            // Otherwise a client that is still sending would see a reset instead of the error.
+            drop(tokio::time::timeout(DRAIN_TIMEOUT, call.values.discard()).await);
         }
         message
     }
 }
 
-/// The client's side of a conversation.
-struct Said {
-    values: Values,
+/// The request side of a bidirectional stream.
+struct RequestStream {
+    values: ObjectReader,
     target: Target,
     max_message: usize,
     meter: Meter,
 }
 
-impl Said {
-    /// Its messages. JSON that is none ends them, which is not an error: so does grpc-gateway.
+impl RequestStream {
+    /// As in grpc-gateway, invalid JSON ends the request stream without an error.
     fn into_requests(self) -> Requests {
-        Box::pin(stream::unfold(Some(self), |said| async move {
-            let mut said = said?;
-            match said.next().await? {
-                Ok(message) => Some((Ok(message), Some(said))),
+        Box::pin(stream::unfold(Some(self), |requests| async move {
+            let mut requests = requests?;
+            match requests.next().await? {
+                Ok(message) => Some((Ok(message), Some(requests))),
                 Err(status) if status.code == Code::InvalidArgument => {
-                    tracing::debug!(error = %status, "cannot read a message to the gateway");
+                    tracing::debug!(error = %status, "invalid message on a gateway stream");
                     None
                 }
                 Err(status) => Some((Err(status), None)),
@@ -251,10 +257,10 @@ impl Said {
     async fn next(&mut self) -> Option<Result<Bytes, Status>> {
         let value = match self.values.next().await {
             Ok(value) => value?,
-            Err(unread) => return Some(Err(unread.status(self.max_message))),
+            Err(error) => return Some(Err(body_status(error, self.max_message))),
         };
         let message = decode(self.target, &value).and_then(|message| {
-            within(self.max_message, message.len())?;
+            check_size(self.max_message, message.len())?;
             self.meter.received(message.len());
             Ok(message)
         });
@@ -264,62 +270,46 @@ impl Said {
 
 fn decode(target: Target, value: &[u8]) -> Result<Bytes, Status> {
     let message = decode::decode(&SCHEMA, target.request, value);
-    message.map(Bytes::from).map_err(|refusal| Status::new(Code::InvalidArgument, refusal))
+    message.map(Bytes::from).map_err(invalid_json)
 }
 
-/// Refuses a message as gRPC does, which it would have to pass.
-fn within(most: usize, length: usize) -> Result<(), Status> {
-    if length <= most {
+fn invalid_json(cause: impl std::fmt::Display) -> Status {
+    Status::new(Code::InvalidArgument, format!("invalid JSON request: {cause}"))
+}
+
+/// Applies gRPC's message size limit, with gRPC's error.
+fn check_size(max: usize, length: usize) -> Result<(), Status> {
+    if length <= max {
         return Ok(());
     }
-    let text = format!("grpc: received message larger than max ({length} vs. {most})");
+    let text = format!("grpc: received message larger than max ({length} vs. {max})");
     Err(Status::new(Code::ResourceExhausted, text))
 }
 
-impl Unread {
-    fn status(self, max_message: usize) -> Status {
-        match self {
-            Self::Wrong(words) => Status::new(Code::InvalidArgument, words),
-            Self::TooLong => {
-                let most = max_message.saturating_mul(JSON_PER_BYTE);
-                let text = format!("meridian: JSON longer than {most} bytes is not read");
-                Status::new(Code::ResourceExhausted, text)
-            }
-            Self::Gone => Status::fixed(Code::Canceled, "context canceled"),
+fn body_status(error: BodyError, max_message: usize) -> Status {
+    match error {
+        BodyError::Invalid(cause) => invalid_json(cause),
+        BodyError::TooLong => {
+            let max = max_message.saturating_mul(JSON_PER_BYTE);
+            Status::new(Code::ResourceExhausted, format!("JSON request is larger than {max} bytes"))
         }
+        BodyError::Disconnected => Status::fixed(Code::Canceled, "context canceled"),
     }
 }
 
-/// What a path means.
 fn target(path: &str) -> Result<Target, Status> {
-    TARGETS.get(&*unescaped(path)).copied().ok_or(NOT_FOUND)
+    TARGETS.get(&*percent_decode_str(path).decode_utf8_lossy()).copied().ok_or(NOT_FOUND)
 }
 
-/// What a form says its method is. Go's library has read the form by then, so that no body is left.
-fn overridden(request: &Request<Incoming>) -> Option<String> {
+/// Returns the `X-HTTP-Method-Override` of a form POST. grpc-gateway consumes the body of such a
+/// request.
+fn method_override(request: &Request<Incoming>) -> Option<String> {
     const FORM: &str = "application/x-www-form-urlencoded";
     let headers = request.headers();
     let is_form = headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == FORM);
     let verb = headers.get("x-http-method-override")?.to_str().ok()?;
     let read = is_form && *request.method() == Verb::POST && !verb.is_empty();
     read.then(|| verb.to_uppercase())
-}
-
-/// A text as a JSON string.
-pub(super) fn quoted(text: &str) -> String {
-    let mut json = String::new();
-    encode::string(text, &mut json);
-    json
-}
-
-/// A path without `%XX`.
-fn unescaped(path: &str) -> Cow<'_, str> {
-    if !path.contains('%') {
-        return Cow::Borrowed(path);
-    }
-    // A plus is no space in a path.
-    let path = path.replace('+', "%2B");
-    super::query::decode(&path).map_or(Cow::Borrowed(""), |path| Cow::Owned(path.into_owned()))
 }
 
 #[cfg(test)]

@@ -1,32 +1,23 @@
-//! Integers as `protojson` takes them: `12`, `"12"`, `1.2e1`, but nothing with a fraction.
+//! Integers as `protojson` accepts them: `12`, `"12"` or `1.2e1`. Parsing is exact, never through `f64`.
 
-use super::token::{Kind, number};
+use std::str::FromStr;
 
-/// The digits of an integer, with its sign, if the token is one.
-fn digits(kind: &Kind<'_>) -> Option<String> {
-    match kind {
-        Kind::Number(text) => whole(text),
-        Kind::Text(text) if text.trim() == text => whole(number(text.as_bytes())),
-        _ => None,
+use serde::de::IgnoredAny;
+
+/// Parses a JSON number or the contents of a string. Returns `None` for a fraction or an overflow.
+pub(super) fn integer<T: FromStr>(text: &str) -> Option<T> {
+    // Like protojson, read only the first token of a string.
+    let token = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-+._".contains(c)).next()?;
+    if text.trim() != text || serde_json::from_str::<IgnoredAny>(token).is_err() {
+        return None;
     }
+    expand(token)?.parse().ok()
 }
 
-/// A signed integer of so many bits.
-pub(super) fn signed(kind: &Kind<'_>, bits: u32) -> Option<i64> {
-    let number: i64 = digits(kind)?.parse().ok()?;
-    (bits == 64 || i32::try_from(number).is_ok()).then_some(number)
-}
-
-/// An unsigned integer of so many bits.
-pub(super) fn unsigned(kind: &Kind<'_>, bits: u32) -> Option<u64> {
-    let number: u64 = digits(kind)?.parse().ok()?;
-    (bits == 64 || u32::try_from(number).is_ok()).then_some(number)
-}
-
-/// A JSON number without its point and exponent, if it needs none.
-fn whole(text: &str) -> Option<String> {
-    /// What the largest number has.
-    const MOST_DIGITS: usize = 20;
+/// Rewrites an integral JSON number without its point and exponent.
+fn expand(text: &str) -> Option<String> {
+    /// The digits of `u64::MAX`.
+    const MAX_DIGITS: usize = 20;
     let (sign, rest) = text.strip_prefix('-').map_or(("", text), |rest| ("-", rest));
     let (mantissa, exponent) = rest.split_once(['e', 'E']).unwrap_or((rest, ""));
     let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -41,7 +32,7 @@ fn whole(text: &str) -> Option<String> {
     let exponent: i32 = if exponent.is_empty() { 0 } else { exponent.parse().ok()? };
     let moved = usize::try_from(exponent.unsigned_abs()).ok()?;
     if exponent >= 0 {
-        if fraction.len() > moved || integer.len().saturating_add(moved) > MOST_DIGITS {
+        if fraction.len() > moved || integer.len().saturating_add(moved) > MAX_DIGITS {
             return None;
         }
         let zeros = "0".repeat(moved - fraction.len());
@@ -50,7 +41,6 @@ fn whole(text: &str) -> Option<String> {
     let kept = integer.len().checked_sub(moved)?;
     let (kept, cut) = integer.split_at(kept);
     let exact = fraction.is_empty() && cut.bytes().all(|digit| digit == b'0');
-    // Nothing is left of 0e-1 alone, which was dealt with; Go refuses the empty rest.
     (exact && !kept.is_empty()).then(|| format!("{sign}{kept}"))
 }
 
@@ -59,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integers_in_all_their_guises() {
+    fn accepts_every_integer_notation() {
         for (text, value) in [
             ("0", 0),
             ("-0", 0),
@@ -72,8 +62,7 @@ mod tests {
             ("12 34", 12),
             ("0.0", 0),
         ] {
-            let quoted = Kind::Text(text.into());
-            assert_eq!(signed(&quoted, 64), Some(value), "{text}");
+            assert_eq!(integer(text), Some(value), "{text}");
         }
         for text in [
             "",
@@ -92,17 +81,17 @@ mod tests {
             "--1",
             "-",
         ] {
-            assert_eq!(signed(&Kind::Text(text.into()), 64), None, "{text}");
+            assert_eq!(integer::<i64>(text), None, "{text}");
         }
     }
 
     #[test]
     fn ranges() {
-        assert_eq!(signed(&Kind::Number("2147483648"), 32), None);
-        assert_eq!(signed(&Kind::Number("-2147483648"), 32), Some(-2_147_483_648));
-        assert_eq!(unsigned(&Kind::Number("18446744073709551615"), 64), Some(u64::MAX));
-        assert_eq!(unsigned(&Kind::Number("-1"), 64), None);
-        assert_eq!(unsigned(&Kind::Number("4294967296"), 32), None);
-        assert_eq!(unsigned(&Kind::Bool(true), 64), None);
+        assert_eq!(integer::<i32>("2147483648"), None);
+        assert_eq!(integer("-2147483648"), Some(i32::MIN));
+        assert_eq!(integer("18446744073709551615"), Some(u64::MAX));
+        assert_eq!(integer::<u64>("-1"), None);
+        assert_eq!(integer::<u32>("4294967296"), None);
+        assert_eq!(integer::<u64>("true"), None);
     }
 }

@@ -1,28 +1,28 @@
-//! JSON of a reply that is too large to be held: made while it is sent, member by member, from a
-//! message that is made in the same way.
+//! Streams a large unary response as JSON, field by field, while its protobuf encoding is still
+//! being produced.
 
 use bytes::{Buf, Bytes, BytesMut};
 use prost::encoding::decode_key;
 
-use super::encode::{self, Malformed, is_default, one};
+use super::encode::{self, Malformed, is_default, read_value};
 use super::schema::Schema;
 use crate::grpc::{PREFIX, Status};
 use crate::observe::metrics::Meter;
 
-/// See the module. What is not made yet is one member, and what came with it.
+/// An iterator of JSON chunks. It buffers at most one incomplete field and one input chunk.
 pub(super) struct Pieces {
     schema: &'static Schema,
     message: usize,
     wire: Option<Box<dyn Iterator<Item = Bytes> + Send>>,
     rest: BytesMut,
     prefix: usize,
-    /// The field written last. Fields come in their order, as we write messages.
-    under_way: Option<usize>,
+    /// The index of the last field written. The server encodes fields in declaration order.
+    last_field: Option<usize>,
     meter: Meter,
 }
 
 impl Pieces {
-    /// Of the message at this place of the schema, whose prefix is part of the first piece.
+    /// `message` is a schema index. `wire` starts with the gRPC frame prefix.
     pub(super) fn new(
         schema: &'static Schema,
         message: usize,
@@ -30,34 +30,36 @@ impl Pieces {
         meter: Meter,
     ) -> Self {
         let rest = BytesMut::new();
-        Self { schema, message, wire: Some(wire), rest, prefix: PREFIX, under_way: None, meter }
+        Self { schema, message, wire: Some(wire), rest, prefix: PREFIX, last_field: None, meter }
     }
 
-    /// Writes the members that are complete.
-    fn members(&mut self, json: &mut String) -> Result<(), Malformed> {
+    /// Writes the complete fields in the buffer.
+    fn write_fields(&mut self, json: &mut String) -> Result<(), Malformed> {
         loop {
             let mut wire = &self.rest[..];
             let whole = wire.len();
             let Ok((number, wire_type)) = decode_key(&mut wire) else { return Ok(()) };
-            // What cannot be read may be read when more of it is there; if not, it is found at the end.
-            let Ok(held) = one(wire_type, &mut wire) else { return Ok(()) };
+            // Wait for more input. A malformed field is detected at the end.
+            let Ok(raw) = read_value(wire_type, &mut wire) else { return Ok(()) };
             let taken = whole - wire.len();
             let fields = &self.schema.messages[self.message].fields;
             let at = fields.iter().position(|field| field.number == number).ok_or(Malformed)?;
             let field = &fields[at];
-            if self.under_way.is_some_and(|before| at < before) {
+            if self.last_field.is_some_and(|before| at < before) {
                 return Err(Malformed);
             }
-            if field.repeated || !is_default(field.kind, held) {
-                let goes_on = self.under_way == Some(at) && field.repeated;
-                json.push_str(if goes_on { "," } else { self.end_of_list() });
-                if !goes_on {
-                    json.push(if self.under_way.is_none() { '{' } else { ',' });
-                    encode::string(&field.name, json);
-                    json.push_str(if field.repeated { ":[" } else { ":" });
+            if field.repeated || !is_default(field.kind, raw) {
+                let continues_list = self.last_field == Some(at) && field.repeated;
+                json.push_str(if continues_list { "," } else { self.end_of_list() });
+                if !continues_list {
+                    json.push(if self.last_field.is_none() { '{' } else { ',' });
+                    encode::key(field, json);
+                    if field.repeated {
+                        json.push('[');
+                    }
                 }
-                encode::value(self.schema, field.kind, held, json, 0)?;
-                self.under_way = Some(at);
+                encode::value(self.schema, field.kind, raw, json, 0)?;
+                self.last_field = Some(at);
             }
             self.rest.advance(taken);
         }
@@ -65,7 +67,7 @@ impl Pieces {
 
     fn end_of_list(&self) -> &'static str {
         let fields = &self.schema.messages[self.message].fields;
-        if self.under_way.is_some_and(|at| fields[at].repeated) { "]" } else { "" }
+        if self.last_field.is_some_and(|at| fields[at].repeated) { "]" } else { "" }
     }
 
     fn last(&mut self, json: &mut String) -> Result<(), Malformed> {
@@ -74,7 +76,7 @@ impl Pieces {
             return Err(Malformed);
         }
         json.push_str(self.end_of_list());
-        json.push_str(if self.under_way.is_none() { "{}" } else { "}" });
+        json.push_str(if self.last_field.is_none() { "{}" } else { "}" });
         self.meter.sent(0);
         self.meter.ended(&Status::OK);
         Ok(())
@@ -88,7 +90,7 @@ impl Pieces {
         self.prefix -= prefix;
         piece.advance(prefix);
         self.rest.extend_from_slice(&piece);
-        self.members(json)
+        self.write_fields(json)
     }
 }
 
@@ -99,8 +101,8 @@ impl Iterator for Pieces {
         let mut json = String::new();
         while self.wire.is_some() && json.is_empty() {
             if self.more(&mut json).is_err() {
-                // The beginning was sent: all that is left is to end it where nobody can read it.
-                tracing::error!("a reply is not what its descriptor says; it was cut off");
+                // The status is already sent. Truncated JSON is the only way to signal the error.
+                tracing::error!("truncated a response that does not match its descriptor");
                 self.wire = None;
                 return None;
             }
@@ -123,14 +125,14 @@ mod tests {
     fn in_pieces(message: &impl prost::Message, size: usize) -> String {
         let framed = frame(message);
         let pieces: Vec<_> = framed.chunks(size).map(Bytes::copy_from_slice).collect();
-        let place = SCHEMA.find("etcdserverpb.RangeResponse").unwrap();
+        let index = SCHEMA.find("etcdserverpb.RangeResponse").unwrap();
         let meter = Meter::start(&Arc::new(Services::metrics(Default::default())), 0);
-        let json = Pieces::new(&SCHEMA, place, Box::new(pieces.into_iter()), meter);
+        let json = Pieces::new(&SCHEMA, index, Box::new(pieces.into_iter()), meter);
         String::from_utf8(json.flatten().collect()).unwrap()
     }
 
     #[test]
-    fn pieces_are_the_whole() {
+    fn chunked_output_equals_unchunked_output() {
         let kv = |key: &str| mvccpb::KeyValue {
             key: key.to_owned().into(),
             value: vec![7; 100].into(),
@@ -146,8 +148,8 @@ mod tests {
             pb::RangeResponse::default(),
         ] {
             let mut whole = String::new();
-            let place = SCHEMA.find("etcdserverpb.RangeResponse").unwrap();
-            encode::encode(&SCHEMA, place, &reply.encode_to_vec(), &mut whole).unwrap();
+            let index = SCHEMA.find("etcdserverpb.RangeResponse").unwrap();
+            encode::encode(&SCHEMA, index, &reply.encode_to_vec(), &mut whole).unwrap();
             for size in 1..=reply.encoded_len() + PREFIX {
                 assert_eq!(in_pieces(&reply, size), whole, "in pieces of {size}");
             }

@@ -1,4 +1,4 @@
-//! What a call came to, as HTTP: one JSON message, or a line for each message of a stream.
+//! Builds the HTTP response of a call: one JSON message, or one line per message of a stream.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -12,44 +12,45 @@ use crate::grpc::{Code, EXCEEDED, Growing, Messages, PREFIX, Payload, ReplyBody,
 use crate::observe::metrics::Meter;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
-/// The one header of gRPC's own that grpc-gateway passes on.
+/// The only gRPC response header that grpc-gateway forwards.
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
-/// The reply to a unary call, as the message at this place of the schema.
+/// Builds a unary response. `message` is the schema index of its type.
 pub(super) fn unary(message: usize, payload: Payload, mut meter: Meter) -> Response<ReplyBody> {
     let framed = match payload {
         Payload::Whole(framed) => framed,
         Payload::Pieces(pieces) => {
             let parts = stream::iter(Pieces::new(&SCHEMA, message, pieces, meter));
-            return page(StatusCode::OK, ReplyBody::growing(Box::pin(parts)), true);
+            return response(StatusCode::OK, ReplyBody::growing(Box::pin(parts)), true);
         }
     };
     match json(message, framed.get(PREFIX..).unwrap_or_default()) {
         Ok(json) => {
             meter.sent(framed.len());
             meter.ended(&Status::OK);
-            page(StatusCode::OK, ReplyBody::plain(json.into()), true)
+            response(StatusCode::OK, ReplyBody::plain(json.into()), true)
         }
         Err(status) => {
             meter.ended(&status);
-            refusal(&status)
+            error(&status)
         }
     }
 }
 
 fn json(message: usize, wire: &[u8]) -> Result<String, Status> {
-    // Base64 is a third longer than what it stands for, and names take some room.
+    // Base64 adds a third, and field names add some more.
     let mut json = String::with_capacity(wire.len() + wire.len() / 2 + 64);
     encode::encode(&SCHEMA, message, wire, &mut json).map_err(|_| {
-        Status::fixed(Code::Internal, "meridian: a reply is not what its descriptor says")
+        Status::fixed(Code::Internal, "internal error: response does not match its descriptor")
     })?;
     Ok(json)
 }
 
-/// A call that came to nothing.
-pub(super) fn refusal(status: &Status) -> Response<ReplyBody> {
-    let mut response = page(http_code(status.code), ReplyBody::plain(told(status).into()), false);
+/// Builds the response for a failed call.
+pub(super) fn error(status: &Status) -> Response<ReplyBody> {
+    let mut response =
+        response(http_code(status.code), ReplyBody::plain(status_json(status).into()), false);
     if status.code == Code::Unauthenticated
         && let Ok(message) = HeaderValue::from_str(&status.message)
     {
@@ -58,18 +59,13 @@ pub(super) fn refusal(status: &Status) -> Response<ReplyBody> {
     response
 }
 
-/// The status as grpc-gateway tells it.
-fn told(status: &Status) -> String {
-    let mut json = String::from("{");
-    if status.code != Code::Ok {
-        json.push_str(&format!("\"code\":{}", status.code as u8));
-    }
+/// Formats an error status like grpc-gateway.
+fn status_json(status: &Status) -> String {
+    let mut json = serde_json::json!({"code": status.code as u8});
     if !status.message.is_empty() {
-        json.push_str(if json.len() > 1 { ",\"message\":" } else { "\"message\":" });
-        encode::string(&status.message, &mut json);
+        json["message"] = status.message.as_ref().into();
     }
-    json.push('}');
-    json
+    json.to_string()
 }
 
 const fn http_code(code: Code) -> StatusCode {
@@ -91,21 +87,20 @@ const fn http_code(code: Code) -> StatusCode {
     }
 }
 
-/// nginx' number for a client that closed its request.
+/// nginx's status for a request that the client closed.
 const CLIENT_CLOSED: StatusCode = match StatusCode::from_u16(499) {
     Ok(code) => code,
     Err(_) => StatusCode::BAD_REQUEST,
 };
 
-/// The answer of a stream. What it is as a whole is known only with its first message: until then,
-/// nothing is said.
+/// Builds a streaming response. It waits for the first message, which determines the HTTP status.
 pub(super) async fn streamed(
     message: usize,
     messages: Messages,
-    until: Option<Instant>,
+    deadline: Option<Instant>,
     meter: Meter,
 ) -> Response<ReplyBody> {
-    let mut lines = Lines { message, messages, until, meter };
+    let mut lines = Lines { message, messages, deadline, meter };
     match lines.next().await {
         None => {
             let nothing: Growing = Box::pin(stream::empty());
@@ -120,28 +115,28 @@ pub(super) async fn streamed(
                     Err(status) => Some((error_line(&status), None)),
                 }
             });
-            page(StatusCode::OK, ReplyBody::growing(Box::pin(first.chain(rest))), true)
+            response(StatusCode::OK, ReplyBody::growing(Box::pin(first.chain(rest))), true)
         }
-        Some(Err(status)) => refusal_of_stream(&status),
+        Some(Err(status)) => stream_error(&status),
     }
 }
 
-/// A stream that ended before it began.
-pub(super) fn refusal_of_stream(status: &Status) -> Response<ReplyBody> {
+/// Builds the response for a stream that failed before its first message.
+pub(super) fn stream_error(status: &Status) -> Response<ReplyBody> {
     let line = stream::once(std::future::ready(error_line(status)));
-    page(http_code(status.code), ReplyBody::growing(Box::pin(line)), false)
+    response(http_code(status.code), ReplyBody::growing(Box::pin(line)), false)
 }
 
-/// The lines of a stream. Dropped with its response, and the call's messages with it.
+/// The JSON lines of a stream. Dropping the response drops them and cancels the call.
 struct Lines {
     message: usize,
     messages: Messages,
-    until: Option<Instant>,
+    deadline: Option<Instant>,
     meter: Meter,
 }
 
 impl Lines {
-    /// The next line; an error is the end.
+    /// Returns the next line. An error ends the stream.
     async fn next(&mut self) -> Option<Result<Bytes, Status>> {
         let line = match self.receive().await {
             None => {
@@ -158,10 +153,10 @@ impl Lines {
     }
 
     async fn receive(&mut self) -> Option<Result<Bytes, Status>> {
-        match self.until {
+        match self.deadline {
             None => self.messages.next().await,
-            Some(until) => {
-                timeout_at(until, self.messages.next()).await.unwrap_or(Some(Err(EXCEEDED)))
+            Some(deadline) => {
+                timeout_at(deadline, self.messages.next()).await.unwrap_or(Some(Err(EXCEEDED)))
             }
         }
     }
@@ -170,19 +165,19 @@ impl Lines {
         let wire = framed.get(PREFIX..).unwrap_or_default();
         let json = json(self.message, wire)?;
         self.meter.sent(framed.len());
-        Ok(encode::fit_for_html(format!("{{\"result\":{json}}}\n")).into())
+        Ok(encode::escape_html(format!("{{\"result\":{json}}}\n")).into())
     }
 }
 
 fn error_line(status: &Status) -> Bytes {
-    encode::fit_for_html(format!("{{\"error\":{}}}\n", told(status))).into()
+    encode::escape_html(format!("{{\"error\":{}}}\n", status_json(status))).into()
 }
 
-fn page(status: StatusCode, body: ReplyBody, answered: bool) -> Response<ReplyBody> {
+fn response(status: StatusCode, body: ReplyBody, is_success: bool) -> Response<ReplyBody> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
     response.headers_mut().insert(header::CONTENT_TYPE, JSON);
-    if answered {
+    if is_success {
         response.headers_mut().insert(GRPC_CONTENT_TYPE, GRPC);
     }
     response

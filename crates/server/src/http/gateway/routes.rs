@@ -1,9 +1,8 @@
-//! Which path means which method, and what its messages are called: what etcd's `google.api.http`
-//! options say. Everything is a POST with the message as its body.
+//! The gateway's routes, as in etcd's `google.api.http` options. Each is a POST with the request
+//! message as its body.
 
 use crate::rpc::Method;
 
-/// One path.
 pub(super) struct Route {
     pub(super) path: &'static str,
     pub(super) method: Method,
@@ -16,7 +15,7 @@ macro_rules! routes {
     ($($package:literal {
         $($path:literal $method:ident $request:literal $reply:literal),* $(,)?
     })*) => {
-        /// All, in etcd's order.
+        /// In etcd's order.
         pub(super) const ROUTES: &[Route] = &[$($(Route {
             path: concat!("/v3/", $path),
             method: Method::$method,

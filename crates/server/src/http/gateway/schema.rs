@@ -1,4 +1,4 @@
-//! What the messages of `proto/` are made of, read from the descriptors that the build leaves.
+//! The message and enum definitions of `proto/`, read from the descriptors that `build.rs` writes.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -11,21 +11,21 @@ use prost_types::{
     FileDescriptorSet,
 };
 
-/// All messages and enums. A place in the list stands for each.
+/// All messages and enums. They refer to each other by index.
 #[derive(Default)]
 pub(super) struct Schema {
     pub(super) messages: Vec<Message>,
     pub(super) enums: Vec<Enumeration>,
-    places: BTreeMap<String, Kind>,
+    kinds: BTreeMap<String, Kind>,
 }
 
 #[derive(Default)]
 pub(super) struct Message {
     pub(super) name: String,
-    /// In the order in which they are declared, which is that of etcd's JSON.
+    /// In declaration order, which etcd's JSON follows.
     pub(super) fields: Vec<Field>,
     pub(super) oneofs: Vec<String>,
-    pub(super) about: String,
+    pub(super) description: String,
 }
 
 pub(super) struct Field {
@@ -35,7 +35,7 @@ pub(super) struct Field {
     pub(super) number: u32,
     pub(super) kind: Kind,
     pub(super) repeated: bool,
-    /// Which of the message's oneofs it belongs to.
+    /// An index into the message's `oneofs`.
     pub(super) oneof: Option<usize>,
 }
 
@@ -56,13 +56,13 @@ pub(super) enum Kind {
     Message(usize),
 }
 
-/// The place of a message without fields and name.
+/// The index of an unnamed message without fields.
 pub(super) const EMPTY: usize = 0;
 
 /// The messages of this build.
 pub(super) static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let descriptors = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
-    let set = FileDescriptorSet::decode(&descriptors[..]).expect("what the build wrote");
+    let set = FileDescriptorSet::decode(&descriptors[..]).expect("valid descriptors");
     Schema::read(&set)
 });
 
@@ -70,29 +70,29 @@ impl Schema {
     fn read(set: &FileDescriptorSet) -> Self {
         let mut schema = Self::default();
         schema.messages.push(Message::default());
-        // First the names, since messages refer to each other.
+        // Declare all names first, because messages refer to each other.
         let mut declared = Vec::new();
         for file in &set.file {
             let package = format!(".{}", file.package());
             for (number, message) in file.message_type.iter().enumerate() {
-                let about = comment(file, number);
-                schema.declare(&package, message, about, &mut declared);
+                let description = comment(file, number);
+                schema.declare(&package, message, description, &mut declared);
             }
             for one in &file.enum_type {
                 schema.declare_enum(&package, one);
             }
         }
-        for (place, message) in declared {
+        for (index, message) in declared {
             let fields = message.field.iter().map(|field| schema.field(field)).collect();
-            schema.messages[place].fields = fields;
+            schema.messages[index].fields = fields;
         }
         schema
     }
 
-    /// Where the message of this name is, such as `etcdserverpb.PutRequest`.
+    /// Returns the index of a message such as `etcdserverpb.PutRequest`.
     pub(super) fn find(&self, name: &str) -> Option<usize> {
-        match self.places.get(&format!(".{name}")) {
-            Some(Kind::Message(place)) => Some(*place),
+        match self.kinds.get(&format!(".{name}")) {
+            Some(Kind::Message(index)) => Some(*index),
             _ => None,
         }
     }
@@ -101,29 +101,29 @@ impl Schema {
         &mut self,
         scope: &str,
         message: &'a DescriptorProto,
-        about: String,
+        description: String,
         declared: &mut Vec<(usize, &'a DescriptorProto)>,
     ) {
-        let place = self.messages.len();
+        let index = self.messages.len();
         let name = format!("{scope}.{}", message.name());
         let oneofs = message.oneof_decl.iter().map(|one| one.name().to_owned()).collect();
         let fields = Vec::new();
-        self.messages.push(Message { name: name[1..].to_owned(), fields, oneofs, about });
+        self.messages.push(Message { name: name[1..].to_owned(), fields, oneofs, description });
         for inner in &message.nested_type {
             self.declare(&name, inner, String::new(), declared);
         }
         for one in &message.enum_type {
             self.declare_enum(&name, one);
         }
-        self.places.insert(name, Kind::Message(place));
-        declared.push((place, message));
+        self.kinds.insert(name, Kind::Message(index));
+        declared.push((index, message));
     }
 
     fn declare_enum(&mut self, scope: &str, one: &EnumDescriptorProto) {
         let name = format!("{scope}.{}", one.name());
         let values = one.value.iter().map(|value| (value.name().to_owned(), value.number()));
         let enumeration = Enumeration { values: values.collect() };
-        self.places.insert(name, Kind::Enum(self.enums.len()));
+        self.kinds.insert(name, Kind::Enum(self.enums.len()));
         self.enums.push(enumeration);
     }
 
@@ -136,7 +136,7 @@ impl Schema {
             Type::Uint64 => Kind::Uint64,
             Type::String => Kind::Text,
             Type::Bytes => Kind::Bytes,
-            Type::Enum | Type::Message => self.places[field.type_name()],
+            Type::Enum | Type::Message => self.kinds[field.type_name()],
             other => panic!("no message of etcd has a field of {other:?}"),
         };
         Field {
@@ -151,7 +151,7 @@ impl Schema {
 }
 
 impl Kind {
-    /// As protobuf calls it.
+    /// The protobuf type name.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Bool => "bool",
@@ -167,12 +167,12 @@ impl Kind {
     }
 }
 
-/// What stands above the message of this number in its file.
+/// Returns the leading comment of the file's message with this index.
 fn comment(file: &FileDescriptorProto, number: usize) -> String {
     const MESSAGES: i32 = 4;
     let locations = file.source_code_info.iter().flat_map(|info| &info.location);
     let above =
-        |place: &&Location| matches!(place.path[..], [MESSAGES, at] if at as usize == number);
+        |index: &&Location| matches!(index.path[..], [MESSAGES, at] if at as usize == number);
     let text = locations.into_iter().find(above).map(Location::leading_comments);
     text.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
 }

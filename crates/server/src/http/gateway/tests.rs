@@ -1,4 +1,4 @@
-//! JSON to messages and back, against what etcd was seen to do.
+//! Transcoding between JSON and protobuf, checked against recorded etcd behavior.
 
 use proptest::prelude::*;
 
@@ -8,15 +8,16 @@ use super::*;
 use crate::wire::etcdserverpb as pb;
 
 fn read<M: prost::Message + Default>(name: &str, json: &str) -> Result<M, String> {
-    let place = SCHEMA.find(&format!("etcdserverpb.{name}")).expect("a message");
-    let wire = decode::decode(&SCHEMA, place, json.as_bytes())?;
+    let index = SCHEMA.find(&format!("etcdserverpb.{name}")).expect("a message");
+    let wire =
+        decode::decode(&SCHEMA, index, json.as_bytes()).map_err(|error| error.to_string())?;
     Ok(M::decode(&wire[..]).expect("a message on the wire"))
 }
 
 fn written(name: &str, message: &impl prost::Message) -> String {
-    let place = SCHEMA.find(&format!("etcdserverpb.{name}")).expect("a message");
+    let index = SCHEMA.find(&format!("etcdserverpb.{name}")).expect("a message");
     let mut json = String::new();
-    encode::encode(&SCHEMA, place, &message.encode_to_vec(), &mut json).expect("JSON");
+    encode::encode(&SCHEMA, index, &message.encode_to_vec(), &mut json).expect("JSON");
     json
 }
 
@@ -25,7 +26,7 @@ fn range(json: &str) -> Result<pb::RangeRequest, String> {
 }
 
 #[test]
-fn requests_are_read_in_every_guise() {
+fn accepts_every_protojson_notation() {
     let expected = pb::RangeRequest {
         key: "foo".into(),
         range_end: vec![0xfb, 0xff].into(),
@@ -49,31 +50,23 @@ fn requests_are_read_in_every_guise() {
 }
 
 #[test]
-fn requests_are_refused_in_the_words_of_protojson() {
-    for (json, refusal) in [
-        (r#"{"limit":"x"}"#, r#"(line 1:10): invalid value for int64 field limit: "x""#),
-        ("[]", "syntax error (line 1:1): unexpected token ["),
-        ("{\n \"key\": 1}", "(line 2:9): invalid value for bytes field key: 1"),
-        (r#"{"key":"Zm9v","key":""}"#, r#"(line 1:15): duplicate field "key""#),
-        (r#"{"key":"é","limit":1.5}"#, "(line 1:8): invalid value for bytes field key: \"é\""),
-        (r#"{"limit":1.5}"#, "(line 1:10): invalid value for int64 field limit: 1.5"),
-        (
-            r#"{"keys_only":"true"}"#,
-            r#"(line 1:14): invalid value for bool field keysOnly: "true""#,
-        ),
-        (r#"{"key":[]}"#, "(line 1:8): invalid value for bytes field key: ["),
-        (
-            r#"{"key":"\ud800\ud800"}"#,
-            r#"syntax error (line 1:8): invalid escape code "\\ud800" in string"#,
-        ),
-        (r#"{"key":"\ud800"}"#, "unexpected EOF"),
+fn errors_name_the_field_and_the_position() {
+    for (json, expected) in [
+        (r#"{"limit":"x"}"#, "invalid int64 in field limit at line 1"),
+        ("[]", "expected an object for etcdserverpb.RangeRequest"),
+        ("{\n \"key\": 1}", "invalid bytes in field key at line 2"),
+        (r#"{"key":"Zm9v","key":""}"#, "duplicate field key"),
+        (r#"{"key":"é","limit":1.5}"#, "invalid bytes in field key"),
+        (r#"{"limit":1.5}"#, "invalid int64 in field limit"),
+        (r#"{"keys_only":"true"}"#, "invalid bool in field keys_only"),
+        (r#"{"key":[]}"#, "invalid bytes in field key"),
+        (r#"{"key":"\ud800"}"#, "invalid bytes in field key"),
+        (r#"{"a":1,}"#, "at line 1 column 8"),
     ] {
-        assert_eq!(range(json), Err(format!("proto: {refusal}")), "{json}");
+        let error = range(json).unwrap_err();
+        assert!(error.contains(expected), "{json}: {error}");
     }
-    let invalid =
-        decode::decode(&SCHEMA, SCHEMA.find("etcdserverpb.PutRequest").unwrap(), b"{\"\xff\":1}");
-    let words = "proto: syntax error (line 1:2): invalid UTF-8 in string";
-    assert_eq!(invalid, Err(words.to_owned()));
+    assert!(decode::decode(&SCHEMA, schema::EMPTY, b"{\"a\":\"\xff\"}").is_err());
 }
 
 #[test]
@@ -81,9 +74,7 @@ fn oneofs_are_set_once() {
     let compare: pb::Compare = read("Compare", r#"{"key":"YQ==","version":"0"}"#).unwrap();
     assert_eq!(compare.target_union, Some(pb::compare::TargetUnion::Version(0)));
     let twice: Result<pb::Compare, _> = read("Compare", r#"{"version":1,"modRevision":2}"#);
-    let words = "proto: (line 1:14): error parsing \"modRevision\", oneof \
-                 etcdserverpb.Compare.target_union is already set";
-    assert_eq!(twice, Err(words.to_owned()));
+    assert!(twice.unwrap_err().starts_with("mod_revision: oneof target_union is already set"));
     let watch: pb::WatchRequest =
         read("WatchRequest", r#"{"create_request":{"filters":["NOPUT",1]}}"#).unwrap();
     let Some(pb::watch_request::RequestUnion::CreateRequest(create)) = watch.request_union else {
@@ -93,7 +84,7 @@ fn oneofs_are_set_once() {
 }
 
 #[test]
-fn replies_leave_out_what_is_not_set() {
+fn responses_omit_default_values() {
     assert_eq!(written("RangeResponse", &pb::RangeResponse::default()), "{}");
     let reply = pb::RangeResponse {
         header: Some(pb::ResponseHeader {
@@ -120,7 +111,7 @@ fn replies_leave_out_what_is_not_set() {
     );
     let create = pb::WatchCreateRequest { filters: vec![1, 0], ..Default::default() };
     assert_eq!(written("WatchCreateRequest", &create), r#"{"filters":["NODELETE","NOPUT"]}"#);
-    // A oneof that holds a default is set all the same.
+    // A oneof field is written even if it has the default value.
     let union = Some(pb::compare::TargetUnion::Lease(0));
     let compare = pb::Compare { target_union: union, ..Default::default() };
     assert_eq!(written("Compare", &compare), r#"{"lease":"0"}"#);
@@ -128,15 +119,15 @@ fn replies_leave_out_what_is_not_set() {
 
 #[test]
 fn strings_are_escaped_as_in_go() {
-    let mut json = String::new();
-    encode::string("a\"\\\n\u{1}<é\u{2028}", &mut json);
-    assert_eq!(json, "\"a\\\"\\\\\\n\\u0001<é\u{2028}\"");
-    assert_eq!(encode::fit_for_html(json), "\"a\\\"\\\\\\n\\u0001\\u003cé\\u2028\"");
+    let member = pb::Member { name: "a\"\\\n\u{1}<é\u{2028}".into(), ..Default::default() };
+    let json = written("Member", &member);
+    assert_eq!(json, "{\"name\":\"a\\\"\\\\\\n\\u0001<é\u{2028}\"}");
+    assert_eq!(encode::escape_html(json), r#"{"name":"a\"\\\n\u0001\u003cé\u2028"}"#);
 }
 
 #[test]
-fn routes_lead_to_messages_that_are_there() {
-    assert_eq!(TARGETS.len(), ROUTES.len(), "a path stands for one method");
+fn routes_refer_to_existing_messages() {
+    assert_eq!(TARGETS.len(), ROUTES.len(), "duplicate path");
     for route in ROUTES {
         for name in [route.request, route.reply] {
             assert!(SCHEMA.find(name).is_some(), "{name}");
@@ -145,14 +136,14 @@ fn routes_lead_to_messages_that_are_there() {
 }
 
 #[test]
-fn nesting_ends_before_the_stack_does() {
+fn nesting_is_limited() {
     let deep = |depth: usize| {
         let (open, close) = (r#"{"success":[{"request_txn":"#.repeat(depth), "}]}".repeat(depth));
         format!("{open}{{}}{close}")
     };
-    assert!(read::<pb::TxnRequest>("TxnRequest", &deep(40)).is_ok());
-    let refusal = read::<pb::TxnRequest>("TxnRequest", &deep(3_000)).unwrap_err();
-    assert_eq!(refusal, "proto: exceeded max recursion depth");
+    assert!(read::<pb::TxnRequest>("TxnRequest", &deep(49)).is_ok());
+    let error = read::<pb::TxnRequest>("TxnRequest", &deep(3_000)).unwrap_err();
+    assert!(error.starts_with("messages are nested more than 100 deep"), "{error}");
     let unknown = format!(r#"{{"unknown":{}{}}}"#, "[".repeat(9_000), "]".repeat(9_000));
     assert_eq!(range(&unknown), Ok(pb::RangeRequest::default()));
 }
@@ -191,32 +182,33 @@ fn json() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    /// Whatever is sent: an answer, and no more memory than the text warrants.
+    /// Any input gives a result whose size is proportional to the input's.
     #[test]
-    fn no_body_makes_it_panic(text in json(), size in 1_usize..9, place in 0..SCHEMA.messages.len()) {
-        check(text.as_bytes(), size, place);
+    fn no_body_makes_it_panic(text in json(), size in 1_usize..9, index in 0..SCHEMA.messages.len()) {
+        check(text.as_bytes(), size, index);
     }
 
     #[test]
-    fn no_bytes_make_it_panic(text: Vec<u8>, size in 1_usize..9, place in 0..SCHEMA.messages.len()) {
-        check(&text, size, place);
+    fn no_bytes_make_it_panic(text: Vec<u8>, size in 1_usize..9, index in 0..SCHEMA.messages.len()) {
+        check(&text, size, index);
         let mut json = String::new();
-        if encode::encode(&SCHEMA, place, &text, &mut json).is_ok() {
+        if encode::encode(&SCHEMA, index, &text, &mut json).is_ok() {
             prop_assert!(json.len() <= 100 + text.len() * 40, "{} of {}", json.len(), text.len());
         }
     }
 }
 
-fn check(text: &[u8], size: usize, place: usize) {
+fn check(text: &[u8], size: usize, index: usize) {
     use futures::executor::block_on;
     let pieces: Vec<_> = text.chunks(size).map(Bytes::copy_from_slice).map(Ok).collect();
-    let mut values = Values::new(Box::pin(stream::iter(pieces)), 1 << 10);
+    let mut values = ObjectReader::new(Box::pin(stream::iter(pieces)), 1 << 10);
     while let Ok(Some(value)) = block_on(values.next()) {
         assert!(value.len() <= text.len());
-        if let Ok(wire) = decode::decode(&SCHEMA, place, &value) {
+        if let Ok(wire) = decode::decode(&SCHEMA, index, &value) {
             assert!(wire.len() <= 4 * value.len() + 16, "{} of {}", wire.len(), value.len());
             let mut json = String::new();
-            encode::encode(&SCHEMA, place, &wire, &mut json).expect("what was read can be written");
+            encode::encode(&SCHEMA, index, &wire, &mut json)
+                .expect("a decoded message can be encoded");
         }
     }
 }

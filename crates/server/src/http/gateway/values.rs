@@ -1,47 +1,79 @@
-//! The JSON values of a request's body, one after the other, as they arrive. Holds no more than one
-//! value of the allowed length and what came with it.
+//! Splits a request body into JSON objects as it arrives. It only matches brackets; `decode` checks
+//! the syntax.
 
 use std::pin::Pin;
 use std::task::{Poll, ready};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 use http_body::Body;
 
-use super::scan::{Scanner, Seen, is_space};
+/// The nesting limit of etcd's JSON parser.
+const MAX_DEPTH: usize = 10_000;
 
-/// See the module.
-pub(super) struct Values {
-    body: Parts,
-    over: bool,
-    held: BytesMut,
+/// The JSON objects of one body. Buffers at most one object of the maximum length and one chunk.
+pub(super) struct ObjectReader {
+    body: Chunks,
+    at_end: bool,
+    buffer: BytesMut,
     scanner: Scanner,
     scanned: usize,
-    longest: usize,
+    max_len: usize,
 }
 
-/// Why there is no next value.
+/// Finds the end of one object. serde_json cannot resume on partial input, and parsing again after
+/// every chunk would take quadratic time.
+#[derive(Default)]
+struct Scanner {
+    depth: usize,
+    in_string: bool,
+    escaped: bool,
+}
+
+impl Scanner {
+    /// Returns true if `byte` closes the object.
+    fn push(&mut self, byte: u8) -> Result<bool, BodyError> {
+        match byte {
+            _ if self.in_string => {
+                self.in_string = self.escaped || byte != b'"';
+                self.escaped = !self.escaped && byte == b'\\';
+            }
+            b' ' | b'\t' | b'\r' | b'\n' => {}
+            _ if self.depth == 0 && byte != b'{' => {
+                return Err(BodyError::Invalid("expected an object"));
+            }
+            b'{' | b'[' if self.depth == MAX_DEPTH => {
+                return Err(BodyError::Invalid("nested too deeply"));
+            }
+            b'{' | b'[' => self.depth += 1,
+            b'}' | b']' => {
+                self.depth -= 1;
+                return Ok(self.depth == 0);
+            }
+            _ => self.in_string = byte == b'"',
+        }
+        Ok(false)
+    }
+}
+
+/// The reason why the next object cannot be read.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Unread {
-    /// It is no JSON; Go's words.
-    Wrong(String),
-    /// It is longer than allowed.
+pub(super) enum BodyError {
+    /// The input is not a JSON object.
+    Invalid(&'static str),
     TooLong,
-    /// The client went away.
-    Gone,
+    Disconnected,
 }
 
-/// The parts of a body, or word that its client went away.
-type Parts = Pin<Box<dyn Stream<Item = Result<Bytes, Unread>> + Send>>;
+type Chunks = Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>;
 
-impl Values {
-    pub(super) fn new(body: Parts, longest: usize) -> Self {
-        let (held, scanner) = (BytesMut::new(), Scanner::default());
-        Self { body, over: false, held, scanner, scanned: 0, longest }
+impl ObjectReader {
+    pub(super) fn new(body: Chunks, max_len: usize) -> Self {
+        let (buffer, scanner) = (BytesMut::new(), Scanner::default());
+        Self { body, at_end: false, buffer, scanner, scanned: 0, max_len }
     }
 
-    /// Those of a request's body.
-    pub(super) fn of_body<B>(mut body: B, longest: usize) -> Self
+    pub(super) fn from_body<B>(mut body: B, max_len: usize) -> Self
     where
         B: Body<Data = Bytes> + Send + Unpin + 'static,
     {
@@ -53,85 +85,69 @@ impl Values {
                             return Poll::Ready(Some(Ok(data)));
                         }
                     }
-                    Some(Err(_)) => return Poll::Ready(Some(Err(Unread::Gone))),
+                    Some(Err(_)) => return Poll::Ready(Some(Err(BodyError::Disconnected))),
                     None => return Poll::Ready(None),
                 }
             }
         });
-        Self::new(Box::pin(parts), longest)
+        Self::new(Box::pin(parts), max_len)
     }
 
-    /// Of a body that somebody else has read.
-    pub(super) fn unread(self) -> Self {
-        Self { over: true, ..self }
+    /// Treats the body as already consumed.
+    pub(super) fn consumed(self) -> Self {
+        Self { at_end: true, ..self }
     }
 
-    /// The next value; nothing at the end of the body. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Unread> {
+    /// Returns the next object, or `None` at the end of the body. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, BodyError> {
         loop {
             if let Some(value) = self.scan()? {
                 return Ok(Some(value));
             }
-            if self.over {
-                return self.last();
+            if self.at_end {
+                let is_complete = self.scanner.depth == 0;
+                return if is_complete {
+                    Ok(None)
+                } else {
+                    Err(BodyError::Invalid("unexpected EOF"))
+                };
             }
-            if self.held.len() > self.longest {
-                return Err(Unread::TooLong);
+            if self.buffer.len() > self.max_len {
+                return Err(BodyError::TooLong);
             }
             self.receive().await?;
         }
     }
 
-    /// Reads what is left of the body, as far as that is a bearable length: a client may not look at
-    /// the answer before it has sent everything.
+    /// Drains the body, up to the length limit. Some clients read the response only after sending
+    /// everything.
     pub(super) async fn discard(&mut self) {
-        let mut left = self.longest;
-        while !self.over && left > 0 {
-            self.held.clear();
+        let mut left = self.max_len;
+        while !self.at_end && left > 0 {
+            self.buffer.clear();
             if self.receive().await.is_err() {
                 return;
             }
-            left = left.saturating_sub(self.held.len().max(1));
+            left = left.saturating_sub(self.buffer.len().max(1));
         }
     }
 
-    async fn receive(&mut self) -> Result<(), Unread> {
+    async fn receive(&mut self) -> Result<(), BodyError> {
         match self.body.next().await {
-            Some(part) => self.held.extend_from_slice(&part?),
-            None => self.over = true,
+            Some(part) => self.buffer.extend_from_slice(&part?),
+            None => self.at_end = true,
         }
         Ok(())
     }
 
-    fn scan(&mut self) -> Result<Option<Bytes>, Unread> {
-        while let Some(byte) = self.held.get(self.scanned) {
-            let seen = self.scanner.take(*byte).map_err(Unread::Wrong)?;
-            self.scanned += usize::from(seen != Seen::EndedBefore);
-            if seen != Seen::More {
-                return Ok(Some(self.cut()));
+    fn scan(&mut self) -> Result<Option<Bytes>, BodyError> {
+        while let Some(byte) = self.buffer.get(self.scanned) {
+            self.scanned += 1;
+            if self.scanner.push(*byte)? {
+                return Ok(Some(self.buffer.split_to(std::mem::take(&mut self.scanned)).freeze()));
             }
         }
         Ok(None)
-    }
-
-    fn cut(&mut self) -> Bytes {
-        let mut value = self.held.split_to(self.scanned).freeze();
-        let spaces = value.iter().take_while(|byte| is_space(**byte)).count();
-        value.advance(spaces);
-        self.scanner = Scanner::default();
-        self.scanned = 0;
-        value
-    }
-
-    /// What is held when nothing more comes.
-    fn last(&mut self) -> Result<Option<Bytes>, Unread> {
-        if self.held.iter().all(|byte| is_space(*byte)) {
-            return Ok(None);
-        }
-        if self.scanner.ends_here() {
-            return Ok(Some(self.cut()));
-        }
-        Err(Unread::Wrong("unexpected EOF".to_owned()))
     }
 }
 
@@ -141,17 +157,17 @@ mod tests {
     use futures::executor::block_on;
     use http_body_util::Full;
 
-    fn pieces(text: &'static str, size: usize) -> Parts {
+    fn pieces(text: &'static str, size: usize) -> Chunks {
         let pieces = text.as_bytes().chunks(size);
         Box::pin(stream::iter(pieces.map(|piece| Ok(Bytes::from_static(piece)))))
     }
 
     #[test]
-    fn a_body_is_cut_into_values_wherever_it_is_torn() {
-        let text = " {\"a\":\"}\"}\n[1,2]12 3";
+    fn splits_objects_at_any_chunk_boundary() {
+        let text = r#" {"a":"\"}"} {"\\":[1,{}]}{} "#;
         for size in 1..=text.len() {
-            let mut values = Values::new(pieces(text, size), 100);
-            for expected in ["{\"a\":\"}\"}", "[1,2]", "12", "3"] {
+            let mut values = ObjectReader::new(pieces(text, size), 100);
+            for expected in [r#" {"a":"\"}"}"#, r#" {"\\":[1,{}]}"#, "{}"] {
                 let value = block_on(values.next()).unwrap().unwrap();
                 assert_eq!(value, expected, "in pieces of {size}");
             }
@@ -160,10 +176,11 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_told_apart() {
-        let read = |text| block_on(Values::of_body(Full::new(Bytes::from_static(text)), 8).next());
-        assert_eq!(read(b"{\"a\""), Err(Unread::Wrong("unexpected EOF".to_owned())));
-        assert_eq!(read(b"\"123456789"), Err(Unread::TooLong));
+    fn distinguishes_truncated_oversized_and_empty_bodies() {
+        let read =
+            |text| block_on(ObjectReader::from_body(Full::new(Bytes::from_static(text)), 8).next());
+        assert_eq!(read(b"{\"a\""), Err(BodyError::Invalid("unexpected EOF")));
+        assert_eq!(read(b"{\"123456789"), Err(BodyError::TooLong));
         assert_eq!(read(b" \n "), Ok(None));
     }
 }

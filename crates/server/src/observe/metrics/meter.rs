@@ -1,4 +1,4 @@
-//! Follows one call: counts it when it begins and ends, and its messages between.
+//! Per-call accounting: start, messages, status and duration.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,26 +8,27 @@ use super::{Counters, Metrics};
 use crate::grpc::{Code, Status};
 use crate::observe::spans::CallSpan;
 
-/// Follows one call. Dropped without [`Meter::ended`], the call counts as cancelled.
+/// Records the metrics and span of one call. If dropped without [`Meter::ended`], the call counts
+/// as canceled.
 #[derive(Debug)]
 pub struct Meter {
     metrics: Arc<Metrics>,
     method: usize,
-    /// When the call began; none in a meter that only counts messages.
+    /// `None` in a handle that only counts messages.
     began: Option<Instant>,
     code: Code,
     span: Option<Arc<CallSpan>>,
-    /// What a call that is followed was refused with.
-    refused: Option<Status>,
+    /// The error status, kept only for a traced call.
+    error: Option<Status>,
 }
 
 impl Meter {
-    /// A call of the method at this place begins.
+    /// Records the start of a call to the method with this index.
     #[must_use]
     pub fn start(metrics: &Arc<Metrics>, method: usize) -> Self {
         metrics.methods[method].started.fetch_add(1, Relaxed);
         let metrics = Arc::clone(metrics);
-        let mut meter = Self::over(metrics, method);
+        let mut meter = Self::new(metrics, method);
         meter.began = Some(Instant::now());
         meter
     }
@@ -36,25 +37,25 @@ impl Meter {
     #[must_use]
     pub fn counter(&self) -> Self {
         let metrics = Arc::clone(&self.metrics);
-        Self::over(metrics, self.method)
+        Self::new(metrics, self.method)
     }
 
-    fn over(metrics: Arc<Metrics>, method: usize) -> Self {
-        Self { metrics, method, began: None, code: Code::Canceled, span: None, refused: None }
+    fn new(metrics: Arc<Metrics>, method: usize) -> Self {
+        Self { metrics, method, began: None, code: Code::Canceled, span: None, error: None }
     }
 
-    /// Follows the call for a trace.
+    /// Attaches the call's span.
     pub fn follow(&mut self, span: Option<Arc<CallSpan>>) {
         self.span = span;
     }
 
-    /// The call, if it is followed.
+    /// The call's span, if it is sampled.
     #[must_use]
     pub fn span(&self) -> Option<Arc<CallSpan>> {
         self.span.clone()
     }
 
-    /// A message of the client arrived.
+    /// Counts a received message.
     pub fn received(&self, bytes: usize) {
         self.counters().received.fetch_add(1, Relaxed);
         self.metrics.received_bytes.fetch_add(bytes as u64, Relaxed);
@@ -63,22 +64,22 @@ impl Meter {
         }
     }
 
-    /// A message left.
+    /// Counts a sent message.
     pub fn sent(&self, bytes: usize) {
         self.counters().sent.fetch_add(1, Relaxed);
         self.sent_bytes(bytes);
     }
 
-    /// A part of a message left.
+    /// Counts the bytes of a partial message.
     pub fn sent_bytes(&self, bytes: usize) {
         self.metrics.sent_bytes.fetch_add(bytes as u64, Relaxed);
     }
 
-    /// The call came to this.
+    /// Sets the call's final status, which is recorded on drop.
     pub fn ended(&mut self, status: &Status) {
         self.code = status.code;
         if self.span.is_some() && status.code != Code::Ok {
-            self.refused = Some(status.clone());
+            self.error = Some(status.clone());
         }
     }
 
@@ -91,7 +92,7 @@ impl Drop for Meter {
     fn drop(&mut self) {
         let Some(began) = self.began else { return };
         if let Some(span) = &self.span {
-            span.finish(self.code, self.refused.as_ref());
+            span.finish(self.code, self.error.as_ref());
         }
         let counters = self.counters();
         counters.handled[self.code as usize].fetch_add(1, Relaxed);

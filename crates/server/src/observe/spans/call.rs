@@ -1,4 +1,4 @@
-//! One call that is followed: its stages, each beginning where the one before it ended.
+//! The span of one sampled call, divided into consecutive stages.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -11,19 +11,19 @@ use rand::Rng;
 
 use super::Spans;
 use crate::grpc::{Code, Status};
-use crate::observe::metrics::MethodName;
+use crate::observe::method::MethodName;
 
-/// More stages than a call has; of a call that reads again and again, the first are kept.
-const MOST_STAGES: usize = 16;
+/// Limit on stages per call. A call that reads repeatedly keeps only its first stages.
+const MAX_STAGES: usize = 16;
 
-/// Where a call belongs.
+/// The trace id and parent span of a call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
     pub(super) trace: [u8; 16],
     pub(super) parent: Option<[u8; 8]>,
 }
 
-/// One call on its way.
+/// A sampled call in progress, shared by its handler and its meter.
 #[derive(Debug)]
 pub struct CallSpan {
     spans: Arc<Spans>,
@@ -31,17 +31,17 @@ pub struct CallSpan {
     origin: Origin,
     began: SystemTime,
     clock: Instant,
-    course: Mutex<Stages>,
+    stages: Mutex<Stages>,
 }
 
 #[derive(Debug)]
 struct Stages {
     done: Vec<Stage>,
-    /// The end of the last, since the call began.
+    /// The end of the last stage, relative to the start of the call.
     last: Duration,
 }
 
-/// A stage: its times are counted from the beginning of the call.
+/// A finished stage. Times are relative to the start of the call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stage {
     pub(super) name: &'static str,
@@ -49,18 +49,18 @@ pub(super) struct Stage {
     pub(super) to: Duration,
 }
 
-/// A call that is over.
+/// A finished call, queued for export.
 #[derive(Debug)]
 pub(super) struct Finished {
     pub(super) name: MethodName,
     pub(super) origin: Origin,
     pub(super) span: [u8; 8],
-    /// Since 1970.
+    /// Unix time.
     pub(super) began: Duration,
     pub(super) took: Duration,
     pub(super) stages: Vec<Stage>,
     pub(super) code: Code,
-    /// What went wrong.
+    /// The error message, if any.
     pub(super) message: String,
 }
 
@@ -72,40 +72,40 @@ impl Finished {
 
 impl CallSpan {
     pub(super) fn begin(spans: Arc<Spans>, name: MethodName, origin: Origin) -> Self {
-        let course = Mutex::new(Stages { done: Vec::with_capacity(8), last: Duration::ZERO });
+        let stages = Mutex::new(Stages { done: Vec::with_capacity(8), last: Duration::ZERO });
         let (began, clock) = (SystemTime::now(), Instant::now());
-        Self { spans, name, origin, began, clock, course }
+        Self { spans, name, origin, began, clock, stages }
     }
 
-    /// A stage ends now.
+    /// Ends the stage `name` now.
     pub fn step(&self, name: &'static str) {
         let now = self.clock.elapsed();
-        self.course.lock().step(name, now);
+        self.stages.lock().step(name, now);
     }
 
-    /// One stage ended when this began, and the other now.
+    /// Ends the stage `before` at `began`, and the stage `name` now.
     pub fn steps_around(&self, before: &'static str, began: Instant, name: &'static str) {
         let (then, now) = (began.saturating_duration_since(self.clock), self.clock.elapsed());
-        let mut course = self.course.lock();
-        course.step(before, then);
-        course.step(name, now);
+        let mut stages = self.stages.lock();
+        stages.step(before, then);
+        stages.step(name, now);
     }
 
-    /// The stages of a command that was proposed when the last stage ended.
+    /// Adds the commit stages of a command that was proposed when the last stage ended.
     pub fn ordered(&self, times: &CommitTimes) {
-        let mut course = self.course.lock();
-        let queued = course.last;
+        let mut stages = self.stages.lock();
+        let queued = stages.last;
         let since = |time: Duration| queued + time.saturating_sub(times.queued);
-        course.step("order", since(times.offered));
-        course.step("append", since(times.durable));
-        course.step("apply", since(times.applied));
+        stages.step("order", since(times.offered));
+        stages.step("append", since(times.durable));
+        stages.step("apply", since(times.applied));
     }
 
-    /// The call is over.
+    /// Ends the call and queues its spans.
     pub fn finish(&self, code: Code, status: Option<&Status>) {
         self.step("reply");
         let took = self.clock.elapsed();
-        let stages = std::mem::take(&mut self.course.lock().done);
+        let stages = std::mem::take(&mut self.stages.lock().done);
         self.spans.finish(Finished {
             name: self.name,
             origin: self.origin,
@@ -123,7 +123,7 @@ impl Stages {
     fn step(&mut self, name: &'static str, to: Duration) {
         let (from, to) = (self.last, to.max(self.last));
         self.last = to;
-        if self.done.len() < MOST_STAGES {
+        if self.done.len() < MAX_STAGES {
             self.done.push(Stage { name, from, to });
         }
     }
@@ -133,13 +133,13 @@ tokio::task_local! {
     static CALL: Arc<CallSpan>;
 }
 
-/// The call that is being answered, if it is followed.
+/// Returns the span of the current task's call, if it is sampled.
 #[must_use]
 pub fn current() -> Option<Arc<CallSpan>> {
     CALL.try_with(Arc::clone).ok()
 }
 
-/// Answers a call, so that [`current`] knows it.
+/// Runs `work` with `span` as the [`current`] span.
 pub async fn within<F: Future>(span: Option<Arc<CallSpan>>, work: F) -> F::Output {
     let mut work = pin!(work);
     poll_fn(|cx| match &span {

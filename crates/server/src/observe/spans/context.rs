@@ -1,8 +1,8 @@
-//! `traceparent`: the trace that a call belongs to, as W3C's Trace Context writes it.
+//! Parses the W3C Trace Context header `traceparent`.
 
 use http::HeaderMap;
 
-/// A trace, the span in it that the call was made from, and whether it is followed.
+/// The client's trace id, span id and sampling decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TraceParent {
     pub(super) trace: [u8; 16],
@@ -11,7 +11,7 @@ pub(super) struct TraceParent {
 }
 
 impl TraceParent {
-    /// The trace of these headers. One that cannot be read is none.
+    /// Returns `None` if the header is missing or malformed.
     pub(super) fn of(headers: &HeaderMap) -> Option<Self> {
         Self::parse(headers.get("traceparent")?.to_str().ok()?)
     }
@@ -21,7 +21,7 @@ impl TraceParent {
         let [version] = bytes(parts.next()?)?;
         let (trace, span) = (bytes(parts.next()?)?, bytes(parts.next()?)?);
         let [flags] = bytes(parts.next()?)?;
-        // A later version may say more after the flags; this one may not, and 255 is none.
+        // Only later versions may have more fields. Version 255 is invalid.
         let too_much = version == 0 && parts.next().is_some();
         if version == u8::MAX || too_much || trace == [0; 16] || span == [0; 8] {
             return None;
@@ -30,7 +30,7 @@ impl TraceParent {
     }
 }
 
-/// Exactly so many bytes in lower-case hexadecimal digits.
+/// Decodes exactly `N` bytes of lower-case hex.
 fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |byte: u8| match byte {
         b'0'..=b'9' => Some(byte - b'0'),
@@ -56,7 +56,7 @@ mod tests {
     const SPAN: &str = "b7ad6b7169203331";
 
     #[test]
-    fn a_parent_is_read() {
+    fn parses_a_traceparent() {
         let parent = TraceParent::parse(&format!("00-{TRACE}-{SPAN}-01")).unwrap();
         assert_eq!((parent.trace[..2].to_vec(), parent.span[7]), (vec![0x0a, 0xf7], 0x31));
         assert!(parent.sampled);
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_parent_is_none() {
+    fn rejects_malformed_headers() {
         let zeros = "0".repeat(32);
         for text in [
             String::new(),

@@ -1,5 +1,5 @@
-//! The way to the collector: OTLP over gRPC without TLS, as etcd speaks it. One batch at a time; one
-//! that the collector does not take is dropped and counted, for the next are coming.
+//! Exports spans as etcd does: OTLP over plaintext gRPC, one batch at a time. A failed batch is
+//! dropped and counted, not retried.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,96 +23,96 @@ use crate::grpc::{PREFIX, frame};
 use crate::wire::otlp::{ExportTraceServiceResponse, Resource};
 
 /// Calls in one batch.
-const MOST_CALLS: usize = 128;
-/// How long the collector may take to be reached, and to answer.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The largest answer that is read.
-const MOST_ANSWER: usize = 64 << 10;
+const MAX_BATCH_CALLS: usize = 128;
+/// Limit on one export, including the connection.
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Limit on the size of the collector's response.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 const METHOD: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 type Connection = SendRequest<Full<Bytes>>;
 
-/// Tells the collector. Dropped, it says no more.
+/// The task that sends finished spans to the collector.
 #[derive(Debug)]
 pub struct Exporter {
     address: String,
     resource: Resource,
-    waiting: mpsc::Receiver<Finished>,
+    queue: mpsc::Receiver<Finished>,
     counts: Arc<Counts>,
-    every: Duration,
+    batch_delay: Duration,
     connection: Option<Connection>,
-    /// Whether the last batch was taken: a change is told in the log.
-    well: bool,
+    /// The last export succeeded. Only changes are logged.
+    healthy: bool,
 }
 
 impl Exporter {
     pub(super) fn new(
         settings: &Tracing,
-        waiting: mpsc::Receiver<Finished>,
+        queue: mpsc::Receiver<Finished>,
         counts: Arc<Counts>,
-        every: Duration,
+        batch_delay: Duration,
     ) -> Self {
         Self {
             address: settings.address.clone(),
             resource: message::resource(settings),
-            waiting,
+            queue,
             counts,
-            every,
+            batch_delay,
             connection: None,
-            well: true,
+            healthy: true,
         }
     }
 
-    /// Tells of every call that is finished, until nobody can finish one any more.
+    /// Exports spans until the tracer is dropped and the queue is empty.
     pub async fn run(mut self) {
-        let mut batch = Vec::with_capacity(MOST_CALLS);
-        while let Some(first) = self.waiting.recv().await {
+        let mut batch = Vec::with_capacity(MAX_BATCH_CALLS);
+        while let Some(first) = self.queue.recv().await {
             batch.push(first);
             self.fill(&mut batch).await;
-            self.tell(&mut batch).await;
+            self.export(&mut batch).await;
         }
     }
 
-    /// Waits for more, but not for long.
+    /// Adds calls until the batch is full or the batch delay has passed.
     async fn fill(&mut self, batch: &mut Vec<Finished>) {
-        let until = Instant::now() + self.every;
-        while batch.len() < MOST_CALLS {
-            let Ok(Some(next)) = timeout_at(until, self.waiting.recv()).await else { return };
+        let until = Instant::now() + self.batch_delay;
+        while batch.len() < MAX_BATCH_CALLS {
+            let Ok(Some(next)) = timeout_at(until, self.queue.recv()).await else { return };
             batch.push(next);
         }
     }
 
-    async fn tell(&mut self, batch: &mut Vec<Finished>) {
+    async fn export(&mut self, batch: &mut Vec<Finished>) {
         let spans: u64 = batch.iter().map(Finished::spans).sum();
         let request = frame(&message::request(self.resource.clone(), batch));
         batch.clear();
-        let told = timeout(PATIENCE, self.send(request)).await;
-        let told = told.unwrap_or_else(|_| Err("it does not answer".to_owned()));
-        let refused = told.as_ref().map_or(spans, |refused| (*refused).min(spans));
-        self.counts.dropped.fetch_add(refused, Relaxed);
-        self.counts.exported.fetch_add(spans - refused, Relaxed);
+        let result = timeout(EXPORT_TIMEOUT, self.send(request)).await;
+        let result = result.unwrap_or_else(|_| Err("the collector timed out".to_owned()));
+        let rejected = result.as_ref().map_or(spans, |rejected| (*rejected).min(spans));
+        self.counts.dropped.fetch_add(rejected, Relaxed);
+        self.counts.exported.fetch_add(spans - rejected, Relaxed);
         let address = self.address.as_str();
-        match (told, self.well) {
-            (Err(error), was_well) => {
+        match (result, self.healthy) {
+            (Err(error), was_healthy) => {
                 self.connection = None;
-                if was_well {
+                if was_healthy {
                     tracing::warn!(
                         address,
                         error,
                         "spans are dropped; see --distributed-tracing-address"
                     );
                 }
-                self.well = false;
+                self.healthy = false;
             }
             (Ok(_), false) => {
-                tracing::info!(address, "the collector takes spans again");
-                self.well = true;
+                tracing::info!(address, "span export recovered");
+                self.healthy = true;
             }
             (Ok(_), true) => {}
         }
     }
 
-    /// Sends one request; how many of its spans were refused.
+    /// Sends one request and returns the number of rejected spans.
     async fn send(&mut self, request: Bytes) -> Result<u64, String> {
         let mut connection = match self.connection.take().filter(|open| !open.is_closed()) {
             Some(open) => open,
@@ -124,10 +124,10 @@ impl Exporter {
             .body(Full::new(request))
             .map_err(|error| error.to_string())?;
         connection.ready().await.map_err(|error| error.to_string())?;
-        let answer = connection.send_request(request).await.map_err(|error| error.to_string())?;
-        let refused = answered(answer).await?;
+        let response = connection.send_request(request).await.map_err(|error| error.to_string())?;
+        let rejected = rejected_spans(response).await?;
         self.connection = Some(connection);
-        Ok(refused)
+        Ok(rejected)
     }
 }
 
@@ -137,31 +137,31 @@ async fn connect(address: &str) -> Result<Connection, String> {
     let (sender, connection) = http2::handshake::<_, _, Full<Bytes>>(TokioExecutor::new(), io)
         .await
         .map_err(|error| error.to_string())?;
-    // What it broke off with is met by the next request as well.
+    // The next request reports any connection error.
     tokio::spawn(async move { drop(connection.await) });
     Ok(sender)
 }
 
-/// How many spans an answer refuses.
-async fn answered<B>(answer: http::Response<B>) -> Result<u64, String>
+async fn rejected_spans<B>(response: http::Response<B>) -> Result<u64, String>
 where
     B: http_body::Body<Data = Bytes, Error = hyper::Error>,
 {
-    if !answer.status().is_success() {
-        return Err(format!("it answers {}", answer.status()));
+    if !response.status().is_success() {
+        return Err(format!("HTTP status {}", response.status()));
     }
-    let (head, body) = answer.into_parts();
-    let body = http_body_util::Limited::new(body, MOST_ANSWER).collect().await;
+    let (head, body) = response.into_parts();
+    let body = http_body_util::Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
     let body = body.map_err(|error| error.to_string())?;
     let status = body.trailers().and_then(|trailers| trailers.get("grpc-status"));
     match status.or_else(|| head.headers.get("grpc-status")) {
         Some(status) if status == "0" => {}
-        Some(status) => return Err(format!("it answers with gRPC code {status:?}")),
-        None => return Err("it does not answer as gRPC".to_owned()),
+        Some(status) => return Err(format!("gRPC status {status:?}")),
+        None => return Err("the response has no gRPC status".to_owned()),
     }
     let message = body.to_bytes();
     let message = message.slice(PREFIX.min(message.len())..);
-    let answer = ExportTraceServiceResponse::decode(message).map_err(|error| error.to_string())?;
-    let refused = answer.partial_success.map_or(0, |partial| partial.rejected_spans);
-    Ok(u64::try_from(refused).unwrap_or_default())
+    let response =
+        ExportTraceServiceResponse::decode(message).map_err(|error| error.to_string())?;
+    let rejected = response.partial_success.map_or(0, |partial| partial.rejected_spans);
+    Ok(u64::try_from(rejected).unwrap_or_default())
 }

@@ -1,4 +1,4 @@
-//! Finished calls as OpenTelemetry's messages.
+//! Converts finished calls to OTLP messages.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const INTERNAL: i32 = 1;
 const SERVER: i32 = 2;
 const FAILED: i32 = 2;
 
-/// Who speaks.
+/// The resource attributes that identify this member.
 pub(super) fn resource(settings: &Tracing) -> Resource {
     let mut attributes = vec![text("service.name", &settings.service_name)];
     if let Some(id) = &settings.instance_id {
@@ -23,7 +23,6 @@ pub(super) fn resource(settings: &Tracing) -> Resource {
     Resource { attributes }
 }
 
-/// Everything that is to be told of these calls.
 pub(super) fn request(resource: Resource, calls: &[Finished]) -> ExportTraceServiceRequest {
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let scope = InstrumentationScope { name: "meridian".to_owned(), version };
@@ -54,7 +53,7 @@ fn spans(call: &Finished) -> impl Iterator<Item = Span> {
 }
 
 fn of_stage(call: &Finished, at: usize, stage: &Stage) -> Span {
-    // A call's number is drawn; those of its stages follow it.
+    // The call's span id is random; its stages take the following ids.
     let number = u64::from_be_bytes(call.span).wrapping_add(at as u64 + 1).max(1);
     Span {
         span_id: number.to_be_bytes().to_vec().into(),
@@ -78,9 +77,9 @@ fn between(call: &Finished, from: Duration, to: Duration) -> Span {
     }
 }
 
-/// Of what is the server's fault, as OpenTelemetry's conventions have it for servers.
+/// By OpenTelemetry's conventions, a server span is an error only for these codes.
 fn status(call: &Finished) -> Option<Status> {
-    let ours = matches!(
+    let is_server_error = matches!(
         call.code,
         Code::Unknown
             | Code::DeadlineExceeded
@@ -89,7 +88,7 @@ fn status(call: &Finished) -> Option<Status> {
             | Code::Unavailable
             | Code::DataLoss
     );
-    ours.then(|| Status { message: call.message.clone(), code: FAILED })
+    is_server_error.then(|| Status { message: call.message.clone(), code: FAILED })
 }
 
 fn text(key: &str, value: &str) -> KeyValue {

@@ -1,6 +1,9 @@
-//! Traces of calls (`--enable-distributed-tracing`): what a call spent its time on, told to an
-//! OpenTelemetry collector. A call is followed if its client's trace is, or if it is drawn. What is
-//! finished waits in a bounded queue; where that is full it is dropped and counted: no call waits.
+//! Distributed tracing (`--enable-distributed-tracing`). A call is sampled if its parent is, or at
+//! the configured rate if it has none. Finished spans enter a bounded queue, and are dropped and
+//! counted if it is full, so calls never wait.
+//!
+//! The OpenTelemetry SDK is not used: its batch processor and OTLP exporter do not return the
+//! dropped and rejected counts that `meridian_spans_*_total` report.
 
 mod call;
 mod context;
@@ -20,54 +23,58 @@ use call::{Finished, Origin};
 use context::TraceParent;
 pub use export::Exporter;
 
-use super::metrics::MethodName;
+use super::method::MethodName;
 use crate::config::Tracing;
 
-/// Calls that may wait for the collector; each has up to seven spans.
-const MOST_WAITING: usize = 1024;
+/// Capacity of the export queue, in calls. A write has seven spans.
+const QUEUE_CAPACITY: usize = 1024;
 
-/// Follows calls. See the module.
+/// The tracer: samples calls and queues their spans for the [`Exporter`].
 #[derive(Debug)]
 pub struct Spans {
-    /// A trace that begins here is followed if its number is below this.
+    /// A new trace is sampled if its id is below this.
     threshold: u64,
     finished: mpsc::Sender<Finished>,
     counts: Arc<Counts>,
 }
 
-/// What became of spans.
+/// Export statistics.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// The collector took them.
+    /// Spans accepted by the collector.
     pub exported: AtomicU64,
-    /// It did not, or there was no room for them to wait.
+    /// Spans that failed to export or did not fit the queue.
     pub dropped: AtomicU64,
 }
 
 impl Spans {
-    /// Follows calls, and what tells the collector of them.
+    /// Creates the tracer and its exporter, which the caller must run.
     #[must_use]
     pub fn new(settings: &Tracing) -> (Arc<Self>, Exporter) {
-        Self::with(settings, MOST_WAITING, Duration::from_secs(1))
+        Self::with(settings, QUEUE_CAPACITY, Duration::from_secs(1))
     }
 
-    /// As [`Spans::new`], with so much room, and so much time for a batch to fill.
+    /// Like [`Spans::new`], with an explicit queue capacity and batch delay.
     #[must_use]
-    pub fn with(settings: &Tracing, room: usize, every: Duration) -> (Arc<Self>, Exporter) {
-        let (finished, waiting) = mpsc::channel(room);
+    pub fn with(
+        settings: &Tracing,
+        capacity: usize,
+        batch_delay: Duration,
+    ) -> (Arc<Self>, Exporter) {
+        let (finished, queue) = mpsc::channel(capacity);
         let counts = Arc::new(Counts::default());
         let threshold = threshold(settings.sampled_per_million);
         let spans = Self { threshold, finished, counts: Arc::clone(&counts) };
-        (Arc::new(spans), Exporter::new(settings, waiting, counts, every))
+        (Arc::new(spans), Exporter::new(settings, queue, counts, batch_delay))
     }
 
-    /// What became of spans so far.
+    /// The export statistics.
     #[must_use]
     pub fn counts(&self) -> &Counts {
         &self.counts
     }
 
-    /// Begins to follow a call with these headers, if it is one of those that are.
+    /// Starts a span if the call is sampled.
     #[must_use]
     pub fn begin(self: &Arc<Self>, name: MethodName, headers: &HeaderMap) -> Option<Arc<CallSpan>> {
         let parent = TraceParent::of(headers);
@@ -94,7 +101,8 @@ impl Spans {
     }
 }
 
-/// As OpenTelemetry's samplers draw: of the last eight bytes of a trace's number, all but one bit.
+/// Like OpenTelemetry's ratio sampler, the threshold applies to the upper 63 bits of the trace id's
+/// last eight bytes.
 fn threshold(per_million: u32) -> u64 {
     let whole = u128::from(per_million.min(1_000_000)) << 63;
     u64::try_from(whole / 1_000_000).unwrap_or(u64::MAX)
@@ -105,9 +113,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_of_traces_is_drawn() {
+    fn threshold_is_proportional_to_the_rate() {
         assert_eq!(threshold(0), 0);
         assert_eq!(threshold(500_000), 1 << 62);
-        assert_eq!(threshold(1_000_000), 1 << 63, "which no number of 63 bits reaches");
+        assert_eq!(threshold(1_000_000), 1 << 63, "above every 63-bit value");
     }
 }
