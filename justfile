@@ -45,6 +45,14 @@ installation:
     cargo build --release
     STATIC=1 deploy/check.sh target/release/meridian
 
+# The source package of HEAD, in target/package
+package:
+    deploy/package.sh
+
+# Installs from a git URL and from the source package, and does a put with both: `just install-check --debug`
+install-check *arguments:
+    deploy/check-install.sh {{arguments}}
+
 # The whole server under simulation: `just sim 10000`, `just sim --only 7 --trace`; see docs/testing.md
 sim *arguments='100':
     cargo run --quiet --profile sim --package sim -- {{arguments}}

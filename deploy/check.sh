@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Runs what deploy/ and docs/kubernetes.md hold, as far as one machine without a kubelet can: the very command lines
-# of the manifests, until their own probes succeed; a real kube-apiserver on top, which judges every manifest;
-# the guide, step by step; the unit under systemd-analyze. Says what it did not run, and why.
+# Tests deploy/ and docs/kubernetes.md on one machine without a kubelet. It runs each manifest's
+# command line until its probes succeed, validates the manifests with a real kube-apiserver, follows
+# the guide, and checks the unit with systemd-analyze. Skipped steps are listed with the reason.
 #
 #   deploy/check.sh [MERIDIAN]     default: target/release/meridian
 #   STATIC=1     builds the image's static binary too, and runs it in an empty root (minutes)
 #   PLAINTEXT=1  takes the TLS flags out of every command line, for a binary without TLS
 #
-# Needs Go, jq, curl and openssl; what else is needed is built into conformance/bin (git-ignored).
+# Needs Go, jq, curl and openssl. Other tools are built into conformance/bin (git-ignored).
 set -uo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 root="$(dirname "$here")"
@@ -24,7 +24,7 @@ trap close EXIT
 trap 'exit 130' INT TERM
 
 say() { printf '    %s\n' "$*"; }
-step() { # step NAME COMMAND...: in a shell of its own that stops at the first failure
+step() { # step NAME COMMAND...: in a subshell that stops at the first failure
   local name=$1 from=$SECONDS; shift
   printf '\n--- %s\n' "$name"
   ( set -e; "$@" ) &
@@ -32,7 +32,7 @@ step() { # step NAME COMMAND...: in a shell of its own that stops at the first f
   if wait $!; then passed=$((passed + 1)); printf -- '--- %s: ok, %d s\n' "$name" $((SECONDS - from))
   else
     failed=$((failed + 1)); printf -- '--- %s: FAILED, %d s\n' "$name" $((SECONDS - from))
-    # What it left running would hold the ports of the next one.
+    # Leftover processes would hold the ports of the next step.
     for file in "$work"/{kubeadm,chart,unit,image}.pid; do [ -f "$file" ] && kill -9 "$(cat "$file")" 2>/dev/null; done
   fi
 }
@@ -58,13 +58,13 @@ tools() {
 # YAML from standard input to one JSON document a line.
 json() { kubectl annotate --local --overwrite -f - -o json checked=yes | jq -c 'del(.metadata.annotations.checked)'; }
 
-# --- this machine in the place of a node -------------------------------------------------------------------------------
+# --- this machine as a node ------------ -------------------------------------------------------------------------------
 
 client=$(free_port) peer=$(free_port) pages=$(free_port) api=$(free_port)
 node=127.0.0.2
 
-# Every path and port of a manifest, as they are on this machine; $1 names the data directory.
-here_from() {
+# Rewrites a manifest's paths and ports to local ones. $1 names the data directory.
+localize() {
   local https=() data="$work/data-$1"
   if [ -n "${PLAINTEXT:-}" ]; then https=(-e '/^--\(peer-\)\?\(cert-file\|key-file\|trusted-ca-file\|client-cert-auth\)/d' -e 's#https:#http:#g'); fi
   sed -e "s#/etc/kubernetes/pki#$work/pki#g" -e "s#/etc/meridian/\(pki\|tls\)#$work/tls#g" \
@@ -84,9 +84,9 @@ ctl() {
 run_pod() {
   local name=$1 pod=$2 command=() kind
   mkdir -p "$work/data-$name"
-  mapfile -t command < <(jq -r '.spec.containers[0].command[]' <<<"$pod" | here_from "$name")
+  mapfile -t command < <(jq -r '.spec.containers[0].command[]' <<<"$pod" | localize "$name")
   say "${command[*]}" | sed "s#$work#…#g"
-  # The container has no environment of ours.
+  # A container does not inherit the environment.
   env -i PATH="$PATH" "${command[@]}" >"$work/$name.log" 2>&1 &
   echo $! >"$work/$name.pid"
   for kind in startup readiness liveness; do await_probe "$name" "$kind" "$pod"; done
@@ -100,7 +100,7 @@ await_probe() { # NAME KIND POD
   url=$(jq -r --arg kind "$2Probe" '.spec.containers[0] as $c | $c[$kind] as $p
     | ($c.ports[] | select(.name == $p.httpGet.port).containerPort) as $port
     | "\($p.httpGet.scheme // "HTTP" | ascii_downcase)://\($p.httpGet.host // "127.0.0.1"):\($port)\($p.httpGet.path)"' \
-    <<<"$3" | here_from "$1")
+    <<<"$3" | localize "$1")
   wait=$(jq -r --arg kind "$2Probe" '.spec.containers[0][$kind].timeoutSeconds // 1' <<<"$3")
   for attempts in $(seq 100); do
     if ! kill -0 "$(cat "$work/$1.pid")" 2>/dev/null; then say "it ended:"; tail -5 "$work/$1.log"; return 1; fi
@@ -111,7 +111,7 @@ await_probe() { # NAME KIND POD
   say "$2 probe: 200 from $url"
 }
 
-stop_pod() { # in good order, and without another word than the last one
+stop_pod() { # graceful shutdown
   local pid; pid=$(cat "$work/$1.pid")
   kill -TERM "$pid"
   for _ in $(seq 100); do kill -0 "$pid" 2>/dev/null || return 0; sleep 0.1; done
@@ -153,8 +153,8 @@ END
   say "certificates, an admin's kubeconfig and kubeadm's own etcd manifest are there"
 }
 
-# What kubeadm means and what we ship, without what is different on purpose.
-essence() {
+# Normalizes a manifest by removing the intended differences from kubeadm's.
+normalize() {
   jq -S '.metadata |= {name, namespace, labels, annotations} | .spec.containers[0] |= (
       del(.image, .securityContext, .command[0]) | .command |= (map(select(startswith("--data-dir") | not)) | sort)
       | .volumeMounts |= map(del(.readOnly) | select(.name != "etcd-data")))
@@ -163,10 +163,10 @@ essence() {
 }
 
 same_as_kubeadm() {
-  json <"$here/static-pod/etcd.yaml" | essence | here_from x | sed "s#$node#192.0.2.10#g" >"$work/ours"
-  essence <"$work/kubeadm-etcd.json" | here_from x >"$work/theirs"
+  json <"$here/static-pod/etcd.yaml" | normalize | localize x | sed "s#$node#192.0.2.10#g" >"$work/ours"
+  normalize <"$work/kubeadm-etcd.json" | localize x >"$work/theirs"
   diff "$work/theirs" "$work/ours"
-  say "flags, probes, ports, volumes and metadata are kubeadm $(kubeadm version -o short)'s, but for data directory and rights"
+  say "flags, probes, ports, volumes and metadata are kubeadm $(kubeadm version -o short)'s, except the data directory and security context"
 }
 
 kubeadm_pod() { run_pod kubeadm "$(sed "s#192.0.2.10#$node#g" "$work/kubeadm-etcd.json")"; stop_pod kubeadm; }
@@ -194,14 +194,14 @@ api_server() {
   say "kube-apiserver $(kubectl --kubeconfig "$work/super-admin.conf" get --raw /version | jq -r .gitVersion) is ready on it"
 }
 
-judged() { kubectl --kubeconfig "$work/super-admin.conf" apply --dry-run=server --validate=strict -f - | sed 's/^/    /'; }
+validate() { kubectl --kubeconfig "$work/super-admin.conf" apply --dry-run=server --validate=strict -f - | sed 's/^/    /'; }
 
-judge_static() {
-  # Without the controller manager nobody makes the accounts that pods are admitted with.
+static_validate() {
+  # There is no controller manager to create the default service accounts.
   kubectl --kubeconfig "$work/super-admin.conf" -n kube-system create serviceaccount default >/dev/null
   kubectl --kubeconfig "$work/super-admin.conf" -n default create serviceaccount default >/dev/null
-  sed -e "s/NODE_IP/$node/g" -e 's/NODE_NAME/node-1/g' "$here/static-pod/etcd.yaml" | judged
-  judged <"$work/kubeadm-etcd.yaml"
+  sed -e "s/NODE_IP/$node/g" -e 's/NODE_NAME/node-1/g' "$here/static-pod/etcd.yaml" | validate
+  validate <"$work/kubeadm-etcd.yaml"
 }
 
 # --- the chart ------------------------------------------------------------------------------------------------------------
@@ -213,7 +213,7 @@ rendered() { helm template store "$here/helm/meridian" --kube-version 1.37.2 -n 
 chart_lint() {
   local values
   for values in "${charts[@]}"; do helm lint --quiet --strict "$here/helm/meridian" --set "$values"; done
-  # What the schema and the templates must refuse.
+  # Invalid values that the schema or the templates must reject.
   for values in image.bogus=1 replicas=3 tls.enabled=maybe quotaBackendBytes=-2 metrics.port=0 tls.secretName=; do
     if helm template store "$here/helm/meridian" --kube-version 1.37.2 --set "$values" >"$work/out" 2>&1; then
       say "accepted: $values"; return 1
@@ -222,8 +222,8 @@ chart_lint() {
   say "${#charts[@]} sets of values are accepted, 6 mistakes are refused"
 }
 
-# The operator's kinds are not in a bare API server: one that takes any spec stands in for theirs.
-chart_judged() {
+# A bare API server lacks the Prometheus operator's CRDs, so install a permissive stand-in.
+chart_validate() {
   kubectl --kubeconfig "$work/super-admin.conf" apply -f - >/dev/null <<'END'
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -240,7 +240,7 @@ spec:
 END
   kubectl --kubeconfig "$work/super-admin.conf" wait --for=condition=Established crd/servicemonitors.monitoring.coreos.com >/dev/null
   local values
-  for values in "${charts[@]}"; do say "$values"; rendered "$values" | judged; done
+  for values in "${charts[@]}"; do say "$values"; rendered "$values" | validate; done
 }
 
 chart_run() {
@@ -249,7 +249,7 @@ chart_run() {
   all=$(rendered "$values" | json)
   pod=$(jq -c 'select(.kind == "StatefulSet").spec.template' <<<"$all")
   run_pod chart "$pod"
-  mapfile -t test < <(jq -r 'select(.kind == "Pod").spec.containers[0].command[]' <<<"$all" | here_from chart |
+  mapfile -t test < <(jq -r 'select(.kind == "Pod").spec.containers[0].command[]' <<<"$all" | localize chart |
     sed 's#//[a-z.-]*:#//127.0.0.1:#')
   say "the chart's test: ${test[*]}"
   "${test[@]}"
@@ -259,7 +259,7 @@ chart_run() {
 # --- the unit -------------------------------------------------------------------------------------------------------------
 
 unit_verified() {
-  # verify asks whether the program is there.
+  # systemd-analyze verify requires the binary to exist.
   sed "s#/usr/local/bin/meridian#$meridian#" "$here/systemd/meridian.service" >"$work/meridian.service"
   systemd-analyze verify --man=no "$work/meridian.service" 2>&1 | grep -F meridian.service >"$work/complaints" || true
   if [ -s "$work/complaints" ]; then cat "$work/complaints"; return 1; fi
@@ -267,31 +267,31 @@ unit_verified() {
   systemd-analyze security --offline=true --threshold=20 "$work/meridian.service" | tail -1
 }
 
-# The environment file as the unit would pass it, with a supervisor that listens.
+# Runs the server with the unit's environment file and a notification socket.
 unit_run() {
   local settings=()
   mkdir -p "$work/data-unit"
-  mapfile -t settings < <(grep -v '^#' "$here/systemd/meridian.env" | here_from unit)
+  mapfile -t settings < <(grep -v '^#' "$here/systemd/meridian.env" | localize unit)
   if ! secure; then mapfile -t settings < <(printf '%s\n' "${settings[@]}" | grep -vE '^ETCD_(CERT_FILE|KEY_FILE|TRUSTED_CA_FILE|CLIENT_CERT_AUTH)='); fi
-  python3 - "$work/notify" >"$work/told" <<'END' &
+  python3 - "$work/notify" >"$work/notified" <<'END' &
 import socket, sys
-ear = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-ear.bind(sys.argv[1])
-ear.settimeout(60)
+listener = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+listener.bind(sys.argv[1])
+listener.settimeout(60)
 for _ in range(2):
-    print(ear.recv(1024).decode().replace("\n", "  "), flush=True)
+    print(listener.recv(1024).decode().replace("\n", "  "), flush=True)
 END
-  local ear=$!
+  local listener=$!
   while [ ! -S "$work/notify" ]; do sleep 0.05; done
   env -i NOTIFY_SOCKET="$work/notify" "${settings[@]}" "$meridian" >"$work/unit.log" 2>&1 &
   echo $! >"$work/unit.pid"
-  for _ in $(seq 300); do grep -q '^READY=1' "$work/told" && break; sleep 0.1; done
-  grep -q '^READY=1' "$work/told" || { tail -5 "$work/unit.log"; return 1; }
+  for _ in $(seq 300); do grep -q '^READY=1' "$work/notified" && break; sleep 0.1; done
+  grep -q '^READY=1' "$work/notified" || { tail -5 "$work/unit.log"; return 1; }
   ctl put checked/unit yes >/dev/null
   stop_pod unit
-  wait "$ear"
-  sed 's/^/    told: /' "$work/told"
-  grep -q '^STOPPING=1' "$work/told"
+  wait "$listener"
+  sed 's/^/    notified: /' "$work/notified"
+  grep -q '^STOPPING=1' "$work/notified"
 }
 
 # --- the guide --------------------------------------------------------------------------------------------------------------
@@ -301,7 +301,7 @@ guide() {
   for port in 2379 2381 6443; do
     if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then say "port $port of this machine is in use"; return 1; fi
   done
-  # Should a step fail, what the steps before it started must not go on.
+  # On failure, kill the processes that earlier steps started.
   echo "trap 'kill -9 \$(jobs -p) 2>/dev/null || true' EXIT" >"$script"
   awk '/<!-- run: begin -->/ {on = 1} /<!-- run: end -->/ {on = 0}
     on && /^```sh$/ {code = 1; next} /^```$/ {code = 0} code' "$root/docs/kubernetes.md" >>"$script"
@@ -323,7 +323,7 @@ static_binary() {
   ldd "$empty/usr/local/bin/meridian" 2>&1 | grep -qE 'statically linked|not a dynamic' || { say "not static"; return 1; }
   say "static, $(stat -c %s "$empty/usr/local/bin/meridian") bytes"
   chown 65532:65532 "$empty/var/lib/meridian"; chmod 755 "$work" "$empty"
-  # What every container runtime puts into a container; the source of randomness is asked for there.
+  # Device nodes that every container runtime provides, needed for randomness.
   mkdir "$empty/dev"; mknod -m 666 "$empty/dev/null" c 1 3; mknod -m 666 "$empty/dev/urandom" c 1 9; mknod -m 666 "$empty/dev/random" c 1 8
   # The image's own default command, as its own user, in a root that holds nothing else.
   local flags=()
@@ -357,9 +357,9 @@ step "static pod: the same as kubeadm's" same_as_kubeadm
 step "kubeadm's own etcd manifest, with the image of Meridian" kubeadm_pod
 step "static pod: its command line and its probes" static_pod
 step "kube-apiserver on the static pod" api_server
-step "static pod: judged by kube-apiserver" judge_static
+step "static pod: validated by kube-apiserver" static_validate
 step "chart: lint" chart_lint
-step "chart: judged by kube-apiserver" chart_judged
+step "chart: validated by kube-apiserver" chart_validate
 step "stop" stop_cluster
 step "chart: its command line, its probes and its test" chart_run
 if command -v systemd-analyze >/dev/null; then step "unit: systemd-analyze" unit_verified
@@ -370,9 +370,9 @@ azure() {
   if secure; then binary=("$meridian"); fi
   "$here/azure/check.sh" "${binary[@]}" | sed 's/^/    /'
 }
-step "deploy/azure: template, twin, models, and a machine's first minutes" azure
+step "deploy/azure: templates, resource models and cloud-init" azure
 if secure; then step "docs/kubernetes.md, step by step" guide
-else skip "docs/kubernetes.md, step by step" "its certificates are half of it, and this binary has no TLS"; fi
+else skip "docs/kubernetes.md, step by step" "the guide needs TLS"; fi
 if [ -z "${STATIC:-}" ]; then skip "image: the static binary in an empty root" "STATIC=1 asks for it; it builds for minutes"
 elif [ "$(id -u)" -ne 0 ]; then skip "image: the static binary in an empty root" "chroot is for root alone"
 else step "image: the static binary in an empty root" static_binary; fi

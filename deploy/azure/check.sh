@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Holds the template to itself, to its twin in Bicep, to Microsoft's models of the resources and to the program,
-# and runs what a machine does when it is made as far as that goes without Azure. Says what was not run.
+# Checks the ARM template for consistency and against main.bicep, Microsoft's resource models and
+# the binary. Runs the parts of cloud-init that work without Azure, and lists the skipped steps.
 #
 #   deploy/azure/check.sh [MERIDIAN]
 #

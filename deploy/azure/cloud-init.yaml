@@ -1,6 +1,7 @@
 #cloud-config
-# What each machine of the scale set does when it is made. Words between two @ are filled in by the template;
-# deploy/azure/check.sh holds the unit to deploy/systemd, and the settings to `meridian --help`.
+# Provisions each machine of the scale set. The template fills in the placeholders between @ signs.
+# deploy/azure/check.sh compares the unit with deploy/systemd and the settings with `meridian
+# --help`.
 package_update: true
 packages: [ca-certificates, curl, openssl, python3]
 write_files:
@@ -34,7 +35,7 @@ write_files:
       imds=http://169.254.169.254/metadata/instance/network/interface/0/ipv4/ipAddress/0
       address=$(curl -fsS --noproxy '*' --retry 10 --retry-all-errors -H Metadata:true \
         "$imds/privateIpAddress?api-version=2021-02-01&format=text")
-      # Named after its address: a machine that takes the address of one that is gone takes its place.
+      # Members are named by address, so a new machine at an old address replaces that member.
       cat >/etc/meridian/meridian.env <<END
       ETCD_NAME=m-$(echo "$address" | tr . -)
       ETCD_DATA_DIR=/var/lib/meridian/data
@@ -57,12 +58,12 @@ write_files:
       ETCD_QUOTA_BACKEND_BYTES=$QUOTA
       END
       echo "$address" >/etc/meridian/address
-      # The rights that the template gave reach the vault after minutes.
+      # Role assignments take minutes to reach the vault.
       for _ in $(seq 60); do /usr/local/sbin/meridian-certificates && break; sleep 10; done
       systemctl daemon-reload
       systemctl enable --now meridian-certificates.timer
       systemctl enable meridian.service
-      # So do the rights on the account; the unit by itself gives up after a few attempts.
+      # The same holds for the account, and the unit alone would give up after a few attempts.
       for _ in $(seq 30); do
         systemctl start meridian.service && break
         sleep 20
@@ -72,8 +73,8 @@ write_files:
     permissions: "0755"
     content: |
       #!/bin/sh
-      # Brings what the vault holds now, and renews this machine's certificate for its peers. Meridian looks at
-      # these files for every connection: nothing has to be restarted.
+      # Fetches the vault's certificates and renews this machine's peer certificate. Meridian
+      # reloads the files without a restart.
       set -eu
       umask 077
       . "${DEPLOYMENT:-/etc/meridian/deployment.env}"
@@ -91,7 +92,7 @@ write_files:
         curl -fsS --retry 5 --max-time 30 -H "@$work/header" -o "$work/answer" "${VAULT%/}/secrets/$secret?api-version=7.4"
         field value <"$work/answer" >"$work/$secret"
       done
-      put() { # FILE AS: by its name at once, and only if it is another
+      put() { # FILE NAME: replaces NAME atomically if it differs
         chgrp "$group" "$1"; chmod 0640 "$1"
         if cmp -s "$1" "$pki/$2"; then return; fi
         cp -p "$1" "$pki/.$2"; mv "$pki/.$2" "$pki/$2"

@@ -1,11 +1,11 @@
-// Meridian on Azure Cosmos DB: the account and its container, an identity with the right to write there, and
-// replicas on a scale set behind port 2379. README.md says how; azuredeploy.json says the same, and is
-// made from this by check/twin.py.
+// Meridian on Azure Cosmos DB: the account and container, a managed identity, and members on a
+// scale set behind port 2379. See README.md. check/compiler.py generates azuredeploy.json from this
+// file.
 
-@description('Where the replicas run: best the account\'s write region, the first of regions.')
+@description('Region of the members: preferably the account\'s write region, the first of regions.')
 param location string = resourceGroup().location
 
-@description('Prefix of the names of what is made.')
+@description('Prefix of all resource names.')
 @minLength(2)
 @maxLength(20)
 param name string = 'meridian'
@@ -26,12 +26,12 @@ param zoneRedundantRegions bool = true
 @allowed(['Strong', 'BoundedStaleness'])
 param consistency string = 'Strong'
 
-@description('Of BoundedStaleness: writes that a region may lag. With several regions at least 100000.')
+@description('For BoundedStaleness: writes that a region may lag. With several regions at least 100000.')
 @minValue(10)
 @maxValue(2147483647)
 param maxStalenessPrefix int = 100000
 
-@description('Of BoundedStaleness: seconds that a region may lag. With several regions at least 300.')
+@description('For BoundedStaleness: seconds that a region may lag. With several regions at least 300.')
 @minValue(5)
 @maxValue(86400)
 param maxStalenessSeconds int = 300
@@ -45,14 +45,14 @@ param backupTier string = 'Continuous7Days'
 @maxValue(1000000)
 param autoscaleMaxThroughput int = 4000
 
-@description('Enabled: the account answers the replicas\' subnet and allowedAddresses, at its public name. Disabled: a private endpoint in the subnet, and nobody else.')
+@description('Enabled: the public endpoint accepts the members\' subnet and allowedAddresses. Disabled: only a private endpoint in the subnet.')
 @allowed(['Enabled', 'Disabled'])
 param accountPublicNetworkAccess string = 'Enabled'
 
 @description('Public IPv4 addresses or ranges that reach the account too, with accountPublicNetworkAccess Enabled. For operators.')
 param allowedAddresses array = []
 
-@description('Where the binary is fetched from when a machine is made: the bare program, for the architecture of vmSize.')
+@description('URL from which each new machine downloads the uncompressed binary for the architecture of vmSize.')
 @minLength(10)
 param binaryUrl string
 
@@ -66,15 +66,15 @@ param binarySha256 string
 @maxLength(60)
 param clusterName string = 'meridian'
 
-@description('Replicas. Any number works, since none has a vote: two survive the loss of one.')
+@description('Number of members. There is no quorum: two survive the loss of one.')
 @minValue(1)
 @maxValue(20)
 param replicaCount int = 3
 
-@description('Size of each replica\'s machine: all data is held in memory.')
+@description('Size of each member\'s machine: all data is held in memory.')
 param vmSize string = 'Standard_D2as_v5'
 
-@description('Availability zones of the replicas; empty where the region has none.')
+@description('Availability zones of the members; empty where the region has none.')
 param zones array = ['1', '2', '3']
 
 @description('Bytes of data above which writes are refused (--quota-backend-bytes).')
@@ -85,35 +85,35 @@ param quotaBytes int = 2147483648
 @allowed(['Internal', 'Public'])
 param exposure string = 'Internal'
 
-@description('Of a Public endpoint: the first part of its name, NAME.REGION.cloudapp.azure.com. The server certificate must be valid for it.')
+@description('For a Public endpoint: the first part of its name, NAME.REGION.cloudapp.azure.com. The server certificate must be valid for it.')
 param dnsLabel string = accountName
 
-@description('Of an Internal endpoint: its address in the subnet. The server certificate must be valid for it.')
+@description('For an Internal endpoint: its address in the subnet. The server certificate must be valid for it.')
 param endpointAddress string = '10.79.0.250'
 
 @description('Addresses of the virtual network. Peer it to where the clients are.')
 param networkPrefix string = '10.79.0.0/16'
 
-@description('Addresses of the replicas, in networkPrefix.')
+@description('Addresses of the members, in networkPrefix.')
 param subnetPrefix string = '10.79.0.0/24'
 
-@description('Replicas of the same cluster elsewhere, made by this template under another name: the ids of their subnets, which the account answers too.')
+@description('Subnet ids of members that other deployments of this template created. The account accepts them too.')
 param otherSubnets array = []
 
-@description('The addresses of those replicas, which may reach port 2380: as their subnetPrefix.')
+@description('The subnetPrefix of each of those deployments, allowed to reach port 2380.')
 param otherReplicaPrefixes array = []
 
-@description('Who may reach port 2379: a service tag, an address or a range. VirtualNetwork includes peered ones.')
+@description('Sources that may reach port 2379: a service tag, an address or a range. VirtualNetwork includes peered ones.')
 param clientAddressPrefix string = 'VirtualNetwork'
 
-@description('Certificates of the CA whose clients are let in: base64 of a PEM file.')
+@description('Client CA certificates: base64 of a PEM file.')
 @minLength(1)
 param primaryClientCertificatePemBytes string
 
 @description('A second one, while clients change from one CA to another: base64 of a PEM file.')
 param secondaryClientCertificatePemBytes string = ''
 
-@description('The certificate that clients are shown, with its chain: base64 of a PEM file.')
+@description('The server certificate chain: base64 of a PEM file.')
 @minLength(1)
 param serverCertificatePemBytes string
 
@@ -121,7 +121,7 @@ param serverCertificatePemBytes string
 @secure()
 param serverKeyPemBytes string
 
-@description('Certificates of the CA of the replicas among themselves; the first one signs: base64 of a PEM file.')
+@description('Peer CA certificates; the first one signs: base64 of a PEM file.')
 @minLength(1)
 param peerAuthorityPemBytes string
 
@@ -136,7 +136,7 @@ param adminUsername string = 'meridian-admin'
 @minLength(1)
 param adminSshPublicKey string
 
-@description('Tags of all that is made.')
+@description('Tags of all resources.')
 param tags object = {}
 
 var internal = exposure == 'Internal'
@@ -144,12 +144,12 @@ var privateAccount = accountPublicNetworkAccess == 'Disabled'
 var subnetId = resourceId('Microsoft.Network/virtualNetworks/subnets', '${name}-network', 'replicas')
 var accountSubnets = privateAccount ? [] : concat([subnetId], otherSubnets)
 var balancerName = '${name}-balancer'
-// Of the cloud's built-in roles: Key Vault Secrets User.
+// The built-in role Key Vault Secrets User.
 var secretsUser = subscriptionResourceId('Microsoft.Authorization/roleDefinitions', '4633458b-17de-408a-b874-0445c86b69e6')
 var secondAuthority = empty(secondaryClientCertificatePemBytes) ? '' : base64ToString(secondaryClientCertificatePemBytes)
 var clientAuthorities = '${base64ToString(primaryClientCertificatePemBytes)}\n${secondAuthority}'
 
-// --- Who the replicas are ---
+// --- Identity ---
 
 resource identity 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' = {
   name: '${name}-identity'
@@ -182,7 +182,7 @@ resource securityGroup 'Microsoft.Network/networkSecurityGroups@2026-03-01' = {
       {
         name: 'peers'
         properties: {
-          description: 'replicas among themselves, over mutual TLS'
+          description: 'peer traffic, over mutual TLS'
           priority: 110
           direction: 'Inbound'
           access: 'Allow'
@@ -210,7 +210,7 @@ resource securityGroup 'Microsoft.Network/networkSecurityGroups@2026-03-01' = {
       {
         name: 'probes'
         properties: {
-          description: 'the load balancer asks who is ready'
+          description: 'load balancer health probes'
           priority: 130
           direction: 'Inbound'
           access: 'Allow'
@@ -224,7 +224,7 @@ resource securityGroup 'Microsoft.Network/networkSecurityGroups@2026-03-01' = {
       {
         name: 'nobody-else'
         properties: {
-          description: 'not SSH either'
+          description: 'denies all other traffic, including SSH'
           priority: 4000
           direction: 'Inbound'
           access: 'Deny'
@@ -252,7 +252,7 @@ resource outboundAddress 'Microsoft.Network/publicIPAddresses@2026-03-01' = {
   }
 }
 
-// The way to the binary and to the distribution's packages. The account and the vault are reached without it.
+// Outbound access for the binary and OS packages. The account and the vault do not need it.
 resource outbound 'Microsoft.Network/natGateways@2026-03-01' = {
   name: '${name}-nat'
   location: location
@@ -378,7 +378,7 @@ resource balancer 'Microsoft.Network/loadBalancers@2026-03-01' = {
           protocol: 'Tcp'
           frontendPort: 2379
           backendPort: 2379
-          // Watches are silent for minutes; etcd's clients ping oftener than this.
+          // Watches can be idle for minutes; etcd clients ping more often than this.
           idleTimeoutInMinutes: 30
           enableTcpReset: true
           disableOutboundSnat: true
@@ -448,7 +448,7 @@ resource database 'Microsoft.DocumentDB/databaseAccounts/sqlDatabases@2026-03-15
   }
 }
 
-// No defaultTtl: an item that went by itself would be a hole in the log.
+// No defaultTtl: an expired item would leave a hole in the journal.
 resource container 'Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers@2026-03-15' = {
   parent: database
   name: 'EtcdData'
@@ -554,7 +554,7 @@ resource accountZoneGroup 'Microsoft.Network/privateEndpoints/privateDnsZoneGrou
   }
 }
 
-// --- Certificates: the machines ask for them each hour, so a new one needs no new machine ---
+// --- Certificates: machines poll them hourly, so rotation needs no reimage ---
 
 resource vault 'Microsoft.KeyVault/vaults@2026-05-15' = {
   name: 'kv-${uniqueString(resourceGroup().id, name)}'
@@ -642,7 +642,7 @@ resource peerCaKey 'Microsoft.KeyVault/vaults/secrets@2026-05-15' = {
   }
 }
 
-// --- The replicas ---
+// --- Members ---
 
 var endpoint = internal ? 'https://${endpointAddress}:2379' : 'https://${publicAddress.properties.dnsSettings.fqdn}:2379'
 var journal = 'cosmos://${accountName}/EtcdDB/EtcdData?client_id=${identity.properties.clientId}&region=${uriComponent(location)}'
@@ -758,19 +758,19 @@ resource replicas 'Microsoft.Compute/virtualMachineScaleSets@2026-04-01' = {
   ]
 }
 
-@description('What kube-apiserver gets as --etcd-servers.')
+@description('The value for --etcd-servers of kube-apiserver.')
 output endpoint string = endpoint
 
 @description('Name of the account.')
 output accountName string = account.name
 
-@description('Where the account answers.')
+@description('The endpoint of the account.')
 output accountEndpoint string = account.properties.documentEndpoint
 
-@description('What the replicas have as --journal.')
+@description('The --journal value of the members.')
 output journal string = journal
 
-@description('Who the replicas are, for rights elsewhere.')
+@description('The principal id of the members, for further role assignments.')
 output principalId string = identity.properties.principalId
 
 @description('The vault whose secrets are the certificates.')

@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# Meridian in an image that holds one static binary and the authorities it checks a cloud's certificates by. From the repository's root:
+# Meridian in an image that holds one static binary and CA certificates. From the repository's root:
 #
 #   docker build -f deploy/docker/Dockerfile -t meridian:0.1.0 .
 #   docker build -f deploy/docker/Dockerfile --target kubeadm -t localhost/meridian/etcd:3.7.1-meridian.0.1.0 .

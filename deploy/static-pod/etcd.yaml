@@ -1,10 +1,10 @@
-# Meridian in the place of kubeadm's etcd: the flags, probes and volumes that kubeadm 1.37 writes, another
-# program. Write the node's address and name over NODE_IP and NODE_NAME and put it where kubelet looks:
+# A replacement for kubeadm's etcd pod, with the flags, probes and volumes of kubeadm 1.37.
+# Substitute NODE_IP and NODE_NAME and install it in the kubelet's manifest directory:
 #
 #   sed -e 's/NODE_IP/192.0.2.10/g' -e 's/NODE_NAME/control-plane/g' etcd.yaml \
 #     > /etc/kubernetes/manifests/etcd.yaml
 #
-# Flags without a meaning in Meridian (peers, --snapshot-count, gates) stay: each is said once in the log.
+# Flags without effect in Meridian (peers, --snapshot-count, gates) can stay; each is logged once.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -72,7 +72,7 @@ spec:
         requests:
           cpu: 100m
           memory: 100Mi
-      # Root, as kubeadm's etcd: the keys under pki/ are root's alone. It needs no other right.
+      # Runs as root like kubeadm's etcd, because only root can read the keys in pki/.
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true

@@ -2,7 +2,7 @@
 
 An expression is a tuple whose first word says what it is: ("text", parts), ("number", n), ("word", name),
 ("call", name, arguments), ("member", of, name), ("index", of, at), ("not", what), ("same", a, b),
-("choice", condition, then, otherwise), ("list", items), ("object", pairs), ("each", item, place, of, body).
+("choice", condition, then, otherwise), ("list", items), ("object", pairs), ("each", item, index, of, body).
 """
 
 import re
@@ -14,8 +14,8 @@ NUMBER = re.compile(r"\d+")
 ESCAPES = {"n": "\n", "t": "\t", "'": "'", "\\": "\\", "$": "$"}
 
 
-class Mistake(Exception):
-    """Not the Bicep that is read here."""
+class ParseError(Exception):
+    """Invalid or unsupported Bicep."""
 
 
 @dataclass
@@ -31,14 +31,14 @@ class Declared:
 
 
 class Reader:
-    """A place in the text."""
+    """A recursive-descent parser."""
 
     def __init__(self, text):
         self.text, self.at = text, 0
 
     def fail(self, wanted):
         line = self.text.count("\n", 0, self.at) + 1
-        raise Mistake(f"line {line}: {wanted} expected at {self.text[self.at:self.at + 30]!r}")
+        raise ParseError(f"line {line}: {wanted} expected at {self.text[self.at:self.at + 30]!r}")
 
     def space(self, lines=False):
         while True:
@@ -47,18 +47,18 @@ class Reader:
                 return
             self.at += 1
 
-    def sees(self, mark):
+    def peek(self, mark):
         self.space()
         return self.text.startswith(mark, self.at)
 
-    def takes(self, mark):
-        if not self.sees(mark):
+    def accept(self, mark):
+        if not self.peek(mark):
             return False
         self.at += len(mark)
         return True
 
-    def must(self, mark):
-        if not self.takes(mark):
+    def expect(self, mark):
+        if not self.accept(mark):
             self.fail(mark)
 
     def match(self, pattern, wanted):
@@ -81,26 +81,26 @@ class Reader:
 
     def expression(self):
         condition = self.comparison()
-        if not self.takes("?"):
+        if not self.accept("?"):
             return condition
         then = self.expression()
-        self.must(":")
+        self.expect(":")
         return ("choice", condition, then, self.expression())
 
     def comparison(self):
         left = self.single()
-        return ("same", left, self.single()) if self.takes("==") else left
+        return ("same", left, self.single()) if self.accept("==") else left
 
     def single(self):
-        if self.takes("!"):
+        if self.accept("!"):
             return ("not", self.single())
         value = self.atom()
         while True:
-            if self.takes("."):
+            if self.accept("."):
                 value = ("member", value, self.name())
-            elif self.takes("["):
+            elif self.accept("["):
                 value = ("index", value, self.expression())
-                self.must("]")
+                self.expect("]")
             else:
                 return value
 
@@ -114,26 +114,26 @@ class Reader:
         if mark == "{":
             return self.object()
         if mark == "(":
-            self.must("(")
+            self.expect("(")
             inner = self.expression()
-            self.must(")")
+            self.expect(")")
             return inner
         if mark.isdigit():
             return ("number", int(self.match(NUMBER, "a number")))
         name = self.name()
-        return ("call", name, self.arguments()) if self.sees("(") else ("word", name)
+        return ("call", name, self.arguments()) if self.peek("(") else ("word", name)
 
     def arguments(self):
-        self.must("(")
+        self.expect("(")
         found = []
-        while not self.takes(")"):
+        while not self.accept(")"):
             if found:
-                self.must(",")
+                self.expect(",")
             found.append(self.expression())
         return found
 
     def string(self):
-        self.must("'")
+        self.expect("'")
         parts, piece = [], ""
         while True:
             mark = self.text[self.at:self.at + 1]
@@ -149,80 +149,80 @@ class Reader:
                 self.at += 1
                 parts += [piece, self.expression()]
                 piece = ""
-                self.must("}")
+                self.expect("}")
             else:
                 piece += mark
 
     def list(self):
-        self.must("[")
+        self.expect("[")
         if re.match(r"\s*for\b", self.text[self.at:]):
             return self.each()
         items = []
         while True:
             self.space(lines=True)
-            if self.takes("]"):
+            if self.accept("]"):
                 return ("list", items)
             items.append(self.expression())
-            self.takes(",")
+            self.accept(",")
 
     def each(self):
-        self.must("for")
-        place = None
-        if self.takes("("):
+        self.expect("for")
+        index = None
+        if self.accept("("):
             item = self.name()
-            self.must(",")
-            place = self.name()
-            self.must(")")
+            self.expect(",")
+            index = self.name()
+            self.expect(")")
         else:
             item = self.name()
-        self.must("in")
+        self.expect("in")
         of = self.expression()
-        self.must(":")
+        self.expect(":")
         body = self.expression()
-        self.must("]")
-        return ("each", item, place, of, body)
+        self.expect("]")
+        return ("each", item, index, of, body)
 
     def object(self):
-        self.must("{")
+        self.expect("{")
         pairs = []
         while True:
             self.space(lines=True)
-            if self.takes("}"):
+            if self.accept("}"):
                 return ("object", pairs)
-            key = self.string() if self.sees("'") else ("text", [self.name()])
-            self.must(":")
+            key = self.string() if self.peek("'") else ("text", [self.name()])
+            self.expect(":")
             pairs.append((key, self.expression()))
-            if not self.sees("}"):
+            if not self.peek("}"):
                 self.end_of_line()
 
     # --- declarations ---
 
     def declaration(self):
         decorators = {}
-        while self.takes("@"):
+        while self.accept("@"):
             word = self.name()
             decorators[word] = self.arguments()
             self.end_of_line()
             self.space(lines=True)
-        made = Declared(self.name(), self.name(), decorators=decorators)
-        if made.kind in ("param", "output"):
-            made.type = self.name()
-            made.value = self.expression() if self.takes("=") else None
-        elif made.kind == "var":
-            self.must("=")
-            made.value = self.expression()
-        elif made.kind == "resource":
-            made.type = self.string()[1][0]
-            self.must("=")
-            if self.takes("if"):
-                self.must("(")
-                made.condition = self.expression()
-                self.must(")")
-            made.value = self.object()
+        node = Declared(self.name(), self.name(), decorators=decorators)
+        if node.kind in ("param", "output"):
+            node.type = self.name()
+            node.value = self.expression() if self.accept("=") else None
+        elif node.kind == "var":
+            self.expect("=")
+            node.value = self.expression()
+        elif node.kind == "resource":
+            node.type = self.string()[1][0]
+            self.expect("=")
+            if self.accept("if"):
+                self.expect("(")
+                node.condition = self.expression()
+                self.expect(")")
+            node.value = self.object()
         else:
-            raise Mistake(f"{made.kind} {made.name}: only param, var, resource and output are read")
+            raise ParseError(f"{node.kind} {node.name}: only param, var, resource and output are read")
         self.end_of_line()
-        return made
+        return node
 
 
 def read(text):

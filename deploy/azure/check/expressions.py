@@ -9,7 +9,7 @@ import re
 TOKEN = re.compile(r"\s*(?:('(?:[^']|'')*')|(-?\d+)|([A-Za-z_]\w*)|([()\[\],.]))")
 
 
-class Mistake(Exception):
+class ParseError(Exception):
     """Not an expression."""
 
 
@@ -19,26 +19,26 @@ class Reader:
         while text[at:].strip():
             found = TOKEN.match(text, at)
             if not found:
-                raise Mistake(f"not understood: {text[at:at + 30]!r}")
+                raise ParseError(f"not understood: {text[at:at + 30]!r}")
             self.tokens.append(found)
             at = found.end()
         self.at = 0
 
     def next(self):
         if self.at >= len(self.tokens):
-            raise Mistake("it ends too soon")
+            raise ParseError("it ends too soon")
         self.at += 1
         return self.tokens[self.at - 1]
 
-    def takes(self, mark):
+    def accept(self, mark):
         if self.at < len(self.tokens) and self.tokens[self.at].group(4) == mark:
             self.at += 1
             return True
         return False
 
-    def must(self, mark):
-        if not self.takes(mark):
-            raise Mistake(f"{mark} expected")
+    def expect(self, mark):
+        if not self.accept(mark):
+            raise ParseError(f"{mark} expected")
 
     def expression(self):
         text, number, name, _ = (token := self.next()).groups()
@@ -49,22 +49,22 @@ class Reader:
         elif name is not None:
             value = self.call(name)
         else:
-            raise Mistake(f"{token.group()!r} where a value should be")
+            raise ParseError(f"{token.group()!r} where a value should be")
         while True:
-            if self.takes("."):
+            if self.accept("."):
                 value = ("member", value, self.next().group(3))
-            elif self.takes("["):
+            elif self.accept("["):
                 value = ("index", value, self.expression())
-                self.must("]")
+                self.expect("]")
             else:
                 return value
 
     def call(self, name):
-        self.must("(")
+        self.expect("(")
         arguments = []
-        while not self.takes(")"):
+        while not self.accept(")"):
             if arguments:
-                self.must(",")
+                self.expect(",")
             arguments.append(self.expression())
         return ("call", name, arguments)
 
@@ -76,11 +76,11 @@ def is_expression(value):
 def read(value):
     """The expression in a string of the template."""
     if not value.endswith("]"):
-        raise Mistake(f"no ] at the end of {value!r}")
+        raise ParseError(f"no ] at the end of {value!r}")
     reader = Reader(value[1:-1])
     found = reader.expression()
     if reader.at != len(reader.tokens):
-        raise Mistake(f"more than one expression in {value!r}")
+        raise ParseError(f"more than one expression in {value!r}")
     return found
 
 

@@ -1,7 +1,6 @@
-"""What a machine of the scale set does when it is made: cloud-init.yaml read, its unit and settings held to
-the program's, and its certificate script run against a vault of our own, on this machine alone."""
+"""Checks cloud-init.yaml: compares its unit and settings with Meridian's, and runs its certificate script against a
+local mock vault."""
 
-import base64
 import http.server
 import json
 import os
@@ -32,7 +31,7 @@ def settings_of(files):
 
 
 def check_words(text, tree):
-    """Each @WORD@ is filled in by the template, and by one that is there."""
+    """The template fills in exactly the @PLACEHOLDERS@ of cloud-init.yaml."""
     there = set(re.findall(r"@[A-Z_0-9]+@", text))
     calls = [e for e in expressions.all_in(tree) if e[:2] == ("call", "replace")]
     filled = {e[2][1][1] for e in calls}
@@ -42,33 +41,33 @@ def check_words(text, tree):
 
 
 def check_files(files, systemd):
-    mistakes = []
+    errors = []
     for path, file in (("/etc/systemd/system/meridian.service", "meridian.service"),):
         if files[path] != (systemd / file).read_text():
-            mistakes.append(f"{path} is not deploy/systemd/{file}")
+            errors.append(f"{path} is not deploy/systemd/{file}")
     user = files["/usr/lib/sysusers.d/meridian.conf"].strip()
     if user not in (systemd / "meridian.sysusers").read_text():
-        mistakes.append("the user is not the one of deploy/systemd/meridian.sysusers")
+        errors.append("the user is not the one of deploy/systemd/meridian.sysusers")
     for path, content in files.items():
         if content.startswith("#!/bin/sh"):
             found = subprocess.run(["sh", "-n"], input=content, text=True, capture_output=True)
             if found.returncode:
-                mistakes.append(f"{path}: {found.stderr.strip()}")
-    return mistakes
+                errors.append(f"{path}: {found.stderr.strip()}")
+    return errors
 
 
 def check_settings(settings, help_text):
     """Every setting is a flag of the program."""
-    mistakes = []
+    errors = []
     for name in settings:
         flag = "--" + re.sub("^(ETCD|MERIDIAN)_", "", name).lower().replace("_", "-")
         if not re.search(rf"{re.escape(flag)}\b(?!-)", help_text):
-            mistakes.append(f"{name}: the program has no flag {flag}")
-    return mistakes
+            errors.append(f"{name}: the program has no flag {flag}")
+    return errors
 
 
 class Vault(http.server.BaseHTTPRequestHandler):
-    """The machine's identity, and a vault that believes it."""
+    """A mock of the managed identity endpoint and Key Vault."""
 
     def do_GET(self):
         path, _, query = self.path.partition("?")
@@ -91,7 +90,7 @@ class Vault(http.server.BaseHTTPRequestHandler):
 
 
 class Machine:
-    """A folder in the place of a machine's file system."""
+    """A directory that stands in for a machine's file system."""
 
     def __init__(self, folder, files):
         self.folder, self.files, self.pki = Path(folder), files, Path(folder) / "pki"
@@ -128,7 +127,7 @@ class Machine:
                      "-days", "9", "-extfile", "extensions", "-out", f"{name}.crt")
 
     def certificates(self):
-        """Runs meridian-certificates as the machine would; what it said."""
+        """Runs meridian-certificates and returns the files that it updated."""
         at = f"http://127.0.0.1:{self.vault.server_address[1]}"
         (self.folder / "script").write_text(self.files["/usr/local/sbin/meridian-certificates"])
         (self.folder / "address").write_text("127.0.0.1\n")
@@ -150,21 +149,21 @@ class Machine:
         return sorted(line.split()[0] for line in done.stdout.splitlines() if line.endswith("is new"))
 
     def check(self):
-        """A first run makes all, a second one nothing, and each new secret what depends on it."""
-        mistakes = []
+        """The first run creates all files, a second changes none, and a new secret updates only its dependents."""
+        errors = []
 
         def expect(wanted, when):
             found = self.certificates()
             if found != wanted:
-                mistakes.append(f"{when}, {found} were new, and not {wanted}")
+                errors.append(f"{when}, {found} were new, and not {wanted}")
 
         expect(["client-ca.crt", "peer-ca.crt", "peer.crt", "peer.key", "server.crt", "server.key"], "at first")
         self.openssl("verify", "-CAfile", "pki/peer-ca.crt", "-verify_ip", "127.0.0.1", "pki/peer.crt")
         expect([], "a second time")
         if [file.name for file in self.pki.iterdir() if file.stat().st_mode & 0o137]:
-            mistakes.append("a file of the certificates can be read by everybody")
+            errors.append("a file of the certificates can be read by everybody")
         if list(self.folder.glob("tmp.*")):
-            mistakes.append("the signing key was left behind")
+            errors.append("the signing key was left behind")
         secrets = self.vault.secrets
         secrets["client-ca"] += self.text("other-clients.crt")
         expect(["client-ca.crt"], "with a second CA of clients")
@@ -174,9 +173,4 @@ class Machine:
         secrets["peer-ca-key"] = self.text("other-peers.key")
         expect(["peer-ca.crt", "peer.crt", "peer.key"], "with another signer")
         self.openssl("verify", "-CAfile", "other-peers.crt", "-verify_ip", "127.0.0.1", "pki/peer.crt")
-        return mistakes
-
-
-def filled_size(text):
-    """Bytes of custom data, with room for what is filled in; Azure takes 65,535 before base64."""
-    return len(base64.b64decode(base64.b64encode(text.encode()))) + 4096
+        return errors

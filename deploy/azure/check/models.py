@@ -1,5 +1,5 @@
-"""Holds each resource to Microsoft's own model of it: the names, types and known values in the `azure-mgmt-*`
-packages, which are read as text and never imported. What an expression gives is looked into as far as it says."""
+"""Validates each resource against the names, types and enum values in Microsoft's `azure-mgmt-*` packages, which are
+parsed and never imported. Expressions are checked as far as their values are known statically."""
 
 import ast
 import re
@@ -9,7 +9,7 @@ from pathlib import Path
 import expressions
 
 BASE = {"type", "apiVersion", "name", "condition", "dependsOn", "scope"}
-# Of each type: the package (and its folder, where it has one for each version), and the class.
+# Maps a resource type to its package (with the version folder, if any) and class.
 CLASSES = {
     "Microsoft.Authorization/roleAssignments": ("authorization/v2022_04_01", "RoleAssignmentCreateParameters"),
     "Microsoft.Compute/virtualMachineScaleSets": ("compute", "VirtualMachineScaleSet"),
@@ -37,7 +37,7 @@ OLD_TYPES = {"str": "str", "int": "int", "bool": "bool"}
 
 
 class Package:
-    """What one package says of its resources."""
+    """The resource models of one package."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -66,12 +66,12 @@ class Package:
         for node in ast.parse(path.read_text()).body:
             for line in getattr(node, "body", []):
                 if isinstance(line, ast.Assign) and line.targets[0].id == "_attribute_map":
-                    said = ast.literal_eval(line.value)
-                    found.setdefault(node.name, {}).update({v["key"]: v["type"] for v in said.values()})
+                    result = ast.literal_eval(line.value)
+                    found.setdefault(node.name, {}).update({v["key"]: v["type"] for v in result.values()})
         return found
 
     def has_version(self, version):
-        """Whether its calls are made with this version of the service's interface."""
+        """Returns whether the package uses this API version."""
         if re.match(r"v20\d\d_", self.folder.name):
             return self.folder.name == "v" + version.replace("-", "_")
         files = [self.folder / "_configuration.py", self.folder / "operations" / "_operations.py"]
@@ -100,40 +100,40 @@ def read_package(folder):
     return Package(folder)
 
 
-class Judge:
-    """Holds one template to the packages in a folder."""
+class Validator:
+    """Validates one template against the packages in a folder."""
 
     def __init__(self, tree, folder):
-        self.tree, self.folder, self.mistakes = tree, Path(folder), []
-        self.looked_at = 0
+        self.tree, self.folder, self.errors = tree, Path(folder), []
+        self.checked = 0
 
     def check(self):
         for resource in self.tree["resources"]:
             kind = resource["type"]
             if kind not in CLASSES:
-                self.mistakes.append(f"there is no model of {kind}")
+                self.errors.append(f"there is no model of {kind}")
                 continue
             self.at, (name, wanted) = kind, CLASSES[kind]
             package = read_package(self.folder / "azure" / "mgmt" / name)
             if not package.has_version(resource["apiVersion"]):
-                self.mistakes.append(f"{kind}: the model is not that of {resource['apiVersion']}")
+                self.errors.append(f"{kind}: the model is not that of {resource['apiVersion']}")
             body = {key: value for key, value in resource.items() if key not in BASE}
             if package.old:
                 self.old(package.old[wanted], body)
             else:
                 self.object(package, wanted, body, "")
-        return self.mistakes
+        return self.errors
 
-    def say(self, path, what):
-        self.mistakes.append(f"{self.at}{path}: {what}")
+    def report(self, path, what):
+        self.errors.append(f"{self.at}{path}: {what}")
 
     def old(self, fields, body):
         flat = {key: value for key, value in body.items() if key != "properties"}
         flat |= {f"properties.{key}": value for key, value in body.get("properties", {}).items()}
         for key, value in flat.items():
-            self.looked_at += 1
+            self.checked += 1
             if key not in fields:
-                self.say("." + key, "there is no such property")
+                self.report("." + key, "there is no such property")
             elif fields[key] in OLD_TYPES:
                 self.value(None, ast.Name(OLD_TYPES[fields[key]]), value, "." + key)
 
@@ -143,27 +143,27 @@ class Judge:
         for copy in value.get("copy", []):
             given[copy["name"]] = [copy["input"]]
         for key in sorted(required - given.keys() - {"type"} if not path else required - given.keys()):
-            self.say(path, f"{key} is missing")
+            self.report(path, f"{key} is missing")
         for key, one in given.items():
             if key in fields:
                 self.value(package, fields[key], one, f"{path}.{key}")
             else:
-                self.say(f"{path}.{key}", "there is no such property")
+                self.report(f"{path}.{key}", "there is no such property")
 
     def union(self, package, kinds, value, path):
-        """One of several, told apart by its type."""
+        """Validates a union that is discriminated by `type`."""
         for name in kinds:
-            said = self.literal(package, package.fields(name)[0]["type"].slice)
-            if isinstance(value, dict) and value.get("type") == said:
+            result = self.literal(package, package.fields(name)[0]["type"].slice)
+            if isinstance(value, dict) and value.get("type") == result:
                 return self.object(package, name, value, path)
-        return self.say(path, "is none of " + ", ".join(kinds))
+        return self.report(path, "is none of " + ", ".join(kinds))
 
     @staticmethod
     def literal(package, e):
         return e.value if isinstance(e, ast.Constant) else package.known[e.value.id][e.attr]
 
     def value(self, package, kind, value, path):
-        self.looked_at += 1
+        self.checked += 1
         if expressions.is_expression(value):
             return self.given(package, kind, expressions.read(value), path)
         if isinstance(kind, ast.Constant):
@@ -172,11 +172,11 @@ class Judge:
                 return self.union(package, kinds, value, path)
             if isinstance(value, dict):
                 return self.object(package, kind.value, value, path)
-            return self.say(path, f"should be an object of {kind.value}")
+            return self.report(path, f"should be an object of {kind.value}")
         if isinstance(kind, ast.Name):
             wanted = {"str": str, "int": int, "bool": bool, "float": (int, float)}.get(kind.id, object)
             if not isinstance(value, wanted) or (wanted is int and isinstance(value, bool)):
-                self.say(path, f"should be {kind.id}")
+                self.report(path, f"should be {kind.id}")
             return None
         return self.several(package, kind, value, path)
 
@@ -184,24 +184,24 @@ class Judge:
         word, inner = kind.value.id, kind.slice
         if word == "list":
             if not isinstance(value, list):
-                return self.say(path, "should be a list")
-            for place, one in enumerate(value):
-                self.value(package, inner, one, f"{path}[{place}]")
+                return self.report(path, "should be a list")
+            for index, one in enumerate(value):
+                self.value(package, inner, one, f"{path}[{index}]")
         elif word == "dict":
             for key, one in value.items():
                 self.value(package, inner.elts[1], one, f"{path}[{key}]")
         elif word == "Literal":
             if value != self.literal(package, inner):
-                self.say(path, f"should be {self.literal(package, inner)}")
+                self.report(path, f"should be {self.literal(package, inner)}")
         elif word == "Union":
             known = package.known[inner.elts[1].value].values()
-            # Azure itself takes them in any case.
+            # Azure ignores case.
             if not isinstance(value, str) or value.lower() not in [one.lower() for one in known]:
-                self.say(path, f"{value!r} is none of {', '.join(known)}")
+                self.report(path, f"{value!r} is none of {', '.join(known)}")
         return None
 
     def given(self, package, kind, e, path):
-        """What is known of an expression's value: both ways of an if(), what it makes, a parameter's type."""
+        """Validates the static parts of an expression: both branches of if(), literals and parameter types."""
         if e[0] in ("text", "number"):
             return self.value(package, kind, e[1], path)
         if e[0] != "call":
@@ -227,7 +227,7 @@ class Judge:
             return [self.tree_of(one) for one in e[2]]
         if e[:2] == ("call", "createObject"):
             return {key[1]: self.tree_of(value) for key, value in zip(e[2][::2], e[2][1::2])}
-        return Said(e)
+        return NestedExpression(e)
 
     def parameter(self, package, kind, parameter, path):
         if "allowedValues" in parameter:
@@ -240,22 +240,22 @@ class Judge:
             self.value(package, kind, sample, path)
 
 
-class Said(str):
-    """An expression inside a value that an expression makes; looked into as one."""
+class NestedExpression(str):
+    """An expression nested in a createArray() or createObject() literal."""
 
     def __new__(cls, e):
-        made = super().__new__(cls, "[" + say(e) + "]")
+        made = super().__new__(cls, "[" + unparse(e) + "]")
         return made
 
 
-def say(e):
-    """An expression, written again."""
+def unparse(e):
+    """Formats a parsed expression."""
     if e[0] == "text":
         return "'" + e[1].replace("'", "''") + "'"
     if e[0] == "number":
         return str(e[1])
     if e[0] == "call":
-        return f"{e[1]}({', '.join(say(one) for one in e[2])})"
+        return f"{e[1]}({', '.join(unparse(one) for one in e[2])})"
     if e[0] == "member":
-        return f"{say(e[1])}.{e[2]}"
-    return f"{say(e[1])}[{say(e[2])}]"
+        return f"{unparse(e[1])}.{e[2]}"
+    return f"{unparse(e[1])}[{unparse(e[2])}]"

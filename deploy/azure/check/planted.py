@@ -1,5 +1,4 @@
-"""Mistakes that are put into copies of the files: each must be found, and by the check that is there for it.
-A check that finds nothing wrong anywhere would pass as well."""
+"""Tests the checks: injects errors into copies of the files, each of which the responsible check must report."""
 
 import copy
 import tempfile
@@ -9,7 +8,7 @@ import machine
 import models
 import serving
 import template
-import twin
+import compiler
 
 
 def find(tree, kind):
@@ -60,7 +59,7 @@ def short_name(tree):
     find(tree, "Microsoft.KeyVault/vaults/secrets")["name"] = "client-ca"
 
 
-def circle(tree):
+def cycle(tree):
     network = find(tree, "Microsoft.Network/virtualNetworks")
     find(tree, "Microsoft.Network/networkSecurityGroups")["dependsOn"] = [
         f"[resourceId('Microsoft.Network/virtualNetworks', {network['name'][1:-1]})]"
@@ -84,7 +83,7 @@ STRUCTURE = {
     "no version of the interface": (no_version, "has no apiVersion"),
     "a rule with another probe": (no_probe, "no 'ready' among the probes"),
     "a name without its parent's": (short_name, "a name of 1 parts"),
-    "a circle": (circle, "in a circle"),
+    "a cycle": (cycle, "in a cycle"),
     "what is known late among the variables": (late_variable, "reference() cannot stand in a variable"),
     "a bracket that is not closed": (broken_expression, ", expected"),
 }
@@ -143,18 +142,18 @@ def of_models(tree, folder):
     for what, (plant, words) in MODELS.items():
         planted = copy.deepcopy(tree)
         plant(planted)
-        yield what, words, models.Judge(planted, folder).check()
+        yield what, words, models.Validator(planted, folder).check()
 
 
 def of_bicep(tree, source):
     for what, (old, new) in BICEP.items():
         if old not in source:
-            raise ValueError(f"{old!r} is not in main.bicep any more: plant another mistake")
+            raise ValueError(f"{old!r} is not in main.bicep any more: plant another error")
         try:
-            found = [] if twin.made_from(source.replace(old, new, 1)) == tree else ["the twins differ"]
-        except bicep.Mistake as mistake:
-            found = [str(mistake)]
-        yield "main.bicep: " + what, "the twins differ", found
+            found = [] if compiler.compile_source(source.replace(old, new, 1)) == tree else ["the templates differ"]
+        except bicep.ParseError as error:
+            found = [str(error)]
+        yield "main.bicep: " + what, "the templates differ", found
 
 
 def of_machine(text, tree, systemd):
@@ -180,16 +179,16 @@ SCRIPT = {
 
 
 def of_script(files):
-    """The machine's certificates, made by a script with a mistake in it."""
+    """The machine's certificates, made by a script with an error in it."""
     path = "/usr/local/sbin/meridian-certificates"
     for what, (old, new, words) in SCRIPT.items():
         if old not in files[path]:
-            raise ValueError(f"{old!r} is not in meridian-certificates any more: plant another mistake")
+            raise ValueError(f"{old!r} is not in meridian-certificates any more: plant another error")
         with tempfile.TemporaryDirectory() as folder:
             try:
                 found = machine.Machine(folder, files | {path: files[path].replace(old, new)}).check()
-            except ValueError as mistake:
-                found = [str(mistake)]
+            except ValueError as error:
+                found = [str(error)]
         yield what, words, found
 
 

@@ -15,19 +15,19 @@ import models  # noqa: E402
 import planted  # noqa: E402
 import serving  # noqa: E402
 import template  # noqa: E402
-import twin  # noqa: E402
+import compiler  # noqa: E402
 
-HERE = twin.HERE
+HERE = compiler.HERE
 counts = {"passed": 0, "failed": 0, "skipped": 0}
 
 
-def step(name, mistakes, good):
-    """Says how a check ended; `good` when there is no mistake."""
-    failed = bool(mistakes)
+def step(name, errors, good):
+    """Prints the result of a check; `good` is the text for success."""
+    failed = bool(errors)
     counts["failed" if failed else "passed"] += 1
-    print(f"{'FAILED' if failed else 'ok    '} {name}: " + (f"{len(mistakes)} mistakes" if failed else good))
-    for mistake in mistakes:
-        print(f"       {mistake}")
+    print(f"{'FAILED' if failed else 'ok    '} {name}: " + (f"{len(errors)} errors" if failed else good))
+    for error in errors:
+        print(f"       {error}")
 
 
 def skip(name, why):
@@ -36,7 +36,7 @@ def skip(name, why):
 
 
 def grammar(source):
-    """Where a grammar of Bicep that is not ours does not understand main.bicep."""
+    """Returns the syntax errors that tree-sitter finds in main.bicep."""
     import tree_sitter_bicep
     from tree_sitter import Language, Parser
 
@@ -53,19 +53,19 @@ def check_template(tree, source):
          f"{len(tree['parameters'])} parameters, {len(tree['resources'])} resources, {len(tree['outputs'])} outputs")
     example = json.loads((HERE / "azuredeploy.parameters.example.json").read_text())
     step("the example's parameters", template.check_values(tree, example), f"{len(example['parameters'])} given")
-    judge = models.Judge(tree, MODELS)
-    mistakes = judge.check()
-    step("Microsoft's models of the resources", mistakes, f"{judge.looked_at} values have a place and a type there")
-    step("main.bicep, by a grammar that is not ours", grammar(source), f"{source.count(chr(10))} lines")
-    step("main.bicep means azuredeploy.json", [] if twin.made_from(source) == tree else
-         ["it does not: look at `check/twin.py | diff azuredeploy.json -`, and write it with `check/twin.py --write`"],
+    validator = models.Validator(tree, MODELS)
+    errors = validator.check()
+    step("Microsoft's models of the resources", errors, f"{validator.checked} values checked")
+    step("main.bicep parses with tree-sitter", grammar(source), f"{source.count(chr(10))} lines")
+    step("main.bicep compiles to azuredeploy.json", [] if compiler.compile_source(source) == tree else
+         ["it does not: look at `check/compiler.py | diff azuredeploy.json -`, and write it with `check/compiler.py --write`"],
          "the same tree")
 
 
-def found_all(name, mistakes):
-    """Each of them has to be found, and in the words of the check that is there for it."""
+def found_all(name, errors):
+    """Requires each injected error to be reported with the expected message."""
     missed, total = [], 0
-    for what, words, found in mistakes:
+    for what, words, found in errors:
         total += 1
         if not any(words in one for one in found):
             missed.append(f"{what}: not found; {found or 'nothing'} was")
@@ -81,19 +81,19 @@ def check_machine(tree, text, binary):
         made = machine.Machine(folder, files)
         step("its certificates, from a vault of our own", made.check(), "made once, renewed when their source is new")
         if binary:
-            said = subprocess.run([binary, "--help"], capture_output=True, text=True)
-            step("its settings are flags of the program", machine.check_settings(settings, said.stdout + said.stderr),
+            result = subprocess.run([binary, "--help"], capture_output=True, text=True)
+            step("its settings are flags of the program", machine.check_settings(settings, result.stdout + result.stderr),
                  f"{len(settings)} settings")
             step("a server with its settings and certificates", serving.check(made, settings, binary),
-                 "serves its own clients and nobody else's; the journal in a file instead of Azure")
-            found_all("mistakes planted in a server", planted.of_serving(made, settings, binary))
+                 "serves only trusted clients (with a file journal)")
+            found_all("errors planted in a server", planted.of_serving(made, settings, binary))
         else:
             skip("its settings are flags of the program", "no MERIDIAN was given")
             skip("a server with its settings and certificates", "no MERIDIAN was given")
 
 
 def check_planted(tree, source, text):
-    found_all("mistakes planted in the files", [
+    found_all("errors planted in the files", [
         *planted.of_template(tree), *planted.of_models(tree, MODELS), *planted.of_bicep(tree, source),
         *planted.of_machine(text, tree, HERE.parent / "systemd"), *planted.of_script(machine.files_of(text)),
     ])

@@ -1,5 +1,4 @@
-"""Starts the program with a machine's own settings and certificates, on free ports of this machine and with
-its journal in a file, and asks it as a client does."""
+"""Starts Meridian with a machine's settings and certificates, on free ports and with a file journal, and sends it requests."""
 
 import os
 import socket
@@ -52,7 +51,7 @@ def check(machine, settings, binary):
     log = open(machine.folder / "log", "wb")
     process = subprocess.Popen([binary], env=environment | {"PATH": os.environ["PATH"]}, stdout=log, stderr=log)
     try:
-        # What the load balancer asks.
+        # The load balancer's probe.
         if not ready(process, f"http://127.0.0.1:{ports['2381']}/readyz"):
             return ["it is not ready: " + (machine.folder / "log").read_text()[-600:]]
         return asked(machine, f"https://127.0.0.1:{ports['2379']}/health")
@@ -68,15 +67,15 @@ def asked(machine, url):
     def shows(name):
         return ["--cert", str(machine.folder / f"{name}.crt"), "--key", str(machine.folder / f"{name}.key"), *trust]
 
-    mistakes = []
+    errors = []
     if curl(*shows("client")) != "200":
-        mistakes.append("a client with a certificate is not served")
+        errors.append("a client with a certificate is not served")
     if curl(*trust):
-        mistakes.append("a client without a certificate is served")
+        errors.append("a client without a certificate is served")
     if curl(*shows("peers")):
-        mistakes.append("a client with somebody else's certificate is served")
-    # The second CA was added by the vault while no server ran; its clients are welcome too.
+        errors.append("a client with somebody else's certificate is served")
+    # The second CA was added to the vault before the server started.
     machine.leaf("second", "other-clients", "DNS:second")
     if curl(*shows("second")) != "200":
-        mistakes.append("a client of the second CA is not served")
-    return mistakes
+        errors.append("a client of the second CA is not served")
+    return errors

@@ -12,8 +12,8 @@ imagePullSecrets: []
 tls:
   # Without it clients speak plain HTTP/2 to the server.
   enabled: true
-  # A secret of this namespace with tls.crt, tls.key and, for clientCertAuth, ca.crt: what cert-manager and
-  # `kubectl create secret generic` make. Its files are read again when they change.
+  # A secret in this namespace with tls.crt, tls.key and, for clientCertAuth, ca.crt, as created by
+  # cert-manager or `kubectl create secret generic`. Changes are reloaded.
   secretName: ""
   # Clients must show a certificate that ca.crt has signed.
   clientCertAuth: true
@@ -34,7 +34,7 @@ service:
   annotations: {}
 
 metrics:
-  # The pages of probes are served there too, in plain HTTP.
+  # Also serves the health endpoints, in plain HTTP.
   port: 2381
   service:
     enabled: true
@@ -79,7 +79,7 @@ securityContext:
   capabilities:
     drop: [ALL]
 
-# Recovery reads the newest checkpoint and the journal behind it: up to five minutes are given to it.
+# Allows five minutes for recovery from the checkpoint and the journal.
 startupProbe:
   periodSeconds: 5
   timeoutSeconds: 5

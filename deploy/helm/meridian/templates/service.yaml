@@ -18,7 +18,7 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: client
 ---
-# The StatefulSet's own: it gives the pod its name.
+# The headless service that gives the StatefulSet's pod its DNS name.
 apiVersion: v1
 kind: Service
 metadata:

@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
 spec:
-  # The journal in a directory has one writer: this number is not a value.
+  # A file journal supports exactly one member, so this is not configurable.
   replicas: 1
   serviceName: {{ include "meridian.fullname" . }}-headless
   selector:
@@ -43,7 +43,7 @@ spec:
           command:
             - meridian
             - --name={{ include "meridian.fullname" . }}
-            # A folder within the volume: the volume's own root belongs to root.
+            # A subdirectory, because the volume's root is owned by root.
             - --data-dir=/var/lib/meridian/data
             - --listen-client-urls={{ include "meridian.scheme" . }}://0.0.0.0:2379
             - --advertise-client-urls={{ include "meridian.url" . }}

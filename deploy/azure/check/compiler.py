@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Makes the Resource Manager template that main.bicep means: `twin.py --write` puts it into azuredeploy.json.
+"""Compiles main.bicep to a Resource Manager template. `compiler.py --write` updates azuredeploy.json.
 
-What Bicep's own compiler does for the words that are used here, in its way: names become resourceId(),
-properties of what is made become reference(), and what is mentioned is depended on.
+It follows the Bicep compiler for the subset used here: names become resourceId(), runtime properties become
+reference(), and references become dependencies.
 """
 
 import json
@@ -21,8 +21,8 @@ def quoted(text):
     return "'" + text.replace("'", "''") + "'"
 
 
-class Twin:
-    """The declarations of one file, and how each of their names is said in the template."""
+class Compiler:
+    """Translates the declarations of one Bicep file."""
 
     def __init__(self, source, folder):
         self.folder, self.files = folder, {}
@@ -60,10 +60,10 @@ class Twin:
         if name in self.params:
             return f"parameters('{name}')"
         if name in self.vars:
-            # What is known only after something was made cannot stand among the variables.
+            # Runtime values are not allowed in variables, so they are inlined.
             late = self.is_late(self.vars[name].value)
             return self.expression(self.vars[name].value) if late else f"variables('{name}')"
-        raise bicep.Mistake(f"{name} is not declared, or is a resource and needs a property")
+        raise bicep.ParseError(f"{name} is not declared, or is a resource and needs a property")
 
     def on_call(self, name, arguments):
         if name == "loadTextContent":
@@ -74,14 +74,14 @@ class Twin:
 
     def on_member(self, of, name):
         if of[0] == "word" and of[1] in self.resources:
-            made = self.resources[of[1]]
+            node = self.resources[of[1]]
             if name == "id":
-                return self.id(made)
+                return self.id(node)
             if name == "name":
-                return self.names(made)[-1]
+                return self.names(node)[-1]
             if name == "properties":
-                return f"reference({self.id(made)}, {quoted(made.type.split('@')[1])})"
-            raise bicep.Mistake(f"{of[1]}.{name} is not understood: id, name and properties are")
+                return f"reference({self.id(node)}, {quoted(node.type.split('@')[1])})"
+            raise bicep.ParseError(f"{of[1]}.{name} is not understood: id, name and properties are")
         return f"{self.expression(of)}.{name}"
 
     def on_index(self, of, at):
@@ -100,21 +100,21 @@ class Twin:
         return f"createArray({', '.join(self.expression(item) for item in items)})"
 
     def on_object(self, pairs):
-        said = [self.expression(one) for pair in pairs for one in pair]
-        return f"createObject({', '.join(said)})"
+        result = [self.expression(one) for pair in pairs for one in pair]
+        return f"createObject({', '.join(result)})"
 
     # --- resources ---
 
-    def property(self, made, name):
-        return next((value for key, value in made.value[1] if key[1] == [name]), None)
+    def property(self, node, name):
+        return next((value for key, value in node.value[1] if key[1] == [name]), None)
 
-    def names(self, made):
-        parent = self.property(made, "parent")
-        own = self.expression(self.property(made, "name"))
+    def names(self, node):
+        parent = self.property(node, "parent")
+        own = self.expression(self.property(node, "name"))
         return (self.names(self.resources[parent[1]]) if parent else []) + [own]
 
-    def id(self, made):
-        return f"resourceId({quoted(made.type.split('@')[0])}, {', '.join(self.names(made))})"
+    def id(self, node):
+        return f"resourceId({quoted(node.type.split('@')[0])}, {', '.join(self.names(node))})"
 
     def mentioned(self, e):
         """The resources that an expression names, through variables too."""
@@ -139,28 +139,28 @@ class Twin:
             return self.is_late(self.vars[e[1]].value)
         return self.is_late(list(e[1:]))
 
-    def dependencies(self, made):
-        found = self.mentioned([value for _, value in made.value[1]])
-        if made.condition:
-            found |= self.mentioned(made.condition)
-        order = [name for name in self.resources if name in found - {made.name}]
+    def dependencies(self, node):
+        found = self.mentioned([value for _, value in node.value[1]])
+        if node.condition:
+            found |= self.mentioned(node.condition)
+        order = [name for name in self.resources if name in found - {node.name}]
         return ["[" + self.id(self.resources[name]) + "]" for name in order]
 
-    def resource(self, made):
-        kind, version = made.type.split("@")
-        said = {"condition": self.value(made.condition)} if made.condition else {}
-        names = self.names(made)
+    def resource(self, node):
+        kind, version = node.type.split("@")
+        result = {"condition": self.value(node.condition)} if node.condition else {}
+        names = self.names(node)
         name = f"[format('{'/'.join('{%d}' % i for i in range(len(names)))}', {', '.join(names)})]"
-        said |= {"type": kind, "apiVersion": version}
-        scope = self.property(made, "scope")
+        result |= {"type": kind, "apiVersion": version}
+        scope = self.property(node, "scope")
         if scope:
-            said["scope"] = "[" + self.id(self.resources[scope[1]]) + "]"
-        said["name"] = self.value(self.property(made, "name")) if len(names) == 1 else name
-        for key, value in made.value[1]:
+            result["scope"] = "[" + self.id(self.resources[scope[1]]) + "]"
+        result["name"] = self.value(self.property(node, "name")) if len(names) == 1 else name
+        for key, value in node.value[1]:
             if key[1][0] not in PARTS_BESIDE:
-                said[key[1][0]] = self.value(value)
-        depends = self.dependencies(made)
-        return said | ({"dependsOn": depends} if depends else {})
+                result[key[1][0]] = self.value(value)
+        depends = self.dependencies(node)
+        return result | ({"dependsOn": depends} if depends else {})
 
     # --- values, as JSON ---
 
@@ -179,64 +179,64 @@ class Twin:
         return "[" + self.expression(e) + "]"
 
     def object(self, pairs):
-        said, copies = {}, []
+        result, copies = {}, []
         for key, value in pairs:
             name = self.value(key)
             if value[0] == "each":
                 copies.append(self.copy(name, *value[1:]))
             else:
-                said[name] = self.value(value)
-        return ({"copy": copies} if copies else {}) | said
+                result[name] = self.value(value)
+        return ({"copy": copies} if copies else {}) | result
 
-    def copy(self, name, item, place, of, body):
+    def copy(self, name, item, index, of, body):
         of = self.expression(of)
-        self.loops = {item: f"{of}[copyIndex('{name}')]", place: f"copyIndex('{name}')"}
-        made = {"name": name, "count": f"[length({of})]", "input": self.value(body)}
+        self.loops = {item: f"{of}[copyIndex('{name}')]", index: f"copyIndex('{name}')"}
+        node = {"name": name, "count": f"[length({of})]", "input": self.value(body)}
         self.loops = {}
-        return made
+        return node
 
-    def parameter(self, made):
-        marks = made.decorators
-        said = {"type": "secure" + made.type.capitalize() if "secure" in marks else made.type}
-        if made.value:
-            said["defaultValue"] = self.value(made.value)
+    def parameter(self, node):
+        marks = node.decorators
+        result = {"type": "secure" + node.type.capitalize() if "secure" in marks else node.type}
+        if node.value:
+            result["defaultValue"] = self.value(node.value)
         for word in ("minValue", "maxValue", "minLength", "maxLength"):
             if word in marks:
-                said[word] = self.value(marks[word][0])
+                result[word] = self.value(marks[word][0])
         if "allowed" in marks:
-            said["allowedValues"] = self.value(marks["allowed"][0])
-        return said | self.metadata(made)
+            result["allowedValues"] = self.value(marks["allowed"][0])
+        return result | self.metadata(node)
 
-    def metadata(self, made):
-        return {"metadata": {"description": self.value(made.decorators["description"][0])}}
+    def metadata(self, node):
+        return {"metadata": {"description": self.value(node.decorators["description"][0])}}
 
     def template(self):
         outputs = {
-            made.name: {"type": made.type, "value": self.value(made.value)} | self.metadata(made)
-            for made in self.all if made.kind == "output"
+            node.name: {"type": node.type, "value": self.value(node.value)} | self.metadata(node)
+            for node in self.all if node.kind == "output"
         }
-        resources = [self.resource(made) for made in self.resources.values()]
+        resources = [self.resource(node) for node in self.resources.values()]
         variables = {
-            name: self.value(made.value) for name, made in self.vars.items() if not self.is_late(made.value)
+            name: self.value(node.value) for name, node in self.vars.items() if not self.is_late(node.value)
         }
         files = {name: (self.folder / path).read_text() for path, name in self.files.items()}
         return {
             "$schema": SCHEMA,
             "contentVersion": "1.0.0.0",
-            "parameters": {name: self.parameter(made) for name, made in self.params.items()},
+            "parameters": {name: self.parameter(node) for name, node in self.params.items()},
             "variables": files | variables,
             "resources": resources,
             "outputs": outputs,
         }
 
 
-def made_from(source, folder=HERE):
+def compile_source(source, folder=HERE):
     """The template, as a tree."""
-    return Twin(source, folder).template()
+    return Compiler(source, folder).template()
 
 
 def main():
-    tree = made_from((HERE / "main.bicep").read_text())
+    tree = compile_source((HERE / "main.bicep").read_text())
     text = json.dumps(tree, indent=2, ensure_ascii=False) + "\n"
     if sys.argv[1:] == ["--write"]:
         (HERE / "azuredeploy.json").write_text(text)
