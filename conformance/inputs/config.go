@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 )
 
-// files are one configuration, saved in the ways of editors, shells and other programs.
+// files returns one configuration as different editors, shells and programs save it.
 func files() []input {
 	utf16With := func(order binary.AppendByteOrder, mark string) func([]byte) []byte {
 		return func(text []byte) []byte {
@@ -74,7 +74,7 @@ func asJSON(between string) func([]byte) []byte {
 	}
 }
 
-// numbers are written as people, Helm and other programs write them.
+// numbers returns number notations that people, Helm and other programs use.
 func numbers() []input {
 	var all []input
 	for _, value := range []string{"8.589934592e+09", "8589934592.0", "8_589_934_592", "0x200000000", `"8589934592"`, "1.5", "1e30", "-1",
@@ -87,13 +87,14 @@ func numbers() []input {
 		"auto-compaction-retention: 1.5", "auto-compaction-retention: 1h", "cors: '*'", "cors: *", "log-outputs: stderr",
 		"log-outputs: [stderr]", "cipher-suites: TLS_AES_128_GCM_SHA256", "client-transport-security:", "client-transport-security: {}",
 		"client-transport-security: []", "feature-gates: StopGRPCServiceOnDefrag=true", "host-whitelist: '*'"} {
-		// Text for a number, a list or a switch is clear enough.
+		// A string in place of a number, list or boolean is unambiguous.
 		all = append(all, input{name: "setting: " + setting, config: setting + "\n", reads: true})
 	}
 	return all
 }
 
-// texts are tokens of clusters that look like something else to YAML. The cluster's id follows from what is read.
+// texts returns cluster tokens that YAML resolves to other types. The cluster id shows how each was
+// read.
 func texts() []input {
 	var all []input
 	for _, value := range []string{"12e4567", "1e3", "1e-5", "8.5", "1.50", "0x1F", "010", "08", "0o17", "1_000", "+12", "yes", "~", "1:30:45",

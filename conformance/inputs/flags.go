@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// urls are spellings of where to listen, beside the usual one.
+// urls returns unusual spellings of listen and advertise URLs.
 func urls() []input {
 	var all []input
 	for url, better := range map[string]string{"unix:{dir}/s": "", "unix://{dir}/s": "", "unix://s": "", "unix://localhost:1": "",
@@ -39,8 +39,8 @@ func urls() []input {
 	return all
 }
 
-// sockets names those in the working directory, if they answer.
-func sockets(ctx context.Context, p *place) (string, error) {
+// sockets lists the unix sockets in the working directory that respond.
+func sockets(ctx context.Context, p *sandbox) (string, error) {
 	var found []string
 	entries, err := os.ReadDir(p.dir)
 	for _, entry := range entries {
@@ -60,7 +60,7 @@ func sockets(ctx context.Context, p *place) (string, error) {
 	return fmt.Sprint(found), err
 }
 
-// logs are spellings of where log lines go.
+// logs returns spellings of --log-outputs.
 func logs() []input {
 	var all []input
 	for _, outputs := range []string{"{dir}/l", "file://{dir}/l", "file:{dir}/l", "file://localhost{dir}/l", "FILE://{dir}/l", "file://{dir}/l%20m",
@@ -74,8 +74,8 @@ func logs() []input {
 	return all
 }
 
-// created names the files of the working directory that have something in them.
-func created(_ context.Context, p *place) (string, error) {
+// created lists the non-empty files in the working directory.
+func created(_ context.Context, p *sandbox) (string, error) {
 	var found []string
 	entries, err := os.ReadDir(p.dir)
 	for _, entry := range entries {
@@ -86,7 +86,7 @@ func created(_ context.Context, p *place) (string, error) {
 	return fmt.Sprint(found), err
 }
 
-// paths are names of files that are not UTF-8, or have letters that mean something elsewhere.
+// paths returns file names that are not UTF-8 or have special characters.
 func paths() []input {
 	var all []input
 	for _, name := range []string{"caf\xe9", "café", "a b", "a%20b", "a,b", "~", "$HOME", "a\n", "./a/../b"} {
@@ -97,13 +97,14 @@ func paths() []input {
 	return all
 }
 
-// suites are lists of cipher suites as guides to hardening have them. A client of TLS 1.2 shows which one is served.
+// suites returns cipher suite lists from hardening guides. A TLS 1.2 client reports the negotiated
+// one.
 func suites() []input {
 	const cis = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305," +
 		"TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384," +
 		"TLS_RSA_WITH_AES_256_GCM_SHA384,TLS_RSA_WITH_AES_128_GCM_SHA256"
 	var all []input
-	// Without one of those with AES_128_GCM, etcd ends a while after its start.
+	// Without an AES_128_GCM suite, etcd exits shortly after starting.
 	for _, list := range []string{cis, "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_3DES_EDE_CBC_SHA",
 		strings.ReplaceAll(cis, ",", ", "), strings.ToLower(cis), "ECDHE-RSA-AES128-GCM-SHA256", ""} {
 		all = append(all, input{name: "cipher suites: " + list, look: suite, reads: true, args: []string{"--cipher-suites=" + list,
@@ -112,7 +113,7 @@ func suites() []input {
 	return all
 }
 
-func suite(_ context.Context, p *place) (string, error) {
+func suite(_ context.Context, p *sandbox) (string, error) {
 	conn, err := tls.Dial("unix", filepath.Join(p.dir, "s"), &tls.Config{MaxVersion: tls.VersionTLS12, ServerName: "localhost", InsecureSkipVerify: true})
 	if err != nil {
 		return "no TLS 1.2", nil

@@ -1,5 +1,6 @@
-// Package inputs gives a real etcd and Meridian what people have and type: configuration files as editors, Helm and Windows save
-// them, unusual forms of flags, signals, encodings, certificates without names, compressed snapshots. Both must make the same of it.
+// Package inputs gives etcd and Meridian the same unusual inputs and compares the results:
+// configuration files from editors, Helm and Windows, flag spellings, signals, encodings,
+// certificates without names and compressed snapshots.
 package inputs
 
 import (
@@ -14,19 +15,21 @@ import (
 	"conformance/process"
 )
 
-// input is what both servers get, and what is looked at then.
+// input is one test case for both servers.
 type input struct {
 	name string
-	// args follow the usual flags, so they win. In them, in env and in config {dir}, {client}, {secure} and {peer} stand for those of the place.
+	// args override the default flags. args, env and config may use {dir}, {client}, {secure} and
+	// {peer}.
 	args, env []string
-	// config is added to the usual settings, which then come from a file; save is how that file is saved.
+	// config is appended to the defaults in a configuration file; save encodes that file.
 	config string
 	save   func([]byte) []byte
 	// prepare puts files into the directory.
 	prepare func(dir string) error
-	// look says what the server has made of it; whether it serves, if nil.
-	look func(context.Context, *place) (string, error)
-	// better is what Meridian does instead where etcd does worse. reads says that Meridian takes what no etcd starts with.
+	// look describes the result. If it is nil, only a successful start is compared.
+	look func(context.Context, *sandbox) (string, error)
+	// better is Meridian's intended different result. reads allows Meridian to accept input that etcd
+	// rejects.
 	better string
 	reads  bool
 }
@@ -47,7 +50,7 @@ func Main(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	place, err := newPlace(dir)
+	sandbox, err := newSandbox(dir)
 	if err != nil {
 		return err
 	}
@@ -57,7 +60,7 @@ func Main(ctx context.Context) error {
 	for _, one := range all {
 		var found [2]string
 		for side, binary := range []string{options.Tool("etcd"), common.Meridian} {
-			if found[side], err = place.try(ctx, binary, one); err != nil {
+			if found[side], err = sandbox.try(ctx, binary, one); err != nil {
 				return fmt.Errorf("%s, %s: %w", one.name, binary, err)
 			}
 		}

@@ -18,7 +18,7 @@ import (
 	"conformance/process"
 )
 
-// requests are those of clients and probes that are set up in unusual ways.
+// requests returns cases with unusually configured clients and probes.
 func requests() []input {
 	withCertificates := func(dir string) error {
 		authority, err := pki.New(filepath.Join(dir, "pki"), "inputs")
@@ -37,8 +37,8 @@ func requests() []input {
 	}
 }
 
-// compressed says how pages are encoded for clients that take this and that.
-func compressed(ctx context.Context, p *place) (string, error) {
+// compressed reports the Content-Encoding for several Accept-Encoding values.
+func compressed(ctx context.Context, p *sandbox) (string, error) {
 	var found []string
 	for _, path := range []string{"/metrics", "/health", "/version"} {
 		for _, accepted := range []string{"", "gzip", "gzip;q=0", "gzip;q=0.5", "deflate, gzip", "identity", "gzip, identity", "br", "*"} {
@@ -46,7 +46,7 @@ func compressed(ctx context.Context, p *place) (string, error) {
 			if err != nil {
 				return "", err
 			}
-			// Set by hand it is not undone by the client.
+			// Setting the header explicitly disables transparent decompression.
 			request.Header.Set("Accept-Encoding", accepted)
 			response, err := http.DefaultClient.Do(request)
 			if err != nil {
@@ -59,14 +59,14 @@ func compressed(ctx context.Context, p *place) (string, error) {
 	return strings.Join(found, ", "), nil
 }
 
-func dial(p *place, change func(*clientv3.Config)) (*clientv3.Client, error) {
+func dial(p *sandbox, change func(*clientv3.Config)) (*clientv3.Client, error) {
 	config := clientv3.Config{Endpoints: []string{"http://" + p.client}, DialTimeout: 30 * time.Second, Logger: zap.NewNop()}
 	change(&config)
 	return clientv3.New(config)
 }
 
-// password has a client send one that nobody asked for, and counts the warnings of it.
-func password(ctx context.Context, p *place) (string, error) {
+// password sends credentials while authentication is off, and counts the logged warnings.
+func password(ctx context.Context, p *sandbox) (string, error) {
 	client, err := dial(p, func(c *clientv3.Config) { c.Username, c.Password = "root", "secret" })
 	if err != nil {
 		return "", err
@@ -75,7 +75,7 @@ func password(ctx context.Context, p *place) (string, error) {
 	if _, err := client.Put(ctx, "a", "b"); err != nil {
 		return err.Error(), nil
 	}
-	// The log is whole when the process has ended.
+	// The log is complete only after the process exits.
 	if err := p.server.Stop(process.Patient(startLimit)); err != nil {
 		return "", err
 	}
@@ -83,8 +83,8 @@ func password(ctx context.Context, p *place) (string, error) {
 	return fmt.Sprintf("%d warnings", strings.Count(strings.ToLower(string(text)), "authenticat")), err
 }
 
-// nameless has a client with a certificate of nobody ask for all kinds of things.
-func nameless(ctx context.Context, p *place) (string, error) {
+// nameless sends many kinds of requests with a client certificate that has no common name.
+func nameless(ctx context.Context, p *sandbox) (string, error) {
 	root, err := dial(p, func(*clientv3.Config) {})
 	if err != nil {
 		return "", err
@@ -140,7 +140,7 @@ func nameless(ctx context.Context, p *place) (string, error) {
 }
 
 // streams gives the order of the keys for every sort target.
-func streams(ctx context.Context, p *place) (string, error) {
+func streams(ctx context.Context, p *sandbox) (string, error) {
 	client, err := dial(p, func(*clientv3.Config) {})
 	if err != nil {
 		return "", err

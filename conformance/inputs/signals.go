@@ -9,13 +9,13 @@ import (
 
 // signals are sent to a server as scripts for log rotation and supervisors do.
 func signals() []input {
-	send := func(all ...syscall.Signal) func(context.Context, *place) (string, error) {
-		return func(ctx context.Context, p *place) (string, error) {
+	send := func(all ...syscall.Signal) func(context.Context, *sandbox) (string, error) {
+		return func(ctx context.Context, p *sandbox) (string, error) {
 			for _, signal := range all {
 				if err := p.server.Signal(signal); err != nil {
 					return "", err
 				}
-				// Whoever answers has taken the signal before.
+				// The signal is delivered before the server responds.
 				if _, err := p.page(ctx, "GET", "/version", ""); err != nil {
 					return fmt.Sprintf("ends with signal %d", signal), nil
 				}

@@ -16,13 +16,14 @@ import (
 	"conformance/process"
 )
 
-// snapshots are files of a backup as they come back from a shelf. etcdutl knows whole, bare ones alone.
+// snapshots returns compressed and damaged backup files. etcdutl reads only complete, uncompressed
+// ones.
 func snapshots() []input {
 	const read, told = "restored", "refused"
 	gzipped := func(snapshot []byte) []byte {
 		var out bytes.Buffer
 		to := gzip.NewWriter(&out)
-		// Neither can fail on memory.
+		// In-memory writes cannot fail.
 		_, _ = to.Write(snapshot)
 		_ = to.Close()
 		return out.Bytes()
@@ -57,14 +58,14 @@ func snapshots() []input {
 		{"damaged, then gzipped", func(s []byte) []byte { return gzipped(flipped(s)) }, told},
 		{"empty", func([]byte) []byte { return nil }, ""},
 	} {
-		look := func(ctx context.Context, p *place) (string, error) { return restore(ctx, p, one.save) }
+		look := func(ctx context.Context, p *sandbox) (string, error) { return restore(ctx, p, one.save) }
 		all = append(all, input{name: "snapshot: " + one.name, look: look, better: one.better})
 	}
 	return all
 }
 
 // restore makes a data directory of the server's snapshot with its own tool.
-func restore(ctx context.Context, p *place, save func([]byte) []byte) (string, error) {
+func restore(ctx context.Context, p *sandbox, save func([]byte) []byte) (string, error) {
 	client, err := dial(p, func(*clientv3.Config) {})
 	if err != nil {
 		return "", err
@@ -87,12 +88,12 @@ func restore(ctx context.Context, p *place, save func([]byte) []byte) (string, e
 	if filepath.Base(p.binary) == "etcd" {
 		command = []string{options.Tool("etcdutl"), "snapshot", "restore", file}
 	}
-	said, err := process.Run(ctx, command[0], append(command[1:], "--data-dir="+filepath.Join(p.dir, "restored"))...)
+	output, err := process.Run(ctx, command[0], append(command[1:], "--data-dir="+filepath.Join(p.dir, "restored"))...)
 	switch {
 	case err == nil:
 		return "restored", nil
-	case strings.Contains(said, "skip-hash-check"):
-		return "advises to skip the check that found the fault: " + said, nil
+	case strings.Contains(output, "skip-hash-check"):
+		return "advises to skip the check that found the fault: " + output, nil
 	}
 	return "refused", nil
 }

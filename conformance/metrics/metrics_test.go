@@ -25,7 +25,7 @@ grpc_server_started_total{grpc_method="Put",grpc_service="a\"b}",grpc_type="unar
 # TYPE etcd_empty counter
 `
 
-// The judge finds nothing between a server and itself, and each thing that is made wrong.
+// Equal metrics give no difference, and each injected one is found.
 func TestCompareFindsWhatIsWrong(t *testing.T) {
 	for old, broken := range map[string]string{
 		"": "",
@@ -49,7 +49,7 @@ func TestCompareFindsWhatIsWrong(t *testing.T) {
 	}
 }
 
-// Nothing excuses the absence of what the mixin reads.
+// No known difference may cover a series that the mixin reads.
 func TestTheMixinNeedsNoReason(t *testing.T) {
 	for family := range mixin {
 		report := &beside.Report{Known: known}

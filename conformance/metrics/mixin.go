@@ -1,7 +1,7 @@
 package metrics
 
-// mixin are the series that the alerts and both dashboards of etcd's monitoring mixin (3.7.1) read, with who reads
-// them. `up` is the scraper's own.
+// mixin maps each series that etcd's monitoring mixin (3.7.1) reads to its alert or dashboard. `up`
+// comes from the scraper.
 var mixin = map[string]string{
 	"etcd_server_has_leader":                        "etcdNoLeader; dashboard: up; the dashboard's variable",
 	"etcd_server_leader_changes_seen_total":         "etcdHighNumberOfLeaderChanges; dashboard",
@@ -26,9 +26,8 @@ var mixin = map[string]string{
 	"process_resident_memory_bytes":                 "dashboard: memory",
 }
 
-// operators are what etcd's own pages on metrics, tuning and trouble name besides, and what
-// dashboards in use read; kubeadm and kube-apiserver read no metrics, only the health pages and
-// Status.
+// operators lists further series that etcd's documentation and common dashboards use. kubeadm and
+// kube-apiserver read no metrics, only the health endpoints and Status.
 var operators = map[string]string{
 	"etcd_server_is_leader":                           "guide: metrics",
 	"etcd_server_is_learner":                          "dashboards",

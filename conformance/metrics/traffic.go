@@ -13,8 +13,8 @@ import (
 	"conformance/process"
 )
 
-// traffic does a little of everything, so that what counts has something to count, and then looks, while its client and
-// the client's watch are still there: how soon a server notices that they have gone is its own matter.
+// traffic sends every kind of request, then calls look while the client and its watch are still
+// open, because servers notice a disconnect at different times.
 func traffic(server *cluster.Server, look func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), process.Patient(time.Minute))
 	defer cancel()

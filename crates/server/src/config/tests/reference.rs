@@ -65,7 +65,10 @@ fn file_keys() -> String {
     for (section, keys) in sections {
         writeln!(text, "* `{section}`: {}", keys.join(", ")).unwrap();
     }
-    text + &format!("\nThere is no key for {}.\n", without_key.join(", "))
+    text + &format!(
+        "\n`allowed-cn` restricts common names; `discovery-config` keys without a flag have no effect. There is no key for {}.\n",
+        without_key.join(", ")
+    )
 }
 
 /// Returns the table row of a flag, or nothing for an ignored flag.

@@ -17,31 +17,32 @@ import (
 
 const startLimit = 30 * time.Second
 
-// place is where one server after the other runs, on the same ports and paths: ids that follow from them agree.
-type place struct {
+// sandbox runs the servers one after the other on the same ports and paths, so that derived ids are
+// equal.
+type sandbox struct {
 	// dir is the working directory, empty at each start.
 	dir string
 	// client, secure and peer are host:port.
 	client, secure, peer string
-	// binary and server are those of now.
+	// binary and server belong to the current run.
 	binary string
 	server *process.Process
 }
 
-func newPlace(dir string) (*place, error) {
+func newSandbox(dir string) (*sandbox, error) {
 	ports, err := process.FreePorts(3)
 	if err != nil {
 		return nil, err
 	}
 	at := func(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
-	return &place{dir: filepath.Join(dir, "run"), client: at(ports[0]), secure: at(ports[1]), peer: at(ports[2])}, nil
+	return &sandbox{dir: filepath.Join(dir, "run"), client: at(ports[0]), secure: at(ports[1]), peer: at(ports[2])}, nil
 }
 
-func (p *place) fill(text string) string {
+func (p *sandbox) fill(text string) string {
 	return strings.NewReplacer("{dir}", p.dir, "{client}", p.client, "{secure}", p.secure, "{peer}", p.peer).Replace(text)
 }
 
-// usual are the settings of every server. The clock is fast, so that an etcd leads itself soon.
+// usual holds the default settings. Short timeouts make etcd elect itself quickly.
 var usual = [][2]string{
 	{"name", "one"}, {"data-dir", "{dir}/data"},
 	{"listen-client-urls", "http://{client}"}, {"advertise-client-urls", "http://{client}"},
@@ -49,8 +50,8 @@ var usual = [][2]string{
 	{"heartbeat-interval", "10"}, {"election-timeout", "50"}, {"log-level", "warn"},
 }
 
-// try runs one server on an input and says what it has made of it.
-func (p *place) try(ctx context.Context, binary string, one input) (string, error) {
+// try runs one server on an input and describes the result.
+func (p *sandbox) try(ctx context.Context, binary string, one input) (string, error) {
 	if err := os.RemoveAll(p.dir); err != nil {
 		return "", err
 	}
@@ -85,7 +86,7 @@ func (p *place) try(ctx context.Context, binary string, one input) (string, erro
 	return one.look(ctx, p)
 }
 
-func (p *place) arguments(one input) ([]string, error) {
+func (p *sandbox) arguments(one input) ([]string, error) {
 	var args []string
 	if one.config == "" && one.save == nil {
 		for _, setting := range usual {
@@ -110,7 +111,7 @@ func (p *place) arguments(one input) ([]string, error) {
 }
 
 // serves waits until the server is healthy; false if it has ended instead.
-func (p *place) serves(ctx context.Context) (bool, error) {
+func (p *sandbox) serves(ctx context.Context) (bool, error) {
 	err := process.Await(ctx, startLimit, p.server.Name+" to serve or to end", func(ctx context.Context) (bool, string) {
 		if !p.server.Alive() {
 			return true, ""
@@ -121,8 +122,8 @@ func (p *place) serves(ctx context.Context) (bool, error) {
 	return p.server.Alive(), err
 }
 
-// page asks over HTTP.
-func (p *place) page(ctx context.Context, method, path, body string) (string, error) {
+// page sends an HTTP request and returns the body.
+func (p *sandbox) page(ctx context.Context, method, path, body string) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+p.client+path, strings.NewReader(body))
 	if err != nil {
 		return "", err
@@ -137,7 +138,7 @@ func (p *place) page(ctx context.Context, method, path, body string) (string, er
 }
 
 // members are the ids, names and URLs, which follow from the settings.
-func members(ctx context.Context, p *place) (string, error) {
+func members(ctx context.Context, p *sandbox) (string, error) {
 	page, err := p.page(ctx, "POST", "/v3/cluster/member/list", "{}")
 	if err != nil {
 		return "", err
@@ -153,7 +154,7 @@ func members(ctx context.Context, p *place) (string, error) {
 }
 
 // quota is the size at which writes are refused.
-func quota(ctx context.Context, p *place) (string, error) {
+func quota(ctx context.Context, p *sandbox) (string, error) {
 	page, err := p.page(ctx, "GET", "/metrics", "")
 	for line := range strings.Lines(page) {
 		if strings.HasPrefix(line, "etcd_server_quota_backend_bytes ") {
