@@ -49,6 +49,9 @@ pub struct Layout {
 }
 
 impl Layout {
+    /// The number of slots in one partition.
+    pub const SEGMENT_SLOTS: u64 = 1 << SEGMENT;
+
     /// The names for a log.
     ///
     /// # Errors
@@ -65,7 +68,7 @@ impl Layout {
     /// A slot's item.
     #[must_use]
     pub fn slot(&self, slot: u64) -> Name {
-        Name { partition: self.segment(slot), id: format!("{slot:020}") }
+        Name::of_slot(self.segment(slot), slot)
     }
 
     /// The partition of a slot.
@@ -178,8 +181,8 @@ impl Beginning {
         if beginning.cluster != cluster {
             let theirs = &beginning.cluster;
             let why = format!(
-                "the log in this container belongs to cluster {theirs}, we are {cluster}: give \
-                 --initial-cluster-token another value, or another container"
+                "the journal is in use by another cluster ({theirs}; this one is {cluster}): use \
+                 that cluster's --initial-cluster-token, or another prefix or container"
             );
             return Err(JournalError::Occupied(why).into());
         }

@@ -162,9 +162,7 @@ impl ItemLog {
         for _ in 0..REGIONS {
             let region = self.items.region();
             self.recede(known).await?;
-            let compared = self.compared(Purpose::Tail, known);
-            let (tail, compared) = join(self.find_tail(), compared).await;
-            let found = (tail?, compared?);
+            let found = self.find_tail_and_compare(known).await?;
             if !self.items.may_lose() {
                 return Ok(found);
             }
@@ -179,14 +177,32 @@ impl ItemLog {
         Err(Failure::Unknown("the account's write region is being changed".into()))
     }
 
+    /// Searches the tail after the newest known entry, which a follower has from the leader, and compares that entry at
+    /// the same time. If it is not there, the search is repeated from the slots that this client has seen itself.
+    async fn find_tail_and_compare(&self, known: &[Mark]) -> Result<(u64, Compared), Failure> {
+        let seen = self.tail();
+        let from = known.iter().map(|mark| mark.slot.0 + 1).fold(seen, u64::max);
+        let (tail, compared) =
+            join(self.find_tail(from), self.compared(Purpose::Tail, known)).await;
+        let (tail, compared) = (tail?, compared?);
+        let confirmed =
+            compared.iter().any(|(mark, nonce)| mark.slot.0 + 1 == from && nonce.is_some());
+        if from > seen && !confirmed {
+            return Ok((self.find_tail(seen).await?, compared));
+        }
+        let mut extent = self.extent.lock();
+        extent.tail = extent.tail.max(tail);
+        Ok((tail, compared))
+    }
+
     /// The first free slot: whatever was acknowledged before the call lies below.
     ///
     /// Taken slots have no gap, so the end of them is found in steps that double, and then halve.
-    async fn find_tail(&self) -> Result<u64, Failure> {
-        let (mut low, mut high) = (self.tail(), None);
+    async fn find_tail(&self, from: u64) -> Result<u64, Failure> {
         if self.end().is_some() {
-            return Ok(low);
+            return Ok(self.tail());
         }
+        let (mut low, mut high) = (from, None);
         let (mut probe, mut step) = (low, 1);
         loop {
             match self.slot(Purpose::Tail, probe).await? {
@@ -225,7 +241,7 @@ impl ItemLog {
             if again {
                 self.items.refresh().await?;
             }
-            if self.get(Purpose::Tail, self.layout.slot(tail - 1)).await?.is_some() {
+            if self.header(Purpose::Tail, tail - 1).await?.is_some() {
                 return Ok(());
             }
         }
@@ -241,7 +257,7 @@ impl ItemLog {
     ) -> Result<Compared, Failure> {
         let first = self.first();
         let known = known.iter().filter(|mark| mark.slot.0 >= first);
-        let items = known.clone().map(|mark| self.get(purpose, self.layout.slot(mark.slot.0)));
+        let items = known.clone().map(|mark| self.header(purpose, mark.slot.0));
         let mut compared = Vec::new();
         for (mark, item) in known.zip(join_all(items).await) {
             let nonce = item?.filter(|item| item.kind != Kind::END).map(|item| item.nonce);
@@ -284,6 +300,10 @@ impl ItemLog {
 
     pub(super) async fn get(&self, purpose: Purpose, name: Name) -> Result<Option<Item>, Failure> {
         self.repeat(|| self.items.get(purpose, name.clone())).await
+    }
+
+    async fn header(&self, purpose: Purpose, slot: u64) -> Result<Option<Item>, Failure> {
+        self.repeat(|| self.items.header(purpose, self.layout.slot(slot))).await
     }
 
     /// Repeats a request that may be repeated, until there is an answer or the deadline is over.

@@ -37,6 +37,24 @@ pub struct Name {
     pub id: String,
 }
 
+impl Name {
+    /// The name of a slot in its partition.
+    #[must_use]
+    pub fn of_slot(partition: String, slot: u64) -> Self {
+        Self { partition, id: format!("{slot:020}") }
+    }
+
+    /// The [`Item::slot`] of the item with this name, for services that list only names. `None` for a foreign name.
+    #[must_use]
+    pub fn slot(&self) -> Option<u64> {
+        match self.id.split('.').next()? {
+            "mark" | "object" => Some(0),
+            "upload" => Some(1),
+            number => number.parse().ok(),
+        }
+    }
+}
+
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
@@ -117,6 +135,16 @@ pub trait Items: Send + Sync + 'static {
     /// The items of a partition with `from <= slot < to`, by slot, at most `most` of them, and none beyond about `bytes` of
     /// bodies, but at least one if there is one.
     fn range(&self, purpose: Purpose, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>>;
+
+    /// Like [`get`](Items::get), but the body may be omitted.
+    fn header(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
+        self.get(purpose, name)
+    }
+
+    /// Like [`range`](Items::range) for a partition of slots. It may stop at the first free slot, or after any item.
+    fn slots(&self, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
+        self.range(Purpose::Read, range)
+    }
 
     /// Replaces an item that still has the tag with which it was read; false if it has not.
     fn replace(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>>;

@@ -224,7 +224,7 @@ impl ItemLog {
                 most: MAX_SLOTS - items.len(),
                 bytes: limit.saturating_sub(bytes).max(1),
             };
-            for item in self.repeat(|| self.items.range(Purpose::Read, range.clone())).await? {
+            for item in self.repeat(|| self.items.slots(range.clone())).await? {
                 if item.slot != next {
                     // What lies behind a gap is read by name, and then the gap is known for what it is.
                     return Ok(items);
