@@ -5,7 +5,7 @@ use std::fs;
 use crate::{is_test, production, root, sources};
 
 /// Crate, and the crates of ours it may import.
-const ALLOWED: [(&str, &[&str]); 9] = [
+const ALLOWED: [(&str, &[&str]); 10] = [
     ("bolt", &[]),
     ("state", &[]),
     ("journal", &[]),
@@ -13,8 +13,12 @@ const ALLOWED: [(&str, &[&str]); 9] = [
     ("tls", &[]),
     ("postgres", &["journal", "text", "tls"]),
     ("cosmos", &["journal", "text"]),
+    ("object", &["journal", "text"]),
     ("engine", &["state", "journal", "bolt"]),
-    ("server", &["state", "journal", "postgres", "cosmos", "engine", "bolt", "text", "tls"]),
+    (
+        "server",
+        &["state", "journal", "postgres", "cosmos", "object", "engine", "bolt", "text", "tls"],
+    ),
 ];
 
 /// Crates that the state machine must not use, because their results differ between members.

@@ -1,0 +1,42 @@
+//! Finds the endpoint and the credentials of a bucket: in the URL first, then in the environment, then in the files of
+//! the cloud's command-line tool. No request is sent.
+//!
+//! Without credentials `object_store` asks the cloud's metadata address. Each module therefore fails before it builds
+//! a client, unless it has found credentials or the operator has asked for a managed identity.
+
+mod aws;
+mod azure;
+mod google;
+mod ini;
+mod settings;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use object_store::Certificate;
+
+pub(crate) use settings::Environment;
+
+use crate::address::{Address, Service};
+use crate::store::Store;
+use crate::store::transport::Transport;
+
+/// Builds a client from the settings and the files as they are now.
+pub(crate) fn build(address: &Address, env: &Environment) -> Result<Arc<dyn Store>, String> {
+    let transport = Transport::new(authorities(address, env)?);
+    Ok(match address.service {
+        Service::S3 => Arc::new(aws::build(&aws::resolve(address, env)?, transport)?),
+        Service::Azure => Arc::new(azure::build(&azure::resolve(address, env)?, transport)?),
+        Service::Google => Arc::new(google::build(&google::resolve(address, env)?, transport)?),
+    })
+}
+
+fn authorities(address: &Address, env: &Environment) -> Result<Vec<Certificate>, String> {
+    let bundle = env.get("AWS_CA_BUNDLE").filter(|_| address.service == Service::S3);
+    let Some(file) = address.parameter("ca_file").or(bundle) else { return Ok(Vec::new()) };
+    let certificates = Certificate::from_pem_bundle(settings::read(Path::new(file))?.as_bytes());
+    let certificates = certificates.ok().filter(|certificates| !certificates.is_empty());
+    certificates.ok_or_else(|| format!("{file} contains no valid PEM certificate"))
+}

@@ -1,0 +1,99 @@
+//! The stored formats: escaped names, journal items, and the manifests of large objects. Integers are little-endian.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use journal::Nonce;
+use journal::remote::items::{Item, Name};
+use percent_encoding::percent_decode_str;
+
+const ITEM_MAGIC: &[u8; 4] = b"MRDI";
+
+/// Magic, kind (u32), slot (u64), nonce (u128), CRC-32C of the body, CRC-32C of the preceding bytes.
+pub(crate) const ITEM_HEADER: usize = 40;
+
+/// The first bytes of a [`Manifest`].
+pub(crate) const MANIFEST_MAGIC: &[u8; 8] = b"MRDPARTS";
+
+/// Turns any text into one segment of a key: other bytes than letters, digits and `-_.` become `~xx`. So does a final
+/// dot, which Azure drops. The result never contains `~~`.
+pub(crate) fn escape(name: &str) -> String {
+    let mut escaped = String::from(if name.is_empty() { "~-" } else { "" });
+    for (index, byte) in name.bytes().enumerate() {
+        let inner_dot = byte == b'.' && index + 1 < name.len();
+        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) || inner_dot {
+            escaped.push(byte.into());
+        } else {
+            escaped += &format!("~{byte:02x}");
+        }
+    }
+    escaped
+}
+
+/// The inverse of [`escape`]; `None` for a key that it does not produce.
+pub(crate) fn unescape(key: &str) -> Option<String> {
+    let encoded = key.replace("~-", "").replace('~', "%");
+    let name = percent_decode_str(&encoded).decode_utf8().ok()?;
+    (escape(&name) == key).then(|| name.into_owned())
+}
+
+pub(crate) fn encode_item(item: &Item) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(ITEM_HEADER + item.body.len());
+    bytes.put_slice(ITEM_MAGIC);
+    bytes.put_u32_le(item.kind);
+    bytes.put_u64_le(item.slot);
+    bytes.put_u128_le(item.nonce.0);
+    bytes.put_u32_le(crc32c::crc32c(&item.body));
+    bytes.put_u32_le(crc32c::crc32c(&bytes));
+    bytes.put_slice(&item.body);
+    bytes.freeze()
+}
+
+/// Decodes an item, or only its header unless `with_body`. `None` if it is damaged.
+pub(crate) fn decode_item(name: Name, bytes: &Bytes, with_body: bool) -> Option<Item> {
+    let mut header = bytes.get(..ITEM_HEADER)?.strip_prefix(ITEM_MAGIC)?;
+    let (kind, slot, nonce) = (header.get_u32_le(), header.get_u64_le(), header.get_u128_le());
+    let (body_sum, header_sum) = (header.get_u32_le(), header.get_u32_le());
+    let body = if with_body { bytes.slice(ITEM_HEADER..) } else { Bytes::new() };
+    let intact = header_sum == crc32c::crc32c(&bytes[..ITEM_HEADER - 4])
+        && (!with_body || body_sum == crc32c::crc32c(&body));
+    intact.then_some(Item { name, slot, nonce: Nonce(nonce), kind, body, tag: None })
+}
+
+/// Stored under the key of a large object, whose bytes are in parts beside it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Manifest {
+    /// The start of the upload in seconds since 1970 in the high half, random bits in the low half.
+    pub(crate) upload: u128,
+    pub(crate) parts: u64,
+    pub(crate) size: u64,
+}
+
+impl Manifest {
+    /// Magic, the three fields, CRC-32C of the preceding bytes.
+    pub(crate) const LENGTH: usize = 44;
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut bytes = BytesMut::from(&MANIFEST_MAGIC[..]);
+        bytes.put_u128_le(self.upload);
+        bytes.put_u64_le(self.parts);
+        bytes.put_u64_le(self.size);
+        bytes.put_u32_le(crc32c::crc32c(&bytes));
+        bytes.freeze()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = bytes.get(MANIFEST_MAGIC.len()..Self::LENGTH)?;
+        let upload = fields.get_u128_le();
+        let manifest = Self { upload, parts: fields.get_u64_le(), size: fields.get_u64_le() };
+        (manifest.encode() == bytes).then_some(manifest)
+    }
+
+    pub(crate) fn part_key(&self, key: &str, number: u64) -> String {
+        format!("{key}~~{:032x}.{number}", self.upload)
+    }
+
+    /// The object's key and the upload, if `key` is that of a part.
+    pub(crate) fn parse_part_key(key: &str) -> Option<(&str, u128)> {
+        let (object, part) = key.split_once("~~")?;
+        Some((object, u128::from_str_radix(part.split_once('.')?.0, 16).ok()?))
+    }
+}

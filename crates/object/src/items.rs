@@ -1,0 +1,138 @@
+//! The primitives of the shared journal client on a bucket: one item is one object, `PARTITION/ID`.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all, try_join_all};
+use journal::JournalError;
+use journal::remote::Failure;
+use journal::remote::items::{Item, Items, Name, Purpose, Range};
+use tokio::time::Instant;
+
+use crate::bucket::Bucket;
+use crate::format::{ITEM_HEADER, decode_item, encode_item};
+use crate::store::Condition;
+
+/// Concurrent reads of one range.
+const MAX_WINDOW: usize = 32;
+
+/// The time after which a read of slots returns what it has, well within the caller's time-out.
+const READ_FOR: Duration = Duration::from_millis(400);
+
+/// [`Items`] below the prefix of a bucket.
+pub(crate) struct BucketItems(pub(crate) Bucket);
+
+pub(crate) fn key(name: &Name) -> String {
+    format!("{}/{}", name.partition, name.id)
+}
+
+impl BucketItems {
+    async fn write(&self, item: Item, condition: Condition) -> Result<bool, Failure> {
+        Ok(self.0.put(&key(&item.name), encode_item(&item), condition).await?)
+    }
+
+    async fn read(&self, name: Name, with_body: bool) -> Result<Option<Item>, Failure> {
+        let (key, limit) = (key(&name), (!with_body).then_some(ITEM_HEADER as u64));
+        let Some(blob) = self.0.get(&key, limit).await? else { return Ok(None) };
+        let item = decode_item(name, &blob.bytes, with_body).ok_or_else(|| {
+            JournalError::Damaged(format!(
+                "{}/{key} has a wrong checksum or was not written by Meridian: restore the \
+                 object, or restore a backup to a new prefix",
+                self.0.address()
+            ))
+        })?;
+        Ok(Some(Item { tag: Some(blob.version), ..item }))
+    }
+
+    /// The names in a partition, by slot.
+    pub(crate) async fn names(&self, partition: &str) -> Result<Vec<(u64, Name)>, Failure> {
+        let mut names = Vec::new();
+        for object in self.0.list(&format!("{partition}/")).await? {
+            let name = Name { partition: partition.to_owned(), id: object.name };
+            names.extend(name.slot().map(|slot| (slot, name)));
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    async fn read_listed(&self, range: Range) -> Result<Vec<Item>, Failure> {
+        let mut names = self.names(&range.partition).await?;
+        names.retain(|(slot, _)| (range.from..range.to).contains(slot));
+        let window = if range.bytes == usize::MAX { MAX_WINDOW } else { 1 };
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        for names in names.chunks(window) {
+            let reads: Vec<_> =
+                names.iter().map(|(_, name)| self.read(name.clone(), true)).collect();
+            for item in try_join_all(reads).await?.into_iter().flatten() {
+                bytes += item.body.len();
+                items.push(item);
+                if items.len() >= range.most || bytes >= range.bytes {
+                    return Ok(items);
+                }
+            }
+        }
+        Ok(items)
+    }
+
+    /// Reads consecutive slots by name, in growing windows. A listing would cost as much as a dozen reads.
+    async fn read_slots(&self, range: Range) -> Result<Vec<Item>, Failure> {
+        let mut slots = (range.from..range.to).take(range.most);
+        let (began, mut items, mut bytes, mut window) = (Instant::now(), Vec::new(), 0, 4);
+        loop {
+            let read = |slot| self.read(Name::of_slot(range.partition.clone(), slot), true);
+            let reads: Vec<_> = slots.by_ref().take(window).map(read).collect();
+            let is_last = reads.len() < window;
+            for result in join_all(reads).await {
+                match result {
+                    Ok(Some(item)) => {
+                        bytes += item.body.len();
+                        items.push(item);
+                    }
+                    Err(failure) if items.is_empty() => return Err(failure),
+                    Ok(None) | Err(_) => return Ok(items),
+                }
+            }
+            if is_last || bytes >= range.bytes || began.elapsed() >= READ_FOR {
+                return Ok(items);
+            }
+            let fitting = (range.bytes - bytes) / (bytes / items.len()).max(1);
+            window = (window * 4).min(fitting).clamp(1, MAX_WINDOW);
+        }
+    }
+}
+
+impl Items for BucketItems {
+    fn create(&self, _: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>> {
+        self.write(item, Condition::Absent).boxed()
+    }
+
+    fn get(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
+        self.read(name, true).boxed()
+    }
+
+    fn header(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
+        self.read(name, false).boxed()
+    }
+
+    fn range(&self, _: Purpose, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
+        self.read_listed(range).boxed()
+    }
+
+    fn slots(&self, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
+        self.read_slots(range).boxed()
+    }
+
+    fn replace(&self, _: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>> {
+        let version = item.tag.clone().unwrap_or_default();
+        self.write(item, Condition::Version(version)).boxed()
+    }
+
+    fn delete(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<(), Failure>> {
+        async move { Ok(self.0.delete(&key(&name)).await?) }.boxed()
+    }
+
+    /// A bucket can fail over to an asynchronous copy, or be restored to an earlier time.
+    fn may_lose(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,133 @@
+//! Opens the journal in a bucket: the checks at the start, then the shared client over [`BucketItems`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::remote::items::{Beginning, ItemBackend, ItemOptions, Items, Layout, Purpose};
+use journal::remote::{Client, Failure, Options, Remote};
+use journal::{Journal, JournalError};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::address::Address;
+use crate::bucket::Bucket;
+use crate::error::{Error, Kind};
+use crate::items::{BucketItems, key};
+use crate::probe;
+use crate::stats::Stats;
+
+/// The folder of the journal. It does not depend on the cluster, so a second cluster on the same prefix is refused.
+const LOG: &str = "journal";
+
+/// The most bytes of an entry or a checkpoint in one object.
+pub(crate) const OBJECT_SIZE: usize = 4 << 20;
+
+/// The time that the start waits for a store that does not answer, the limit of each attempt, and the pause after it.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const START_PAUSE: Duration = Duration::from_secs(1);
+
+/// The journal and the shared checkpoints of one cluster, below a prefix of a bucket.
+pub struct BucketJournal {
+    bucket: Bucket,
+    client: Client,
+}
+
+impl std::fmt::Debug for BucketJournal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "BucketJournal({})", self.bucket.address())
+    }
+}
+
+pub(crate) fn options(cluster: &str) -> ItemOptions {
+    ItemOptions::new(LOG.to_owned(), cluster.to_owned(), [OBJECT_SIZE; 2])
+}
+
+impl BucketJournal {
+    /// Opens the journal of `cluster`, or creates it. Waits up to a minute for a store that does not answer.
+    ///
+    /// # Errors
+    /// If the bucket is unreachable, missing, full or not permitted, ignores conditions, or holds a damaged journal or
+    /// that of another cluster. The journal is unchanged then.
+    pub async fn open(address: &Address, cluster: &str) -> Result<Self, JournalError> {
+        Self::open_in(Bucket::open(address).map_err(Error::at_open)?, options(cluster)).await
+    }
+
+    pub(crate) async fn open_in(
+        bucket: Bucket,
+        options: ItemOptions,
+    ) -> Result<Self, JournalError> {
+        let layout = Layout::new(LOG).map_err(Failure::into_journal)?;
+        let retrying = BucketItems(bucket.with_retries());
+        wait_for_store(&bucket, &key(&layout.beginning())).await.map_err(Error::at_open)?;
+        check_owner(&retrying, &layout, &options.cluster).await.map_err(Failure::into_journal)?;
+        probe::check(&bucket).await.map_err(Error::at_open)?;
+
+        let client_options = Options { deadline: options.deadline, appends_from: None };
+        let backend = ItemBackend::open(Arc::new(BucketItems(bucket.clone())), options).await;
+        let backend = Arc::new(backend.map_err(Failure::into_journal)?);
+        let stats = Arc::clone(&bucket.stats().client);
+        let journal = Self { client: Client::open(backend, stats, client_options).await?, bucket };
+        let tail = journal.tail().await?;
+        check_no_gap(&retrying, &layout, tail.0).await.map_err(Failure::into_journal)?;
+        Ok(journal)
+    }
+
+    /// The host and the product name of the store.
+    #[must_use]
+    pub fn store_name(&self) -> String {
+        self.bucket.store_name()
+    }
+
+    /// Counters for `/metrics`.
+    #[must_use]
+    pub fn stats(&self) -> &Stats {
+        self.bucket.stats()
+    }
+}
+
+impl Remote for BucketJournal {
+    fn client(&self) -> &Client {
+        &self.client
+    }
+}
+
+async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Error> {
+    let began = Instant::now();
+    loop {
+        let late =
+            |_| Err(Error::new(Kind::Unknown, "the store does not answer: check the endpoint"));
+        match timeout(ATTEMPT_TIMEOUT, bucket.get(key, None)).await.unwrap_or_else(late) {
+            Err(error) if error.is_transient() && began.elapsed() < START_TIMEOUT => {
+                tracing::warn!(%error, "waiting for the bucket of the journal");
+                sleep(START_PAUSE).await;
+            }
+            result => return result.map(drop),
+        }
+    }
+}
+
+/// Refuses the journal of another cluster before the probe writes beside it.
+async fn check_owner(items: &BucketItems, layout: &Layout, cluster: &str) -> Result<(), Failure> {
+    let Some(mark) = items.get(Purpose::Tail, layout.beginning()).await? else { return Ok(()) };
+    Beginning::read(&mark, cluster).map(drop)
+}
+
+/// Refuses a journal with entries after its first free slot. A lifecycle rule or an incomplete copy leaves such a gap,
+/// and a new member would take it for the end of the journal.
+async fn check_no_gap(items: &BucketItems, layout: &Layout, tail: u64) -> Result<(), Failure> {
+    for segment in [tail, tail + Layout::SEGMENT_SLOTS] {
+        let last = items.names(&layout.slot(segment).partition).await?.pop();
+        // Other members may have appended since the tail was read.
+        if let Some((last, _)) = last.filter(|(last, _)| *last > tail)
+            && items.header(Purpose::Tail, layout.slot(tail)).await?.is_none()
+        {
+            return Err(Failure::from(JournalError::Damaged(format!(
+                "{}/{} is missing although slot {last} exists: restore the object, or delete \
+                 the later slots and run `meridian repair`",
+                items.0.address(),
+                key(&layout.slot(tail))
+            ))));
+        }
+    }
+    Ok(())
+}

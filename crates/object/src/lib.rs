@@ -1,0 +1,31 @@
+//! The journal and the archive in an object store: S3 and compatible stores, Azure Blob Storage and Google Cloud
+//! Storage.
+//!
+//! [`Address`] parses the URL, `config` finds the endpoint and the credentials, `store` sends single requests, and
+//! `bucket` adds the prefix, retries and counters. [`BucketJournal`] and [`BucketObjects`] are built on `bucket`.
+
+mod address;
+mod bucket;
+mod config;
+mod error;
+mod format;
+mod items;
+mod journal;
+mod objects;
+mod probe;
+mod stats;
+mod store;
+
+pub use address::Address;
+pub use journal::BucketJournal;
+pub use objects::BucketObjects;
+pub use stats::{Operation, Stats};
+
+#[cfg(test)]
+#[path = "../../journal/tests/contract/objects.rs"]
+mod objects_suite;
+#[cfg(test)]
+#[path = "../../journal/tests/contract/suite.rs"]
+mod suite;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,232 @@
+//! Named objects directly below a prefix, for the archive.
+//!
+//! A small object is stored as it is. A large one is stored as parts, and becomes visible when its [`Manifest`] is
+//! created. Multipart uploads are not used, because `object_store` cannot complete one conditionally.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::{Bytes, BytesMut};
+use futures::future::{BoxFuture, ready};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use journal::{JournalError, Object, Objects, Pieces};
+
+use crate::address::Address;
+use crate::bucket::Bucket;
+use crate::error::Error;
+use crate::format::{MANIFEST_MAGIC, Manifest, escape, unescape};
+use crate::probe;
+use crate::store::Condition;
+
+/// Bytes of a part.
+pub(crate) const PART: usize = 8 << 20;
+
+/// Concurrent requests for one object.
+const CONCURRENCY: usize = 3;
+
+/// Seconds that an upload may take. Parts without a manifest are deleted after twice that time.
+const MAX_UPLOAD_SECONDS: u64 = 24 * 3600;
+
+/// [`Objects`] in a bucket, usable from any thread and executor. Requests are retried for about ten seconds.
+#[derive(Clone)]
+pub struct BucketObjects(pub(crate) Bucket);
+
+impl std::fmt::Debug for BucketObjects {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "BucketObjects({})", self.0.address())
+    }
+}
+
+impl BucketObjects {
+    /// Finds the credentials. Sends no request.
+    ///
+    /// # Errors
+    /// [`JournalError::Occupied`] if credentials are missing or a setting is invalid.
+    pub fn open(address: &Address) -> Result<Self, JournalError> {
+        Ok(Self(Bucket::open(address).map_err(Error::at_open)?.with_retries()))
+    }
+
+    /// Checks permissions, space and conditional writes with a temporary object.
+    ///
+    /// # Errors
+    /// [`JournalError::Unavailable`] if the store does not answer. Any other error needs the operator.
+    pub async fn check(&self) -> Result<(), JournalError> {
+        probe::check(&self.0).await.map_err(Error::at_open)
+    }
+
+    async fn write(&self, key: String, pieces: Pieces) -> Result<(), JournalError> {
+        let mut parts = into_parts(pieces);
+        let first = parts.try_next().await?.unwrap_or_default();
+        if first.len() < PART && !first.starts_with(MANIFEST_MAGIC) {
+            return self.create(&key, first).await;
+        }
+        self.delete_abandoned_parts().await?;
+        let upload = u128::from(now()) << 64 | u128::from(rand::random::<u64>());
+        let mut manifest = Manifest { upload, parts: 0, size: 0 };
+        let parts = stream::once(ready(Ok(first))).chain(parts).boxed();
+        let error = match self.write_parts(&key, parts, &mut manifest).await {
+            Err(error) => error,
+            Ok(()) => match self.create(&key, manifest.encode()).await {
+                Err(error @ JournalError::Occupied(_)) => error,
+                // After any other error the manifest may exist, so the parts must stay.
+                result => return result,
+            },
+        };
+        // A later upload deletes the parts that cannot be deleted now.
+        drop(self.delete_parts(&key, manifest).await);
+        Err(error)
+    }
+
+    async fn write_parts(
+        &self,
+        key: &str,
+        parts: Pieces,
+        manifest: &mut Manifest,
+    ) -> Result<(), JournalError> {
+        let write = |part: Bytes| {
+            let key = manifest.part_key(key, manifest.parts);
+            manifest.parts += 1;
+            manifest.size += part.len() as u64;
+            async move { self.create(&key, part).await }
+        };
+        parts.try_for_each_concurrent(CONCURRENCY, write).await?;
+        if age(manifest.upload) > MAX_UPLOAD_SECONDS {
+            return Err(JournalError::Unavailable(format!("uploading {key} took more than a day")));
+        }
+        Ok(())
+    }
+
+    /// Creates a key. If an attempt failed, a key with the same content counts as created by that attempt.
+    async fn create(&self, key: &str, bytes: Bytes) -> Result<(), JournalError> {
+        let failures = self.0.stats().failures();
+        let mut created = self.0.put(key, bytes.clone(), Condition::Absent).await?;
+        if !created && self.0.stats().failures() != failures {
+            created = self.0.get(key, None).await?.is_some_and(|stored| stored.bytes == bytes);
+        }
+        let taken = || JournalError::Occupied(format!("{}/{key} already exists", self.0.address()));
+        created.then_some(()).ok_or_else(taken)
+    }
+
+    async fn read(&self, key: String) -> Result<Option<Pieces>, JournalError> {
+        let Some(blob) = self.0.get(&key, None).await? else { return Ok(None) };
+        if !blob.bytes.starts_with(MANIFEST_MAGIC) {
+            return Ok(Some(stream::once(ready(Ok(blob.bytes))).boxed()));
+        }
+        let manifest = Manifest::decode(&blob.bytes).ok_or_else(|| self.damaged(&key))?;
+        let this = self.clone();
+        let read_part = move |number: u64| {
+            let (this, key) = (this.clone(), manifest.part_key(&key, number));
+            let length = manifest.size.saturating_sub(number * PART as u64).min(PART as u64);
+            async move {
+                let part = this.0.get(&key, None).await?.map(|part| part.bytes);
+                part.filter(|part| part.len() as u64 == length).ok_or_else(|| this.damaged(&key))
+            }
+        };
+        Ok(Some(stream::iter(0..manifest.parts).map(read_part).buffered(CONCURRENCY).boxed()))
+    }
+
+    fn damaged(&self, key: &str) -> JournalError {
+        JournalError::Damaged(format!("{}/{key} was deleted or modified", self.0.address()))
+    }
+
+    async fn manifest(&self, key: &str) -> Result<Option<Manifest>, JournalError> {
+        // Stores reject a range of an empty object.
+        let blob = match self.0.get(key, Some(Manifest::LENGTH as u64)).await {
+            Err(_) => self.0.get(key, None).await?,
+            Ok(blob) => blob,
+        };
+        Ok(blob.and_then(|blob| Manifest::decode(&blob.bytes)))
+    }
+
+    async fn list_objects(&self) -> Result<Vec<Object>, JournalError> {
+        let listed = self.0.list("").await?;
+        let large: BTreeSet<&str> = listed
+            .iter()
+            .filter_map(|part| Some(Manifest::parse_part_key(&part.name)?.0))
+            .collect();
+        let mut objects = Vec::new();
+        for Object { name: key, size } in &listed {
+            let Some(name) = unescape(key) else { continue };
+            let manifest = if large.contains(&**key) { self.manifest(key).await? } else { None };
+            objects.push(Object { name, size: manifest.map_or(*size, |manifest| manifest.size) });
+        }
+        objects.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(objects)
+    }
+
+    async fn remove(&self, key: String) -> Result<(), JournalError> {
+        let manifest = self.manifest(&key).await?;
+        self.0.delete(&key).await?;
+        let Some(manifest) = manifest else { return Ok(()) };
+        self.delete_parts(&key, manifest).await
+    }
+
+    async fn delete_parts(&self, key: &str, manifest: Manifest) -> Result<(), JournalError> {
+        let delete = |number| async move { self.0.delete(&manifest.part_key(key, number)).await };
+        let numbers = stream::iter(0..manifest.parts).map(Ok);
+        Ok(numbers.try_for_each_concurrent(CONCURRENCY, delete).await?)
+    }
+
+    /// Deletes the parts that interrupted uploads and deletions have left.
+    async fn delete_abandoned_parts(&self) -> Result<(), JournalError> {
+        let listed = self.0.list("").await?;
+        let mut uploads = BTreeMap::<_, Vec<&str>>::new();
+        for Object { name, .. } in &listed {
+            let owner = Manifest::parse_part_key(name);
+            if let Some(owner) = owner.filter(|(_, upload)| age(*upload) > 2 * MAX_UPLOAD_SECONDS) {
+                uploads.entry(owner).or_default().push(name);
+            }
+        }
+        for ((key, upload), parts) in uploads {
+            let exists = listed.iter().any(|object| object.name == key);
+            if !exists || self.manifest(key).await?.is_some_and(|found| found.upload != upload) {
+                for part in parts {
+                    self.0.delete(part).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Objects for BucketObjects {
+    fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
+        self.write(escape(name), pieces).boxed()
+    }
+
+    fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.read(escape(name)).boxed()
+    }
+
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
+        self.list_objects().boxed()
+    }
+
+    fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
+        self.remove(escape(name)).boxed()
+    }
+}
+
+/// Regroups a stream into pieces of [`PART`] bytes. Only the last one is shorter, and none is empty.
+fn into_parts(pieces: Pieces) -> Pieces {
+    let parts =
+        stream::try_unfold((pieces.fuse(), BytesMut::new()), |(mut pieces, mut buffer)| async {
+            while buffer.len() < PART
+                && let Some(piece) = pieces.try_next().await?
+            {
+                buffer.extend_from_slice(&piece);
+            }
+            let part = buffer.split_to(buffer.len().min(PART)).freeze();
+            Ok((!part.is_empty()).then_some((part, (pieces, buffer))))
+        });
+    parts.boxed()
+}
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+/// Seconds since an upload began.
+fn age(upload: u128) -> u64 {
+    now().saturating_sub((upload >> 64) as u64)
+}

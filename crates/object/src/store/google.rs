@@ -1,0 +1,135 @@
+//! Google Cloud Storage through its JSON API, with access tokens from `object_store`.
+//!
+//! The library's own client uses the XML API, for which fake-gcs-server, the usual emulator, implements neither
+//! uploads nor conditions. The JSON API works with both the emulator and the service.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RANGE};
+use http::request::{Builder, Request};
+use journal::Object;
+use object_store::client::HttpClient;
+use object_store::gcp::GcpCredentialProvider;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use serde_json::{Value, json};
+
+use super::transport::Transport;
+use super::{Blob, Condition, Store};
+use crate::error::{Error, Kind};
+
+/// A client of one bucket. Without `credentials` its requests are anonymous.
+pub(crate) struct GoogleStore {
+    pub(crate) endpoint: String,
+    pub(crate) bucket: String,
+    pub(crate) credentials: Option<GcpCredentialProvider>,
+    pub(crate) client: HttpClient,
+    pub(crate) transport: Transport,
+}
+
+fn encode(text: &str) -> PercentEncode<'_> {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, RESERVED)
+}
+
+/// Google has one error code for a missing object and a missing bucket, so only the text tells them apart. The
+/// emulator's text is "Not Found".
+fn detect_missing_key(error: Error) -> Error {
+    let response = error.message.split_once("(HTTP 404 ").map_or("", |(_, response)| response);
+    let missing = response.contains("No such object") || response.ends_with("Not Found)");
+    if missing { Error::new(Kind::NoKey, "the object does not exist") } else { error }
+}
+
+fn malformed() -> Error {
+    Error::new(Kind::Invalid, "the response is not from Google Cloud Storage: check the endpoint")
+}
+
+impl GoogleStore {
+    fn objects_url(&self) -> String {
+        format!("{}/storage/v1/b/{}/o", self.endpoint, self.bucket)
+    }
+
+    async fn authorize(&self, request: Builder) -> Result<Builder, Error> {
+        let Some(credentials) = &self.credentials else { return Ok(request) };
+        let token = credentials.get_credential().await?;
+        Ok(request.header(AUTHORIZATION, format!("Bearer {}", token.bearer)))
+    }
+
+    async fn send(&self, request: Builder, body: Vec<u8>) -> Result<Blob, Error> {
+        let request = request.body(body.into());
+        let request = request.map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
+        let response = self.client.execute(request).await.map_err(|e| Error::from_causes(&e))?;
+        let generation = response.headers().get("x-goog-generation");
+        let version = generation.and_then(|value| value.to_str().ok()).unwrap_or_default().into();
+        let bytes = response.into_body().bytes().await.map_err(|e| Error::from_causes(&e))?;
+        Ok(Blob { bytes, version })
+    }
+
+    async fn send_for_json(&self, request: Builder, body: Vec<u8>) -> Result<Value, Error> {
+        let response = self.send(self.authorize(request).await?, body).await?;
+        serde_json::from_slice(&response.bytes).map_err(|_| malformed())
+    }
+}
+
+#[async_trait]
+impl Store for GoogleStore {
+    async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<(), Error> {
+        let generation = match &condition {
+            Condition::Absent => "0",
+            Condition::Version(generation) => generation,
+        };
+        let url = format!(
+            "{}/upload/storage/v1/b/{}/o?uploadType=multipart&ifGenerationMatch={generation}",
+            self.endpoint, self.bucket
+        );
+        let boundary = format!("{:032x}", rand::random::<u128>());
+        // Google's caches may serve an old version of a publicly readable object unless it says `no-store`.
+        let metadata = json!({ "name": key, "cacheControl": "no-store" });
+        let head = format!(
+            "--{boundary}\r\nContent-Type: application/json; charset=UTF-8\r\n\r\n{metadata}\r\n\
+             --{boundary}\r\nContent-Type: application/octet-stream\r\n\r\n"
+        );
+        let body = [head.as_bytes(), &bytes, format!("\r\n--{boundary}--\r\n").as_bytes()].concat();
+        let request = Request::post(url)
+            .header(CONTENT_TYPE, format!("multipart/related; boundary={boundary}"))
+            .header(CONTENT_LENGTH, body.len());
+        let created = self.send_for_json(request, body).await?;
+        if created["name"] == key { Ok(()) } else { Err(malformed()) }
+    }
+
+    async fn get(&self, key: &str, limit: Option<u64>) -> Result<Blob, Error> {
+        let mut request = Request::get(format!("{}/{}?alt=media", self.objects_url(), encode(key)));
+        if let Some(limit) = limit {
+            request = request.header(RANGE, format!("bytes=0-{}", limit - 1));
+        }
+        let request = self.authorize(request).await?;
+        let blob = self.send(request, Vec::new()).await.map_err(detect_missing_key)?;
+        if blob.version.is_empty() { Err(malformed()) } else { Ok(blob) }
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
+        let first = format!("{}?delimiter=%2F&prefix={}", self.objects_url(), encode(prefix));
+        let (mut objects, mut url) = (Vec::new(), first.clone());
+        loop {
+            let page = self.send_for_json(Request::get(&url), Vec::new()).await?;
+            for item in page["items"].as_array().into_iter().flatten() {
+                let name = item["name"].as_str().ok_or_else(malformed)?.to_owned();
+                let size = item["size"].as_str().unwrap_or("0").parse().map_err(|_| malformed())?;
+                objects.push(Object { name, size });
+            }
+            match page["nextPageToken"].as_str() {
+                None | Some("") => return Ok(objects),
+                Some(token) => url = format!("{first}&pageToken={}", encode(token)),
+            }
+        }
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), Error> {
+        let request = Request::delete(format!("{}/{}", self.objects_url(), encode(key)));
+        let request = self.authorize(request).await?;
+        self.send(request, Vec::new()).await.map(drop).map_err(detect_missing_key)
+    }
+
+    fn name(&self) -> String {
+        self.transport.server()
+    }
+}
