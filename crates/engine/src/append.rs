@@ -1,4 +1,4 @@
-//! An offer: one batch on its way into one slot, followed until it is settled.
+//! Appends one entry to one slot, and repeats the append until its outcome is known.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,90 +7,38 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use journal::{Append, Journal, JournalError, Nonce, Record, Slot};
 use rand::Rng;
-use state::{Entry, Level, Outcome};
+use state::{Command, Entry, Level, Outcome, Position, State};
 
-use crate::entries::{Stored, read_entry};
-use crate::error::{EngineError, OpenError};
-use crate::inbox::{Load, Waiter};
+use crate::clock::Clock;
+use crate::entries::read_entry;
+use crate::error::OpenError;
 
-/// The pause before an unsettled batch is offered again, doubled each time up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// The pause before an append is repeated; it doubles up to the maximum.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// A batch and who waits for it.
-pub(crate) struct Offer {
-    pub(crate) slot: Slot,
-    /// Tells this offer from all others.
-    pub(crate) nonce: Nonce,
-    pub(crate) entry: Entry,
-    /// One for each command.
-    pub(crate) waiters: Vec<Option<Waiter>>,
-    /// What it takes of the inbox's limits.
-    pub(crate) load: Load,
-    /// As it stands in the journal.
-    pub(crate) body: Bytes,
-    /// When it was made.
-    pub(crate) since: Duration,
-}
-
-impl Offer {
-    /// The offer's entry, once it is durable.
-    pub(crate) fn stored(&self) -> Stored<'_> {
-        Stored { slot: self.slot, nonce: Some(self.nonce), body: &self.body }
-    }
-
-    /// Answers those that have waited longer than `patience`. The command may still take effect.
-    pub(crate) fn expire(&mut self, now: Duration, patience: Duration) {
-        for waiter in &mut self.waiters {
-            if let Some(late) = waiter.take_if(|waiter| waiter.is_late(now, patience)) {
-                late.answer(Err(EngineError::Timeout));
-            }
-        }
-    }
-
-    /// Answers everybody who waits.
-    pub(crate) fn fail(&mut self, fault: &EngineError) {
-        for waiter in self.waiters.drain(..).flatten() {
-            waiter.answer(Err(fault.clone()));
-        }
-    }
-}
-
-impl Waiter {
-    pub(crate) fn is_late(&self, now: Duration, patience: Duration) -> bool {
-        now.saturating_sub(self.since) > patience
-    }
-
-    /// The receiver may have gone away; that is its right.
-    pub(crate) fn answer(self, with: Result<Outcome, EngineError>) {
-        drop(self.reply.send(with));
-    }
-}
-
-/// How an offer ended. Unknown is not an end.
+/// The final outcome of an append.
 pub(crate) enum AppendOutcome {
-    /// Ours is there.
+    /// The entry is durable.
     Committed,
-    /// Somebody else's entry is there, in this record.
+    /// The slot holds another member's entry.
     Lost(Box<Entry>, Record),
-    /// Nothing is there of ours, now or later.
+    /// The entry was not written and cannot arrive later.
     Refused(JournalError),
-    /// The slot is forgotten: others went on without us, and we cannot go on from here.
+    /// The slot was trimmed. The member must start again from a shared checkpoint.
     Overtaken(String),
-    /// What is there cannot be learnt: we cannot go on from here.
+    /// The slot holds an entry that cannot be read.
     Failed(String),
     /// The journal has lost entries that this member relies on.
     Diverged(String),
 }
 
-/// A nonce that no other offer has.
 pub(crate) fn random_nonce() -> Nonce {
     Nonce(rand::rng().random())
 }
 
-/// Offers `body` to `slot` until the slot is decided. The same bytes, the same nonce, the same slot:
-/// an absent slot proves nothing, only an occupied one does. What another put there must be of the level
-/// `own` at most.
+/// Appends `body` until the slot is seen occupied, always with the same nonce. A free slot proves nothing, because an
+/// append that timed out can still arrive. Another member's entry is decoded if its level is at most `own`.
 pub(crate) fn append_until_known(
     journal: Arc<dyn Journal>,
     (slot, nonce): (Slot, Nonce),
@@ -98,36 +46,35 @@ pub(crate) fn append_until_known(
     own: Level,
 ) -> BoxFuture<'static, AppendOutcome> {
     Box::pin(async move {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         let mut unknown = false;
         loop {
             match journal.append(slot, nonce, body.clone()).await {
                 Append::Committed => return AppendOutcome::Committed,
-                Append::Lost => return lost(&*journal, slot, own).await,
+                Append::Lost => return read_winner(&*journal, slot, own).await,
                 Append::Unknown(JournalError::Diverged(why))
                 | Append::Refused(JournalError::Diverged(why)) => {
                     return AppendOutcome::Diverged(why);
                 }
-                // That this offer was refused says nothing of an earlier one that may still land.
+                // A refusal says nothing about an earlier attempt that may still arrive.
                 Append::Refused(why) if !unknown || matches!(why, JournalError::Sealed(_)) => {
                     return AppendOutcome::Refused(why);
                 }
-                // Somebody else went on without us, and what became of our offer is forgotten.
                 Append::Unknown(why @ JournalError::Trimmed { .. }) => {
                     return AppendOutcome::Overtaken(why.to_string());
                 }
-                Append::Unknown(why) | Append::Refused(why) => {
+                Append::Unknown(error) | Append::Refused(error) => {
                     unknown = true;
-                    tracing::warn!(%slot, error = %why, "append of unknown outcome, offering it again");
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(LONGEST_PAUSE);
+                    tracing::warn!(%slot, %error, "append of unknown outcome, retrying");
+                    tokio::time::sleep(backoff).await;
+                    backoff = (backoff * 2).min(MAX_BACKOFF);
                 }
             }
         }
     })
 }
 
-async fn lost(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOutcome {
+async fn read_winner(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOutcome {
     match read_entry(journal, slot, own).await {
         Ok((entry, record)) => AppendOutcome::Lost(Box::new(entry), record),
         Err(OpenError::Journal(JournalError::Diverged(why))) => AppendOutcome::Diverged(why),
@@ -137,5 +84,29 @@ async fn lost(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOutcome {
         Err(error) => {
             AppendOutcome::Failed(format!("slot {slot} was lost and cannot be read: {error}"))
         }
+    }
+}
+
+/// Appends to the next slot and applies its entry, for a member whose commit loop does not run yet. Returns the
+/// outcomes of the commands, or `None` if another member took the slot.
+pub(crate) async fn append_and_apply(
+    state: &mut State,
+    journal: &Arc<dyn Journal>,
+    clock: &dyn Clock,
+    commands: Vec<Command>,
+    own: Level,
+) -> Result<Option<Vec<Outcome>>, OpenError> {
+    let slot = Slot(state.position().0).next();
+    let entry = Entry { epoch: state.epoch(), clock: clock.wall(), commands, origins: Vec::new() };
+    match append_until_known(Arc::clone(journal), (slot, random_nonce()), entry.encode(), own).await
+    {
+        AppendOutcome::Committed => Ok(Some(state.apply(Position(slot.0), &entry))),
+        AppendOutcome::Lost(winner, _) => {
+            state.apply(Position(slot.0), &winner);
+            Ok(None)
+        }
+        AppendOutcome::Refused(why) => Err(OpenError::Journal(why)),
+        AppendOutcome::Diverged(why) => Err(JournalError::Diverged(why).into()),
+        AppendOutcome::Overtaken(why) | AppendOutcome::Failed(why) => Err(OpenError::Entry(why)),
     }
 }

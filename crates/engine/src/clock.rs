@@ -1,10 +1,10 @@
-//! The clock, as an argument: the machine below has none, and tests bring their own.
+//! The engine's source of time, which tests and the simulation replace.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use state::Timestamp;
 
-/// Where the engine learns what time it is.
+/// A wall clock and a monotonic clock.
 pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch; goes into every entry. May jump.
     fn wall(&self) -> Timestamp;
@@ -12,7 +12,7 @@ pub trait Clock: Send + Sync + 'static {
     fn monotonic(&self) -> Duration;
 }
 
-/// The machine's own clock.
+/// The operating system's clocks.
 #[derive(Debug)]
 pub struct SystemClock {
     started: Instant,

@@ -1,12 +1,13 @@
-//! Auto-compaction, with etcd's two habits: keep so much time, or keep so many revisions.
+//! Auto-compaction, with etcd's two modes: keep a period, or keep a number of revisions.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use state::{Command, Revision};
 use tokio::time::Instant;
 
-use crate::engine::Engine;
+use crate::commit::Shared;
 use crate::options::AutoCompaction;
 
 /// Revision mode looks this often.
@@ -16,25 +17,25 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60 * 60);
 const SAMPLES: u32 = 10;
 
 /// Runs for as long as the engine; ends at once if there is nothing to do.
-pub(crate) async fn run(engine: Engine, habit: AutoCompaction) {
-    match habit {
+pub(crate) async fn run(shared: Arc<Shared>) {
+    match shared.options.auto_compaction {
         AutoCompaction::Off => {}
-        AutoCompaction::Periodic(retention) => periodic(&engine, retention).await,
-        AutoCompaction::Revision(keep) => by_revision(&engine, keep).await,
+        AutoCompaction::Periodic(retention) => periodic(&shared, retention).await,
+        AutoCompaction::Revision(keep) => by_revision(&shared, keep).await,
     }
 }
 
 /// Samples the revision ten times a period and compacts to the sample taken one retention ago: for the
 /// first time after one whole retention, then once a period, after a failure at the next sample.
-async fn periodic(engine: &Engine, retention: Duration) {
+async fn periodic(shared: &Shared, retention: Duration) {
     let period = retention.min(LONGEST_PERIOD);
     let interval = (period / SAMPLES).max(Duration::from_millis(1));
     let window = samples_kept(retention, interval);
     let mut samples: VecDeque<Revision> = VecDeque::new();
     let mut due = Instant::now() + retention;
     let mut compacted = Revision::default();
-    while !engine.stopping() {
-        samples.push_back(engine.view().revision());
+    while !shared.inbox.is_closed() {
+        samples.push_back(shared.view().revision());
         if samples.len() > window {
             samples.pop_front();
         }
@@ -44,7 +45,7 @@ async fn periodic(engine: &Engine, retention: Duration) {
             continue;
         }
         due = Instant::now();
-        if compact(engine, oldest).await {
+        if compact(shared, oldest).await {
             compacted = oldest;
             due += period;
         }
@@ -57,20 +58,20 @@ fn samples_kept(retention: Duration, interval: Duration) -> usize {
     usize::try_from(spans).unwrap_or(usize::MAX).clamp(1, 1 << 20) + 1
 }
 
-async fn by_revision(engine: &Engine, keep: i64) {
+async fn by_revision(shared: &Shared, keep: i64) {
     let mut compacted = Revision::NEVER_COMPACTED;
-    while !engine.stopping() {
+    while !shared.inbox.is_closed() {
         tokio::time::sleep(REVISION_INTERVAL).await;
-        let target = Revision(engine.view().revision().0 - keep);
-        if target.0 > 0 && target != compacted && compact(engine, target).await {
+        let target = Revision(shared.view().revision().0 - keep);
+        if target.0 > 0 && target != compacted && compact(shared, target).await {
             compacted = target;
         }
     }
 }
 
-async fn compact(engine: &Engine, revision: Revision) -> bool {
+async fn compact(shared: &Shared, revision: Revision) -> bool {
     tracing::info!(%revision, "starting auto compaction");
-    match engine.commit_internal(Command::Compact { revision }).await {
+    match shared.commit_internal(Command::Compact { revision }).await {
         Ok(outcome) => {
             let done = matches!(outcome.result, Ok(_) | Err(state::Refusal::Compacted));
             tracing::info!(%revision, done, "finished auto compaction");

@@ -1,25 +1,27 @@
-//! Entries as they stand in the journal: read back, decoded, with the patience an engine may need.
+//! Reads entries from the journal, with retries, and decodes them.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use journal::{Journal, JournalError, Nonce, Record, Slot};
-use state::{DecodeError, Entry, Level};
+use state::{DecodeError, Entry, Level, Outcome, Reply};
 
 use crate::error::{NEWER, OpenError};
-use crate::replication::check;
+use crate::level::check_stored;
 
-/// How often a journal that does not answer is asked, and the pause in between, doubled each time up to
-/// the longest: about six seconds.
+/// The attempts of a read and the pause between them, which doubles up to the maximum: about six seconds in all.
 const TRIES: u32 = 12;
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// A durable entry, as it stands in the journal.
+/// The body with which `meridian restore` blocks a shared journal until it has finished.
+pub(crate) const RESTORING: &[u8] = b"RESTORING";
+
+/// A durable entry in its encoded form.
 #[derive(Clone, Copy)]
 pub(crate) struct Stored<'a> {
     pub(crate) slot: Slot,
-    /// `None` if a member of an earlier version told of the entry.
+    /// `None` if a leader of an earlier version sent the entry.
     pub(crate) nonce: Option<Nonce>,
     pub(crate) body: &'a Bytes,
 }
@@ -30,19 +32,28 @@ impl<'a> From<&'a Record> for Stored<'a> {
     }
 }
 
-/// What the slot's bytes say, if one of the level `own` can apply that.
+/// Decodes an entry. One above this member's `own` level is an error.
 pub(crate) fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, OpenError> {
+    if body == RESTORING {
+        let why = "a restore into this journal is in progress or was interrupted: run `meridian restore` again";
+        return Err(OpenError::Entry(why.to_owned()));
+    }
     let entry = Entry::decode(body).map_err(|error| {
-        let way_out = match error {
+        let remedy = match error {
             DecodeError::Newer { .. } => format!("; {NEWER}"),
             DecodeError::Damaged { .. } => String::new(),
         };
         OpenError::Entry(format!(
-            "the journal's entry at slot {slot} cannot be understood: {error}{way_out}"
+            "the journal's entry at slot {slot} cannot be understood: {error}{remedy}"
         ))
     })?;
-    check(entry.level(), own, &format!("the journal's entry at slot {slot}"))?;
+    check_stored(entry.level(), own, format_args!("the journal's entry at slot {slot}"))?;
     Ok(entry)
+}
+
+/// True if these are the outcomes of an entry that had no effect because its epoch was over.
+pub(crate) fn is_void(outcomes: &[Outcome]) -> bool {
+    matches!(outcomes.first(), Some(Outcome { result: Ok(Reply::Void), .. }))
 }
 
 /// Reads the one entry at `slot`, which is known to be occupied, and its record.
@@ -56,14 +67,13 @@ pub(crate) async fn read_entry(
     Ok((decode(record.slot, &record.body, own)?, record))
 }
 
-/// Reads from `slot` on, which is known to be occupied: a read may lag, and an engine may be out for a
-/// moment.
+/// Reads from `slot`, which is known to be occupied. Retries while the backend lags or is unavailable.
 pub(crate) async fn read(
     journal: &dyn Journal,
     slot: Slot,
     limit: usize,
 ) -> Result<Vec<Record>, OpenError> {
-    let mut pause = FIRST_PAUSE;
+    let mut pause = MIN_BACKOFF;
     let mut last = missing(slot);
     for _ in 0..TRIES {
         match journal.read(slot, limit).await {
@@ -73,20 +83,20 @@ pub(crate) async fn read(
             Err(error) => return Err(error.into()),
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_BACKOFF);
     }
     Err(last)
 }
 
-/// The first free slot; an engine may be out for a moment.
+/// The first free slot. Retries while the backend is unavailable.
 pub(crate) async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
-    let mut pause = FIRST_PAUSE;
+    let mut pause = MIN_BACKOFF;
     for _ in 1..TRIES {
         match journal.tail().await {
             Err(JournalError::Unavailable(_)) => tokio::time::sleep(pause).await,
             answer => return Ok(answer?),
         }
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_BACKOFF);
     }
     Ok(journal.tail().await?)
 }

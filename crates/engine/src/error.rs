@@ -1,11 +1,11 @@
-//! Faults: why a request could not be carried out at all, as opposed to being refused.
+//! The errors of requests and of the start.
 
 use std::fmt;
 
 /// The remedy for data that a newer version wrote.
 pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or a later one";
 
-/// The engine could not answer. What a command came to is unknown unless said otherwise.
+/// A request has no outcome. A command that the state machine refuses is not an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineError {
     /// The engine is shutting down. Nothing was ordered.
@@ -16,10 +16,20 @@ pub enum EngineError {
     Timeout,
     /// The journal has no room. Nothing was written.
     NoSpace,
-    /// Some member could not apply it; the text says which. Nothing was ordered.
+    /// A member could not apply the command; the text names it. Nothing was ordered.
     HeldBack(String),
-    /// The journal cannot be used; the text says why.
+    /// The text gives the cause. The command may still take effect.
     Unavailable(String),
+}
+
+impl EngineError {
+    pub(crate) fn outcome_unknown() -> Self {
+        Self::Unavailable("the server stopped before the outcome was known".to_owned())
+    }
+
+    pub(crate) fn not_leader() -> Self {
+        Self::Unavailable("this member is not the leader".to_owned())
+    }
 }
 
 impl fmt::Display for EngineError {
@@ -44,7 +54,7 @@ pub enum OpenError {
     Journal(journal::JournalError),
     /// A checkpoint is damaged.
     Checkpoint(String),
-    /// A checkpoint is whole as far as can be told, and of a newer version.
+    /// A checkpoint was written by a newer version.
     Newer(String),
     /// An entry of the journal cannot be understood or does not follow.
     Entry(String),

@@ -1,39 +1,34 @@
-//! The one writer: order, journal, apply, publish, reply. Watches, leases and checkpoints around it.
+//! Orders commands, appends them to the journal, applies them and publishes the result.
 //!
-//! Knows no network: gRPC is an adapter of this crate's [`Engine`].
+//! [`Engine`] is the entry point. The crate has no network code: gRPC is an adapter above it.
 
 mod append;
-mod backlog;
 pub mod check;
 mod checkpoint;
 mod clock;
+mod commit;
 mod compactor;
 mod engine;
 mod entries;
 mod error;
 pub mod etcd;
-mod inbox;
-mod lease;
+mod leases;
+mod level;
 mod observer;
 mod options;
-mod quota;
 mod recover;
 pub mod repair;
 pub mod replication;
 pub mod restore;
-mod setback;
-mod shared;
 mod spawner;
 mod status;
-mod timing;
 pub mod watch;
-mod writer;
 
 pub use clock::{Clock, SystemClock};
-pub use engine::{Engine, LeaseStatus, Tasks, run};
+pub use engine::{Engine, Parts, Tasks, run};
 pub use error::{EngineError, OpenError};
-pub use observer::{Applied, Checkpointed, Observer};
-pub use options::{AutoCompaction, Options, Parts};
+pub use leases::{LeaseStatus, Leases};
+pub use observer::{Applied, Checkpointed, CommitTimes, Observer};
+pub use options::{AutoCompaction, Options};
 pub use spawner::{Spawner, Threads};
 pub use status::{Status, StopReason};
-pub use timing::CommitTimes;

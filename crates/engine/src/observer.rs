@@ -1,5 +1,4 @@
-//! What the writer tells whoever measures it: one call a batch, on the writer's own thread, so it
-//! must be quick and must not wait.
+//! The measurements of the commit path, for metrics and traces.
 
 use std::time::Duration;
 
@@ -8,44 +7,56 @@ use state::{Command, Outcome};
 /// An entry that was applied and published.
 #[derive(Clone, Copy, Debug)]
 pub struct Applied<'a> {
-    /// What it held.
+    /// Its commands.
     pub commands: &'a [Command],
-    /// What each of them came to.
+    /// The outcome of each command.
     pub outcomes: &'a [Outcome],
     /// Its bytes in the journal.
     pub bytes: u64,
-    /// From its offer to the journal until the writer learnt that it is durable; none, if it was
-    /// another writer's.
+    /// The duration of the append; `None` for another member's entry.
     pub append: Option<Duration>,
-    /// From then until its view was published.
+    /// The time from learning that it is durable until its view was published.
     pub lag: Duration,
-    /// The part of that which was spent on applying it.
+    /// The part of `lag` spent in the state machine.
     pub apply: Duration,
 }
 
 /// A checkpoint that is durable.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpointed {
-    /// From the first byte to the name.
+    /// The time from the first write to the rename.
     pub took: Duration,
-    /// What the last sync of the file took.
+    /// The duration of the final sync.
     pub sync: Duration,
 }
 
-/// See the module. Every method does nothing unless said otherwise.
+/// Receives measurements on the commit loop's thread, so its methods must be quick and must not block.
 pub trait Observer: Send + Sync + 'static {
     /// An entry was applied.
     fn applied(&self, _: &Applied<'_>) {}
 
-    /// A step of compaction held up the batches for so long.
+    /// A step of a compaction blocked the commit loop for this long.
     fn compaction_step(&self, _: Duration) {}
 
-    /// A compaction was carried out, so long after it was ordered.
+    /// A compaction finished, this long after it was committed.
     fn compacted(&self, _: Duration) {}
 
     /// A checkpoint was written.
     fn checkpointed(&self, _: &Checkpointed) {}
 }
 
-/// Nobody measures.
+/// Discards all measurements.
 impl Observer for () {}
+
+/// When one command passed each stage, by the engine's monotonic clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommitTimes {
+    /// It entered the inbox.
+    pub queued: Duration,
+    /// Its entry was sent to the journal.
+    pub sent: Duration,
+    /// The journal reported the entry as durable.
+    pub durable: Duration,
+    /// The entry was applied and its view published.
+    pub applied: Duration,
+}

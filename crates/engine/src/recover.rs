@@ -1,4 +1,4 @@
-//! Recovery: newest checkpoint, then every entry after it, then the claim that makes us the writer.
+//! Recovery: loads the newest checkpoint, applies the entries after it and claims an epoch.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::time::Instant;
 
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
-use state::{Command, Entry, Epoch, Level, MemberId, Position, Reply, State};
+use state::{Command, Entry, Epoch, Level, MemberId, Position, State};
 
-use crate::append::{AppendOutcome, append_until_known, random_nonce};
+use crate::append::append_and_apply;
 use crate::checkpoint::{self, Written};
 use crate::clock::{Clock, timestamp};
 use crate::entries::{decode, read, tail};
 use crate::error::OpenError;
-use crate::replication::check;
+use crate::level::check_stored;
 
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 8 << 20;
@@ -21,7 +21,7 @@ const READ_BYTES: usize = 8 << 20;
 const MAINTAIN_EVERY: u64 = 256;
 const PROGRESS_EVERY: u64 = 100_000;
 
-/// What was found.
+/// The result of a recovery.
 pub(crate) struct Recovered {
     pub(crate) state: State,
     pub(crate) checkpoint: Written,
@@ -29,7 +29,7 @@ pub(crate) struct Recovered {
     pub(crate) tail_bytes: u64,
 }
 
-/// Brings the machine to the journal's tail.
+/// Rebuilds the state up to the end of the journal.
 pub(crate) async fn recover(
     journal: &dyn Journal,
     folder: Option<&Path>,
@@ -39,7 +39,7 @@ pub(crate) async fn recover(
     loop {
         let (state, checkpoint) = from_checkpoint(folder)?;
         let begun = state.position();
-        check(state.cluster().level(), own, &format!("the checkpoint at slot {begun}"))?;
+        check_stored(state.cluster().level(), own, format!("the checkpoint at slot {begun}"))?;
         if objects.is_some() {
             compare(journal, folder, begun).await?;
         }
@@ -79,10 +79,10 @@ fn overtaken(folder: Option<&Path>, begun: Position) -> bool {
     newest.and_then(|path| checkpoint::position_of(&path)).is_some_and(|newest| newest > begun)
 }
 
-/// Hears each entry that was applied, and what became of the state.
+/// Called with each replayed entry and the state after it.
 pub(crate) type Applied<'a> = &'a mut (dyn FnMut(&Record, &Entry, &State) + Send);
 
-/// Applies everything behind a checkpoint.
+/// Applies all entries after a checkpoint.
 pub(crate) async fn replay(
     journal: &dyn Journal,
     mut state: State,
@@ -142,37 +142,20 @@ fn from_checkpoint(folder: Option<&Path>) -> Result<(State, Written), OpenError>
     Ok((state, written))
 }
 
-/// Claims the next epoch: a plain append, tried at the tail until it is ours.
+/// Appends claims for the next epoch until one is granted.
 pub(crate) async fn claim(
     state: &mut State,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
-    (member, own): (MemberId, Level),
-) -> Result<Epoch, OpenError> {
-    loop {
-        let slot = Slot(state.position().0).next();
-        let epoch = Epoch(state.epoch().0 + 1);
-        let commands = vec![Command::Claim { epoch, member }];
-        let entry =
-            Entry { epoch: state.epoch(), clock: clock.wall(), commands, origins: Vec::new() };
-        match append_until_known(Arc::clone(journal), (slot, random_nonce()), entry.encode(), own)
-            .await
-        {
-            AppendOutcome::Committed => {
-                let outcomes = state.apply(Position(slot.0), &entry);
-                let granted = outcomes.first().map(|outcome| &outcome.result);
-                if matches!(granted, Some(Ok(Reply::Claim { granted: true }))) {
-                    return Ok(epoch);
-                }
-            }
-            AppendOutcome::Lost(theirs, _) => {
-                state.apply(Position(slot.0), &theirs);
-            }
-            AppendOutcome::Refused(why) => return Err(OpenError::Journal(why)),
-            AppendOutcome::Diverged(why) => return Err(JournalError::Diverged(why).into()),
-            AppendOutcome::Overtaken(why) | AppendOutcome::Failed(why) => {
-                return Err(OpenError::Entry(why));
-            }
+    member: MemberId,
+    own: Level,
+) -> Result<(), OpenError> {
+    // A learner's claim is never granted: it follows the voter that claims instead.
+    while state.cluster().may_lead(member) {
+        let claim = Command::Claim { epoch: Epoch(state.epoch().0 + 1), member };
+        if append_and_apply(state, journal, clock, vec![claim], own).await?.is_some() {
+            break;
         }
     }
+    Ok(())
 }

@@ -1,19 +1,18 @@
-//! Errands: work that takes its time and must not hold up the loop, as digests and checkpoints. Who runs it
-//! where is an argument, so that a simulation can decide when it is done.
+//! Runs blocking work, such as digests and checkpoints, outside the commit loop.
 
 use std::io;
 use std::thread;
 
-/// Who does what takes its time.
+/// Starts blocking work in the background. The simulation implements it to decide when that work runs.
 pub trait Spawner: Send + Sync + 'static {
-    /// Has the work done beside the caller, once. It may block, and may be dropped undone.
+    /// Runs `work` at most once, without blocking the caller.
     ///
     /// # Errors
-    /// If nobody can be had for it; it was dropped then.
+    /// If the work cannot be started; it is dropped then.
     fn run(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) -> io::Result<()>;
 }
 
-/// A thread for each.
+/// Starts a thread for each piece of work.
 #[derive(Clone, Copy, Debug)]
 pub struct Threads;
 

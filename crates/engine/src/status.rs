@@ -1,41 +1,55 @@
-//! Vitals: the few numbers about the machine that others ask for all the time, kept outside it.
+//! The status of a member, readable without waiting for the commit loop.
 
 use std::time::Duration;
 
-use crate::replication::Role;
 use state::{Alarm, Cluster, Epoch, MemberId, Position, Revision, State, Timestamp};
 
-/// Why an engine ended by itself.
+/// A member's role in the current epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Role {
+    /// Orders and appends the commands of all members.
+    #[default]
+    Leader,
+    /// Forwards its clients' commands to the leader.
+    Follower,
+    /// A follower that reaches the journal but not the leader. It appends in the leader's epoch.
+    Detached,
+    /// A follower that claims the next epoch.
+    Candidate,
+}
+
+/// The reason why an engine stopped by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// It is no member of the cluster any more, and will not be one again.
+    /// The member was removed from the cluster.
     Removed,
-    /// The journal begins behind what it has applied: opened anew, it begins from a shared checkpoint.
+    /// The journal was trimmed past the applied entries. A new start loads a shared checkpoint.
     Overtaken,
-    /// The journal's database has lost entries that were applied here: somebody has to decide what is to count.
+    /// The journal has lost entries that were applied here. The operator must run `meridian repair`.
     Diverged,
-    /// Something is wrong that somebody has to look at.
+    /// Any other failure; the log has the cause.
     Failed,
 }
 
-/// How the engine stands.
+/// The figures behind the Status RPC, health checks and metrics. The commit loop updates them with every entry and
+/// tick.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
-    /// Who we are.
+    /// This member.
     pub member: MemberId,
-    /// The writer; 0 if none is known.
+    /// The leader; 0 if none is known.
     pub leader: MemberId,
-    /// How often another one became known, since the start.
+    /// The changes of leader seen since the start.
     pub leader_changes: u64,
-    /// Why it takes no more requests, if nobody asked it to stop.
+    /// Set if the engine has stopped by itself.
     pub stop_reason: Option<StopReason>,
-    /// What we are to those we share the journal with.
+    /// This member's role.
     pub role: Role,
     /// The newest slot known to be durable.
     pub durable: Position,
     /// The newest entry applied.
     pub applied: Position,
-    /// The current writer's epoch.
+    /// The current epoch.
     pub epoch: Epoch,
     /// The newest revision.
     pub revision: Revision,
@@ -47,7 +61,7 @@ pub struct Status {
     pub quota: Option<u64>,
     /// The alarms that are on.
     pub alarms: Vec<Alarm>,
-    /// What the cluster was told about itself.
+    /// Members, version and level.
     pub cluster: Cluster,
     /// How many leases there are.
     pub leases: usize,
@@ -65,20 +79,30 @@ pub struct Status {
     pub checkpoint_at: Option<Timestamp>,
     /// Its size.
     pub checkpoint_bytes: u64,
-    /// What recovery took at start.
+    /// The duration of the recovery at the start.
     pub recovery: Duration,
-    /// Leases whose end was proposed because their time was up, since the start.
+    /// Leases that expired while this member led, since the start.
     pub leases_expired: u64,
     /// Revisions that compaction has still to look at.
     pub compaction_left: u64,
 }
 
+/// The part of the status that the state machine does not know.
+#[derive(Clone, Copy)]
+pub(crate) struct Progress {
+    pub(crate) role: Role,
+    pub(crate) leader_lost: bool,
+    pub(crate) pending: usize,
+}
+
 impl Status {
-    /// Takes over what the machine says of itself; `lost` if nothing is heard of the writer that it names.
-    pub(crate) fn observe(&mut self, state: &State, lost: bool) {
-        let alone = state.cluster().members().is_empty();
-        let writer = if alone { Some(self.member) } else { state.cluster().leader() };
-        let leader = writer.filter(|_| !lost).unwrap_or_default();
+    pub(crate) fn update(&mut self, state: &State, progress: Progress) {
+        self.role = progress.role;
+        self.pending = progress.pending;
+        self.leases = state.leases().count();
+        let standalone = state.cluster().members().is_empty();
+        let leader = if standalone { Some(self.member) } else { state.cluster().leader() };
+        let leader = leader.filter(|_| !progress.leader_lost).unwrap_or_default();
         if std::mem::replace(&mut self.leader, leader) != leader && leader.0 != 0 {
             self.leader_changes += 1;
         }

@@ -119,7 +119,8 @@ impl Cluster {
     }
 
     /// Whether this member may claim an epoch.
-    pub(crate) fn may_lead(&self, member: MemberId) -> bool {
+    #[must_use]
+    pub fn may_lead(&self, member: MemberId) -> bool {
         self.members.is_empty() || self.members.get(&member).is_some_and(|member| !member.learner)
     }
 

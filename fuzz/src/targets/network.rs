@@ -219,9 +219,9 @@ pub(super) fn frames() -> Vec<Vec<u8>> {
 /// A peer protocol message.
 pub fn peer(data: &[u8]) {
     let data = Bytes::copy_from_slice(data);
-    let hello = message::read_hello(data.clone()).map(drop);
-    let order = message::read_order(data.clone()).map(drop);
-    let news = message::read_news(data).map(drop);
+    let hello = message::decode_hello(data.clone()).map(drop);
+    let order = message::decode_follower_message(data.clone()).map(drop);
+    let news = message::decode_leader_message(data).map(drop);
     for error in [hello, order, news].into_iter().filter_map(Result::err) {
         assert_message(&error);
     }

@@ -1,41 +1,40 @@
-//! The tail barrier: what makes a read linearizable on any replica. One question to the journal is shared by
-//! all the reads that wait when it is asked, in the manner of Raft's read index.
+//! The read barrier, which makes a read linearizable on any member.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use journal::{Journal, JournalError, Slot};
 use state::Position;
 
-/// See the module.
+/// Lets all waiting reads share one request for the end of the journal, as Raft's read index does.
 #[derive(Default)]
 pub(crate) struct Barrier {
-    /// How many have come.
+    /// The number of reads that have arrived.
     arrived: AtomicU64,
-    asking: tokio::sync::Mutex<Answered>,
+    latest: tokio::sync::Mutex<Round>,
 }
 
 #[derive(Default)]
-struct Answered {
-    /// Those that had come when the newest answer was asked for.
+struct Round {
+    /// The reads that had arrived when the request was sent.
     arrived: u64,
-    /// All that is to be applied for them.
-    upto: Position,
+    /// The last entry of the journal.
+    end: Position,
 }
 
 impl Barrier {
     /// The position of the last entry that may have been acknowledged before this call.
     pub(crate) async fn pass(&self, journal: &dyn Journal) -> Result<Position, JournalError> {
-        let me = self.arrived.fetch_add(1, Ordering::AcqRel) + 1;
-        let mut answered = self.asking.lock().await;
-        // Who held the gate before us asked on our behalf, if it asked after we came.
-        if answered.arrived >= me {
-            return Ok(answered.upto);
+        let ticket = self.arrived.fetch_add(1, Ordering::AcqRel) + 1;
+        let mut round = self.latest.lock().await;
+        // A round counts for this read only if it started after the read arrived.
+        if round.arrived >= ticket {
+            return Ok(round.end);
         }
         let arrived = self.arrived.load(Ordering::Acquire);
         let Slot(tail) = journal.tail().await?;
-        let upto = Position(tail.saturating_sub(1));
-        *answered = Answered { arrived, upto };
-        Ok(upto)
+        let end = Position(tail.saturating_sub(1));
+        *round = Round { arrived, end };
+        Ok(end)
     }
 }
 

@@ -1,185 +1,229 @@
-//! Joining: a replica finds its place in the cluster that the journal describes, or founds it.
+//! Makes a starting process a member of the cluster that the journal describes, or creates that cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use journal::{Journal, JournalError, Slot};
-use rand::Rng;
-use state::{Cluster, Command, Entry, Epoch, Level, Member, MemberId, Position, Refusal, State};
+use state::{Cluster, Command, Level, Member, MemberId, Origin, Outcome, Position, Refusal, State};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::introduction::{catch_up, introduce};
-use super::levels::check;
-use super::{ClusterOptions, LocalMember};
-use crate::append::{AppendOutcome, append_until_known, random_nonce};
+use super::message::{FollowerMessage, Hello, LeaderMessage};
+use super::options::{ClusterOptions, LocalMember, PeerConnection};
+use crate::append::append_and_apply;
 use crate::clock::Clock;
+use crate::entries::{decode, is_void};
 use crate::error::OpenError;
+use crate::level::check_stored;
 
-/// Makes this replica a member, if it is none yet, and says what there is to say of it. Its id.
+const READ_BYTES: usize = 8 << 20;
+const READ_PAUSE: Duration = Duration::from_millis(5);
+/// After this many election time-outs the member appends its forwarded commands itself. A duplicate does no harm.
+const FORWARD_TIMEOUTS: u32 = 5;
+
+/// Adds this member if the cluster lacks it, and publishes its attributes if they have changed. Returns its id.
 pub(crate) async fn join(
     state: &mut State,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
-    (replicas, own): (&ClusterOptions, Level),
+    options: &ClusterOptions,
+    level: Level,
 ) -> Result<MemberId, OpenError> {
-    let drawn = MemberId(rand::rng().random_range(1..=u64::MAX));
+    let new_id = MemberId(rand::random_range(1..=u64::MAX));
+    let mut joiner = Joiner { state, journal: &**journal, options, level };
     loop {
-        // Before anything is written: a member that was added and may not publish would hold others back.
-        is_new_enough(state.cluster(), &replicas.local, own)?;
-        let (me, commands) = wanted(state.cluster(), (replicas, own), drawn)?;
+        // This goes first: a member that was added and may not publish would hold the cluster back.
+        check_version(joiner.state.cluster(), &options.local, level)?;
+        let (member, commands) = joiner.missing_commands(new_id)?;
         if commands.is_empty() {
-            return Ok(me);
+            return Ok(member);
         }
-        match introduce(state, &**journal, (replicas, own), (me, &commands)).await? {
-            Some(outcome) => outcome.map_err(|refusal| unwanted(&refusal))?,
-            None => append(state, journal, clock, (commands, own)).await?,
+        // A busy leader is always one round trip ahead, so a direct append is the last resort.
+        if joiner.forward(member, &commands).await? {
+            continue;
+        }
+        match append_and_apply(joiner.state, journal, clock, commands, level).await? {
+            Some(outcomes) => check_outcomes(&outcomes)?,
+            None => drop(joiner.read_until(|_| false).await?),
         }
     }
 }
 
-/// Whether we can read what the journal may hold, and speak as the others do.
-fn is_new_enough(cluster: &Cluster, local: &LocalMember, own: Level) -> Result<(), OpenError> {
-    check(cluster.level(), own, "this replica cannot join: the cluster")?;
+struct Joiner<'a> {
+    state: &'a mut State,
+    journal: &'a dyn Journal,
+    options: &'a ClusterOptions,
+    level: Level,
+}
+
+impl Joiner<'_> {
+    /// This member's id, and the commands that the journal still lacks for it.
+    fn missing_commands(&self, new_id: MemberId) -> Result<(MemberId, Vec<Command>), OpenError> {
+        let (cluster, local) = (self.state.cluster(), &self.options.local);
+        let add = |member, urls: &[String]| Command::MemberAdd {
+            member,
+            peer_urls: urls.to_vec(),
+            learner: false,
+        };
+        let initial = &self.options.initial_members;
+        let (member, mut commands) = match find_member(cluster, local)? {
+            Some(member) => (member, Vec::new()),
+            None if cluster.members().is_empty() && !initial.is_empty() => (
+                find_initial_member(self.options)?,
+                initial.iter().map(|(id, urls)| add(*id, urls)).collect(),
+            ),
+            None => (new_id, vec![add(new_id, &local.peer_urls)]),
+        };
+        let is_published = cluster.members().get(&member).is_some_and(|known| {
+            (&known.name, &known.client_urls) == (&local.name, &local.client_urls)
+                && (known.version, known.level) == (Some(local.version), self.level)
+        });
+        if !is_published {
+            let LocalMember { name, client_urls, version, .. } = local.clone();
+            commands.push(Command::MemberPublish {
+                member,
+                name,
+                client_urls,
+                version,
+                level: self.level,
+            });
+        }
+        Ok((member, commands))
+    }
+
+    /// Sends commands to the leader. True if they were found in the journal in time.
+    async fn forward(&mut self, member: MemberId, commands: &[Command]) -> Result<bool, OpenError> {
+        let (session, epoch) = (rand::random(), self.state.epoch());
+        let hello = Hello { member, session, epoch, applied: self.state.position() };
+        let Some(mut connection) = self.connect(hello).await else { return Ok(false) };
+        if connection
+            .to_leader
+            .send(FollowerMessage::commands(epoch, 1, commands.to_vec()))
+            .await
+            .is_err()
+        {
+            return Ok(false);
+        }
+        let deadline = Instant::now() + self.options.election_timeout * FORWARD_TIMEOUTS;
+        while Instant::now() < deadline && self.state.epoch() == epoch {
+            if self
+                .read_until(|origin| (origin.member, origin.session) == (member, session))
+                .await?
+            {
+                return Ok(true);
+            }
+            match timeout_at(deadline, connection.from_leader.recv()).await {
+                Ok(Some(LeaderMessage::Refused { error, .. })) => return Err(cannot_join(error)),
+                // Any other message is a reason to read the journal again.
+                Ok(Some(_)) => sleep(READ_PAUSE).await,
+                _ => break,
+            }
+        }
+        Ok(false)
+    }
+
+    async fn connect(&self, hello: Hello) -> Option<PeerConnection> {
+        let cluster = self.state.cluster();
+        let leader = cluster.leader().filter(|leader| *leader != hello.member)?;
+        let connect =
+            self.options.peers.connect(leader, cluster.peer_urls(leader)?.to_vec(), hello);
+        let result = timeout(self.options.election_timeout, connect).await.ok()?;
+        result.inspect_err(|error| tracing::info!(%error, "cannot connect to the leader, joining through the journal")).ok()
+    }
+
+    /// Applies entries until the journal ends, or until commands of a `wanted` origin have taken effect. True in the
+    /// second case.
+    async fn read_until(&mut self, wanted: impl Fn(&Origin) -> bool) -> Result<bool, OpenError> {
+        let mut found = false;
+        while !found {
+            let records =
+                match self.journal.read(Slot(self.state.position().0).next(), READ_BYTES).await {
+                    Ok(records) if !records.is_empty() => records,
+                    Ok(_) | Err(JournalError::Unavailable(_)) => break,
+                    Err(error) => return Err(error.into()),
+                };
+            for record in records {
+                let entry = decode(record.slot, &record.body, self.level)?;
+                let outcomes = self.state.apply(Position(record.slot.0), &entry);
+                for origin in
+                    entry.origins.iter().filter(|origin| wanted(origin) && !is_void(&outcomes))
+                {
+                    let count = usize::try_from(origin.count).unwrap_or(usize::MAX);
+                    check_outcomes(outcomes.iter().skip(origin.at).take(count))?;
+                    found = true;
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn check_version(cluster: &Cluster, local: &LocalMember, level: Level) -> Result<(), OpenError> {
+    check_stored(cluster.level(), level, "this member cannot join: the cluster")?;
     match cluster.version() {
-        Some(version) if version > local.version => Err(OpenError::Entry(format!(
-            "this replica cannot join: the cluster's version is {version}, and this program speaks \
-             {} at most: start the version of Meridian that the other replicas run, or take the \
-             cluster down first (`etcdctl downgrade enable {}.{}.0`)",
-            local.version, local.version.major, local.version.minor
+        Some(version) if version > local.version => Err(cannot_join(format!(
+            "the cluster's version is {version}, and this program speaks {own} at most: start the version of Meridian \
+             that the other members run, or downgrade the cluster first (`etcdctl downgrade enable {own}`)",
+            own = local.version
         ))),
         _ => Ok(()),
     }
 }
 
-/// Who we are, and the commands that are missing for it.
-fn wanted(
-    cluster: &Cluster,
-    (replicas, own): (&ClusterOptions, Level),
-    drawn: MemberId,
-) -> Result<(MemberId, Vec<Command>), OpenError> {
-    let local = &replicas.local;
-    let mut commands = Vec::new();
-    let founding = cluster.members().is_empty();
-    if founding {
-        commands.extend(replicas.initial_members.iter().map(|(member, peer_urls)| {
-            Command::MemberAdd { member: *member, peer_urls: peer_urls.clone(), learner: false }
-        }));
-    }
-    let me = match find(cluster, replicas)? {
-        Some((me, _)) => me,
-        None if founding && !replicas.initial_members.is_empty() => founder(replicas)?,
-        None => {
-            let peer_urls = local.peer_urls.clone();
-            commands.push(Command::MemberAdd { member: drawn, peer_urls, learner: false });
-            drawn
-        }
-    };
-    let known = cluster.members().get(&me);
-    if !known.is_some_and(|member| is_published(member, (local, own))) {
-        commands.push(Command::MemberPublish {
-            member: me,
-            name: local.name.clone(),
-            client_urls: local.client_urls.clone(),
-            version: local.version,
-            level: own,
-        });
-    }
-    Ok((me, commands))
-}
-
-fn is_published(member: &Member, (local, own): (&LocalMember, Level)) -> bool {
-    member.name == local.name
-        && member.client_urls == local.client_urls
-        && (member.version, member.level) == (Some(local.version), own)
-}
-
-/// The member that we are: by the id we had, or by where the others reach us.
-fn find<'a>(
-    cluster: &'a Cluster,
-    replicas: &ClusterOptions,
-) -> Result<Option<(MemberId, &'a Member)>, OpenError> {
-    let local = &replicas.local;
+/// Finds this member by its earlier id, or else by its peer URLs.
+fn find_member(cluster: &Cluster, local: &LocalMember) -> Result<Option<MemberId>, OpenError> {
     if let Some(id) = local.member {
         if cluster.is_removed(id) {
             return Err(OpenError::Entry(format!(
-                "member {:016x} ({}) was removed from the cluster and cannot come back: to add this \
-                 machine again, empty its --data-dir and start it anew",
+                "member {:016x} ({}) was removed from the cluster and cannot come back: to add this machine again, \
+                 empty its --data-dir and start it",
                 id.0, local.name
             )));
         }
-        if let Some(found) = cluster.members().get(&id) {
-            return Ok(Some((id, found)));
+        if cluster.members().contains_key(&id) {
+            return Ok(Some(id));
         }
     }
-    let same = |member: &Member| {
-        member.peer_urls.iter().any(|url| local.peer_urls.contains(url))
-            && (member.name.is_empty() || member.name == local.name)
-    };
-    let taken = |member: &&Member| {
-        member.peer_urls.iter().any(|url| local.peer_urls.contains(url)) && !same(member)
-    };
-    if let Some(other) = cluster.members().values().find(taken) {
+    let mut same_url =
+        cluster.members().iter().filter(|(_, member)| shares_url(local, &member.peer_urls));
+    if let Some((_, other)) =
+        same_url.clone().find(|(_, member)| !member.name.is_empty() && member.name != local.name)
+    {
         return Err(OpenError::Entry(format!(
-            "--initial-advertise-peer-urls {} belongs to member {} of this cluster, and this one is \
-             called {}: give each replica its own --name and peer URL",
+            "--initial-advertise-peer-urls {} belongs to member {} of this cluster, and this one is called {}: give \
+             each member its own --name and peer URL",
             local.peer_urls.join(","),
             other.name,
             local.name
         )));
     }
-    let found = cluster.members().iter().find(|(_, member)| same(member));
-    Ok(found.map(|(id, member)| (*id, member)))
+    Ok(same_url.next().map(|(id, _)| *id))
 }
 
-/// Which of the founders we are.
-fn founder(replicas: &ClusterOptions) -> Result<MemberId, OpenError> {
-    let mine = |urls: &[String]| urls.iter().any(|url| replicas.local.peer_urls.contains(url));
-    let found = replicas.initial_members.iter().find(|(_, urls)| mine(urls));
+fn find_initial_member(options: &ClusterOptions) -> Result<MemberId, OpenError> {
+    let found = options.initial_members.iter().find(|(_, urls)| shares_url(&options.local, urls));
     found.map(|(id, _)| *id).ok_or_else(|| {
-        OpenError::Entry(format!(
-            "--initial-cluster names no member with the peer URL {}",
-            replicas.local.peer_urls.join(",")
-        ))
+        let urls = options.local.peer_urls.join(",");
+        OpenError::Entry(format!("--initial-cluster names no member with the peer URL {urls}"))
     })
 }
 
-/// Appends commands at the tail, or finds that somebody else was there first.
-async fn append(
-    state: &mut State,
-    journal: &Arc<dyn Journal>,
-    clock: &dyn Clock,
-    (commands, own): (Vec<Command>, Level),
-) -> Result<(), OpenError> {
-    let slot = Slot(state.position().0).next();
-    let (epoch, clock) = (state.epoch(), clock.wall());
-    let entry = Entry { epoch, clock, commands, origins: Vec::new() };
-    match append_until_known(Arc::clone(journal), (slot, random_nonce()), entry.encode(), own).await
-    {
-        AppendOutcome::Committed => {
-            let outcomes = state.apply(Position(slot.0), &entry);
-            let refused = outcomes.into_iter().find_map(|outcome| outcome.result.err());
-            refused.map_or(Ok(()), |refusal| Err(unwanted(&refusal)))
-        }
-        AppendOutcome::Lost(theirs, _) => {
-            state.apply(Position(slot.0), &theirs);
-            // There is more behind it, if the writer is at work: at the tail alone is there something to win.
-            catch_up(state, &**journal, own, None).await.map(drop)
-        }
-        AppendOutcome::Refused(why) => Err(OpenError::Journal(why)),
-        AppendOutcome::Diverged(why) => Err(JournalError::Diverged(why).into()),
-        AppendOutcome::Overtaken(why) | AppendOutcome::Failed(why) => Err(OpenError::Entry(why)),
-    }
+fn shares_url(local: &LocalMember, urls: &[String]) -> bool {
+    urls.iter().any(|url| local.peer_urls.contains(url))
 }
 
-/// Why a place in the cluster was refused, and what to do.
-fn unwanted(refusal: &Refusal) -> OpenError {
-    let why = match refusal {
+/// Turns the first refusal into an error with its remedy.
+fn check_outcomes<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Result<(), OpenError> {
+    let Some(refusal) = outcomes.into_iter().find_map(|outcome| outcome.result.as_ref().err())
+    else {
+        return Ok(());
+    };
+    Err(cannot_join(match refusal {
         Refusal::TooManyMembers => format!(
-            "the cluster has {} members, which is as many as it may have: remove one that is gone \
-             (`etcdctl member remove`)",
+            "the cluster has {} members, which is the limit: remove one that is gone (`etcdctl member remove`)",
             Cluster::MAX_MEMBERS
         ),
         Refusal::MemberTooLarge => format!(
-            "its --name, or one of its URLs, is longer than {} bytes, or it has more than {} URLs of a \
-             kind",
+            "its --name, or one of its URLs, is longer than {} bytes, or it has more than {} URLs of a kind",
             Member::MAX_TEXT,
             Member::MAX_URLS
         ),
@@ -187,11 +231,9 @@ fn unwanted(refusal: &Refusal) -> OpenError {
             "its --initial-advertise-peer-urls belong to another member: give it its own".to_owned()
         }
         refusal => format!("the cluster has changed meanwhile ({refusal:?}): start it again"),
-    };
-    OpenError::Entry(format!("this replica cannot join: {why}"))
+    }))
 }
 
-/// Whether the journal knows a writer who is not we.
-pub(crate) fn has_another_writer(state: &State, me: MemberId) -> bool {
-    state.epoch() > Epoch::default() && state.cluster().leader().is_some_and(|writer| writer != me)
+fn cannot_join(cause: impl std::fmt::Display) -> OpenError {
+    OpenError::Entry(format!("this member cannot join: {cause}"))
 }

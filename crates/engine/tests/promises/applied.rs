@@ -71,7 +71,7 @@ async fn commit_times_record_each_stage() {
     let (outcome, times) = commit.await.unwrap();
     assert_eq!(outcome.unwrap().revision.0, 2);
     let times = times.expect("it was applied");
-    assert_eq!((times.queued, times.offered), (second, second));
+    assert_eq!((times.queued, times.sent), (second, second));
     assert_eq!((times.durable, times.applied), (second * 4, second * 4));
     let engine = node.engine.clone();
     node.stop().await;

@@ -1,5 +1,4 @@
-//! A connection to another replica: to a URL of its, through TLS where that says so, proved as this replica
-//! is configured to prove itself.
+//! Connects to a peer URL: TCP or a unix socket, with TLS if the scheme asks for it.
 
 use std::fmt;
 use std::io;
@@ -18,26 +17,25 @@ use crate::config::{Scheme, Url};
 use crate::security::Credentials;
 use crate::serve::ByteStream;
 
-/// A peer that is gone without a word is noticed by pings; this is for what stands between.
+/// TCP keep-alive for firewalls and NAT. Pings detect a dead peer.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// Opens connections to other replicas.
+/// Opens the transport of a peer connection, with this member's peer credentials.
 #[derive(Clone, Debug, Default)]
 pub struct Dialer {
     credentials: Option<Arc<Credentials>>,
     network: Option<Arc<dyn Network>>,
 }
 
-/// Where members are reached that are not on the network of this system, as in a simulation.
+/// A replacement for the operating system's network, for the simulation.
 pub trait Network: fmt::Debug + Send + Sync {
     /// A connection to a host and port.
     fn connect(&self, host: &str, port: u16)
     -> BoxFuture<'static, io::Result<Box<dyn ByteStream>>>;
 }
 
-/// Whatever a line goes through.
-pub(super) trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
+pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 impl Dialer {
     /// With `--peer-*` credentials, if there are any.
@@ -52,7 +50,7 @@ impl Dialer {
         Self { credentials: None, network: Some(network) }
     }
 
-    pub(super) async fn dial(&self, url: &Url) -> Result<Box<dyn Wire>, String> {
+    pub(super) async fn dial(&self, url: &Url) -> Result<Box<dyn Transport>, String> {
         match url.scheme() {
             Scheme::Http if let Some(network) = &self.network => {
                 let stream = network.connect(url.host(), url.port()).await;
@@ -61,34 +59,34 @@ impl Dialer {
             Scheme::Http => Ok(Box::new(tcp(url).await.map_err(|e| e.to_string())?)),
             Scheme::Https => {
                 let config = self.config()?;
-                let wire = tcp(url).await.map_err(|e| e.to_string())?;
-                secure(config, url.host(), wire).await
+                let transport = tcp(url).await.map_err(|e| e.to_string())?;
+                secure(config, url.host(), transport).await
             }
             Scheme::Unix => Ok(Box::new(unix(url).await.map_err(|e| e.to_string())?)),
             Scheme::Unixs => {
                 let config = self.config()?;
-                let wire = unix(url).await.map_err(|e| e.to_string())?;
-                secure(config, "localhost", wire).await
+                let transport = unix(url).await.map_err(|e| e.to_string())?;
+                secure(config, "localhost", transport).await
             }
         }
     }
 
     fn config(&self) -> Result<Arc<ClientConfig>, String> {
         let credentials = self.credentials.as_ref().ok_or(
-            "it is reached by https, and this replica has no peer TLS: set --peer-cert-file, \
+            "it is reached by https, and this member has no peer TLS: set --peer-cert-file, \
              --peer-key-file and --peer-trusted-ca-file",
         )?;
         credentials.dialing()
     }
 }
 
-async fn secure<IO: Wire + 'static>(
+async fn secure<IO: Transport + 'static>(
     config: Arc<ClientConfig>,
     host: &str,
-    wire: IO,
-) -> Result<Box<dyn Wire>, String> {
+    transport: IO,
+) -> Result<Box<dyn Transport>, String> {
     let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
-    let stream = TlsConnector::from(config).connect(name, wire).await;
+    let stream = TlsConnector::from(config).connect(name, transport).await;
     Ok(Box::new(stream.map_err(|error| format!("TLS: {error}"))?))
 }
 

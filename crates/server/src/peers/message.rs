@@ -1,5 +1,4 @@
-//! What is said over a line, as messages and back. What cannot be understood ends the line: whoever sent it
-//! is another version, and what it says must not be guessed.
+//! Encodes and decodes peer messages. An unknown message is an error, which closes the connection.
 
 use bytes::Bytes;
 use engine::EngineError;
@@ -10,19 +9,17 @@ use state::{Epoch, LeaseId, MemberId, Position};
 
 use crate::grpc::frame;
 use crate::wire::peer as pb;
-use pb::answer::What as Answered;
-use pb::ask::What as Asked;
+use pb::answer::What as LeaseResponseKind;
+use pb::ask::What as LeaseRequestKind;
 use pb::fault::Kind;
 use pb::follow_request::Says as Request;
 use pb::follow_response::Says as Response;
 
-/// What came cannot be understood.
-pub(super) fn not_understood(what: &str) -> String {
-    format!("{what} that this version does not understand: replicas must be of versions that fit")
+pub(super) fn unknown_message(what: &str) -> String {
+    format!("cannot decode {what}: the members run incompatible versions")
 }
 
-/// The first message of a line, framed.
-pub(super) fn hello(cluster: u64, hello: &Hello) -> Bytes {
+pub(super) fn encode_hello(cluster: u64, hello: &Hello) -> Bytes {
     request(Request::Hello(pb::Hello {
         cluster,
         member: hello.member.0,
@@ -32,36 +29,35 @@ pub(super) fn hello(cluster: u64, hello: &Hello) -> Bytes {
     }))
 }
 
-/// The cluster that is meant, and who calls.
+/// Decodes the first request: the follower's cluster id and its hello.
 ///
 /// # Errors
-/// It cannot be understood.
-pub fn read_hello(message: Bytes) -> Result<(u64, Hello), String> {
+/// If the message is malformed or unknown.
+pub fn decode_hello(message: Bytes) -> Result<(u64, Hello), String> {
     match pb::FollowRequest::decode(message).map(|request| request.says) {
-        Ok(Some(Request::Hello(said))) => {
+        Ok(Some(Request::Hello(message))) => {
             let hello = Hello {
-                member: MemberId(said.member),
-                session: said.session,
-                epoch: Epoch(said.epoch),
-                applied: Position(said.applied),
+                member: MemberId(message.member),
+                session: message.session,
+                epoch: Epoch(message.epoch),
+                applied: Position(message.applied),
             };
-            Ok((said.cluster, hello))
+            Ok((message.cluster, hello))
         }
-        _ => Err(not_understood("a line begins with a message")),
+        _ => Err(unknown_message("the first request")),
     }
 }
 
-/// An order, framed.
-pub(super) fn order(order: FollowerMessage) -> Bytes {
-    request(match order {
+pub(super) fn encode_follower_message(message: FollowerMessage) -> Bytes {
+    request(match message {
         FollowerMessage::Commands { epoch, first, body } => {
             Request::Commands(pb::Commands { epoch: epoch.0, first, body })
         }
-        FollowerMessage::Lease { id, ask } => {
-            let what = match ask {
-                LeaseRequest::Renew(lease) => Asked::Renew(lease.0),
-                LeaseRequest::Remaining(lease) => Asked::Remaining(lease.0),
-                LeaseRequest::Leases => Asked::Leases(pb::Nothing {}),
+        FollowerMessage::Lease { id, request } => {
+            let what = match request {
+                LeaseRequest::Renew(lease) => LeaseRequestKind::Renew(lease.0),
+                LeaseRequest::Remaining(lease) => LeaseRequestKind::Remaining(lease.0),
+                LeaseRequest::Leases => LeaseRequestKind::Leases(pb::Nothing {}),
             };
             Request::Ask(pb::Ask { id, what: Some(what) })
         }
@@ -69,26 +65,26 @@ pub(super) fn order(order: FollowerMessage) -> Bytes {
     })
 }
 
-/// What a follower asks for.
+/// Decodes a request after the first.
 ///
 /// # Errors
-/// It cannot be understood.
-pub fn read_order(message: Bytes) -> Result<FollowerMessage, String> {
+/// If the message is malformed or unknown.
+pub fn decode_follower_message(message: Bytes) -> Result<FollowerMessage, String> {
     let says = pb::FollowRequest::decode(message).ok().and_then(|request| request.says);
     match says {
         Some(Request::Commands(pb::Commands { epoch, first, body })) => {
             Ok(FollowerMessage::Commands { epoch: Epoch(epoch), first, body })
         }
         Some(Request::Ask(pb::Ask { id, what: Some(what) })) => {
-            let ask = match what {
-                Asked::Renew(lease) => LeaseRequest::Renew(LeaseId(lease)),
-                Asked::Remaining(lease) => LeaseRequest::Remaining(LeaseId(lease)),
-                Asked::Leases(_) => LeaseRequest::Leases,
+            let request = match what {
+                LeaseRequestKind::Renew(lease) => LeaseRequest::Renew(LeaseId(lease)),
+                LeaseRequestKind::Remaining(lease) => LeaseRequest::Remaining(LeaseId(lease)),
+                LeaseRequestKind::Leases(_) => LeaseRequest::Leases,
             };
-            Ok(FollowerMessage::Lease { id, ask })
+            Ok(FollowerMessage::Lease { id, request })
         }
         Some(Request::Leaving(_)) => Ok(FollowerMessage::Leaving),
-        _ => Err(not_understood("an order")),
+        _ => Err(unknown_message("a follower's message")),
     }
 }
 
@@ -96,7 +92,7 @@ fn request(says: Request) -> Bytes {
     frame(&pb::FollowRequest { says: Some(says) })
 }
 
-/// The first answer on a line, framed: it is open.
+/// The first response, which tells the follower that the leader has accepted it.
 pub(super) fn welcome() -> Bytes {
     response(Response::Welcome(pb::Nothing {}))
 }
@@ -106,26 +102,25 @@ pub(super) fn is_welcome(message: Bytes) -> bool {
     matches!(says, Some(Response::Welcome(_)))
 }
 
-/// News, framed.
-pub(super) fn news(news: LeaderMessage) -> Bytes {
-    response(match news {
+pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
+    response(match message {
         LeaderMessage::Entry { slot, nonce, body } => {
             let nonce = nonce.map(|Nonce(nonce)| Bytes::copy_from_slice(&nonce.to_le_bytes()));
             Response::Entry(pb::Entry { slot: slot.0, body, nonce: nonce.unwrap_or_default() })
         }
-        LeaderMessage::Refused { first, count, fault } => {
+        LeaderMessage::Refused { first, count, error: fault } => {
             let fault = Some(pb::Fault { kind: Some(kind(fault)) });
             Response::Refused(pb::Refused { first, count, fault })
         }
-        LeaderMessage::Lease { id, answer } => {
-            let what = match answer {
-                LeaseResponse::Seconds(Some(seconds)) => Answered::Seconds(seconds),
-                LeaseResponse::Seconds(None) => Answered::NoSuchLease(pb::Nothing {}),
+        LeaderMessage::Lease { id, response } => {
+            let what = match response {
+                LeaseResponse::Seconds(Some(seconds)) => LeaseResponseKind::Seconds(seconds),
+                LeaseResponse::Seconds(None) => LeaseResponseKind::NoSuchLease(pb::Nothing {}),
                 LeaseResponse::Leases(leases) => {
                     let ids = leases.into_iter().map(|lease| lease.0).collect();
-                    Answered::Leases(pb::Leases { ids })
+                    LeaseResponseKind::Leases(pb::Leases { ids })
                 }
-                LeaseResponse::Unknown => Answered::Unknown(pb::Nothing {}),
+                LeaseResponse::Unknown => LeaseResponseKind::Unknown(pb::Nothing {}),
             };
             Response::Answer(pb::Answer { id, what: Some(what) })
         }
@@ -133,11 +128,11 @@ pub(super) fn news(news: LeaderMessage) -> Bytes {
     })
 }
 
-/// What the writer tells.
+/// Decodes a response after the first.
 ///
 /// # Errors
-/// It cannot be understood.
-pub fn read_news(message: Bytes) -> Result<LeaderMessage, String> {
+/// If the message is malformed or unknown.
+pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, String> {
     let says = pb::FollowResponse::decode(message).ok().and_then(|response| response.says);
     match says {
         Some(Response::Entry(pb::Entry { slot, body, nonce })) => {
@@ -145,21 +140,21 @@ pub fn read_news(message: Bytes) -> Result<LeaderMessage, String> {
             Ok(LeaderMessage::Entry { slot: Slot(slot), nonce, body })
         }
         Some(Response::Refused(pb::Refused { first, count, fault })) => {
-            Ok(LeaderMessage::Refused { first, count, fault: read_fault(fault) })
+            Ok(LeaderMessage::Refused { first, count, error: decode_error(fault) })
         }
         Some(Response::Answer(pb::Answer { id, what: Some(what) })) => {
-            let answer = match what {
-                Answered::Seconds(seconds) => LeaseResponse::Seconds(Some(seconds)),
-                Answered::NoSuchLease(_) => LeaseResponse::Seconds(None),
-                Answered::Leases(leases) => {
+            let response = match what {
+                LeaseResponseKind::Seconds(seconds) => LeaseResponse::Seconds(Some(seconds)),
+                LeaseResponseKind::NoSuchLease(_) => LeaseResponse::Seconds(None),
+                LeaseResponseKind::Leases(leases) => {
                     LeaseResponse::Leases(leases.ids.into_iter().map(LeaseId).collect())
                 }
-                Answered::Unknown(_) => LeaseResponse::Unknown,
+                LeaseResponseKind::Unknown(_) => LeaseResponse::Unknown,
             };
-            Ok(LeaderMessage::Lease { id, answer })
+            Ok(LeaderMessage::Lease { id, response })
         }
         Some(Response::Idle(_)) => Ok(LeaderMessage::Heartbeat),
-        _ => Err(not_understood("news")),
+        _ => Err(unknown_message("the leader's message")),
     }
 }
 
@@ -178,8 +173,8 @@ fn kind(fault: EngineError) -> Kind {
     }
 }
 
-/// One that a later version has added is told as what it is to a client in any case.
-fn read_fault(fault: Option<pb::Fault>) -> EngineError {
+/// An error of a later version becomes `Unavailable`.
+fn decode_error(fault: Option<pb::Fault>) -> EngineError {
     match fault.and_then(|fault| fault.kind) {
         Some(Kind::Stopped(_)) => EngineError::Stopped,
         Some(Kind::TooManyRequests(_)) => EngineError::TooManyRequests,
@@ -187,9 +182,10 @@ fn read_fault(fault: Option<pb::Fault>) -> EngineError {
         Some(Kind::NoSpace(_)) => EngineError::NoSpace,
         Some(Kind::HeldBack(why)) => EngineError::HeldBack(why),
         Some(Kind::Unavailable(why)) => EngineError::Unavailable(why),
-        None => {
-            EngineError::Unavailable("the writer refused it for a reason unknown here".to_owned())
-        }
+        None => EngineError::Unavailable(
+            "the leader refused the command for a reason that this version does not know"
+                .to_owned(),
+        ),
     }
 }
 
@@ -203,43 +199,49 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_comes_back() {
-        let said = Hello {
+    fn a_hello_round_trips() {
+        let message = Hello {
             member: MemberId(u64::MAX),
             session: 1 << 63,
             epoch: Epoch(7),
             applied: Position(9),
         };
-        assert_eq!(read_hello(bare(hello(0xc1, &said))), Ok((0xc1, said)));
-        assert!(read_hello(Bytes::from_static(b"\xff\xff")).is_err());
-        assert!(read_hello(bare(news(LeaderMessage::Heartbeat))).is_err(), "the wrong direction");
+        assert_eq!(decode_hello(bare(encode_hello(0xc1, &message))), Ok((0xc1, message)));
+        assert!(decode_hello(Bytes::from_static(b"\xff\xff")).is_err());
+        assert!(
+            decode_hello(bare(encode_leader_message(LeaderMessage::Heartbeat))).is_err(),
+            "the wrong direction"
+        );
     }
 
     #[test]
-    fn every_order_comes_back() {
+    fn follower_messages_round_trip() {
         let body = Bytes::from_static(b"commands");
-        for said in [
+        for message in [
             FollowerMessage::Commands { epoch: Epoch(3), first: 0, body: Bytes::new() },
             FollowerMessage::Commands { epoch: Epoch(u64::MAX), first: u64::MAX, body },
-            FollowerMessage::Lease { id: 0, ask: LeaseRequest::Renew(LeaseId(i64::MIN)) },
-            FollowerMessage::Lease { id: 1, ask: LeaseRequest::Remaining(LeaseId(-1)) },
-            FollowerMessage::Lease { id: 2, ask: LeaseRequest::Leases },
+            FollowerMessage::Lease { id: 0, request: LeaseRequest::Renew(LeaseId(i64::MIN)) },
+            FollowerMessage::Lease { id: 1, request: LeaseRequest::Remaining(LeaseId(-1)) },
+            FollowerMessage::Lease { id: 2, request: LeaseRequest::Leases },
             FollowerMessage::Leaving,
         ] {
-            assert_eq!(read_order(bare(order(said.clone()))), Ok(said));
+            assert_eq!(
+                decode_follower_message(bare(encode_follower_message(message.clone()))),
+                Ok(message)
+            );
         }
     }
 
     #[test]
-    fn all_news_comes_back() {
+    fn leader_messages_round_trip() {
         let entry = |slot, nonce: Option<u128>, body| LeaderMessage::Entry {
             slot: Slot(slot),
             nonce: nonce.map(Nonce),
             body: Bytes::from_static(body),
         };
-        let fault = |fault| LeaderMessage::Refused { first: 5, count: 2, fault };
-        let answer = |answer| LeaderMessage::Lease { id: u64::MAX, answer };
-        for said in [
+        let fault = |fault| LeaderMessage::Refused { first: 5, count: 2, error: fault };
+        let response = |response| LeaderMessage::Lease { id: u64::MAX, response };
+        for message in [
             entry(1, None, b"entry"),
             entry(2, Some(0), b"entry"),
             entry(u64::MAX, Some(u128::MAX), b""),
@@ -249,27 +251,30 @@ mod tests {
             fault(EngineError::NoSpace),
             fault(EngineError::HeldBack("who".to_owned())),
             fault(EngineError::Unavailable("why".to_owned())),
-            answer(LeaseResponse::Seconds(Some(0))),
-            answer(LeaseResponse::Seconds(Some(i64::MIN))),
-            answer(LeaseResponse::Seconds(None)),
-            answer(LeaseResponse::Leases(Vec::new())),
-            answer(LeaseResponse::Leases(vec![LeaseId(1), LeaseId(-1), LeaseId(i64::MAX)])),
-            answer(LeaseResponse::Unknown),
+            response(LeaseResponse::Seconds(Some(0))),
+            response(LeaseResponse::Seconds(Some(i64::MIN))),
+            response(LeaseResponse::Seconds(None)),
+            response(LeaseResponse::Leases(Vec::new())),
+            response(LeaseResponse::Leases(vec![LeaseId(1), LeaseId(-1), LeaseId(i64::MAX)])),
+            response(LeaseResponse::Unknown),
             LeaderMessage::Heartbeat,
         ] {
-            assert_eq!(read_news(bare(news(said.clone()))), Ok(said));
+            assert_eq!(
+                decode_leader_message(bare(encode_leader_message(message.clone()))),
+                Ok(message)
+            );
         }
         assert!(is_welcome(bare(welcome())));
-        assert!(!is_welcome(bare(news(LeaderMessage::Heartbeat))));
+        assert!(!is_welcome(bare(encode_leader_message(LeaderMessage::Heartbeat))));
     }
 
     #[test]
-    fn what_a_later_version_adds_ends_the_line() {
-        // A field that nobody knows here, and so no message at all.
+    fn unknown_messages_are_errors() {
+        // A message with only an unknown field.
         let later = Bytes::from_static(&[0xfa, 0x01, 0x00]);
-        assert!(read_order(later.clone()).is_err());
-        assert!(read_news(later).is_err());
+        assert!(decode_follower_message(later.clone()).is_err());
+        assert!(decode_leader_message(later).is_err());
         let empty = pb::FollowRequest { says: Some(Request::Ask(pb::Ask::default())) };
-        assert!(read_order(empty.encode_to_vec().into()).is_err());
+        assert!(decode_follower_message(empty.encode_to_vec().into()).is_err());
     }
 }

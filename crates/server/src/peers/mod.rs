@@ -1,14 +1,13 @@
-//! Lines between replicas that share a journal: our own gRPC service on the peer listeners, and the way to
-//! those of others. What is said over a line is the engine's; here it becomes bytes and comes back.
+//! Peer connections: the gRPC service on the peer port and its client. They carry the engine's replication messages.
 //!
-//! A line is one call on a connection of its own. Where nothing is heard for [`SILENCE`], not even the answer
-//! to a ping, it is dropped at both ends: the engine calls again, or makes another writer.
+//! Each is one bidirectional call on a TCP connection of its own. Both ends drop it after [`IDLE_TIMEOUT`]; the engine
+//! then connects again or elects another leader.
 
-mod attend;
-mod call;
+mod client;
 mod dial;
 pub mod message;
 mod queue;
+mod service;
 
 use std::time::Duration;
 
@@ -17,49 +16,49 @@ use engine::{Engine, EngineError};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
-pub use attend::{Method, PeerService};
-pub use call::PeerClient;
+pub use client::PeerClient;
 pub use dial::{Dialer, Network};
+pub use service::{Method, PeerService};
 
-/// A line on which nothing is heard for so long is dead.
-pub const SILENCE: Duration = Duration::from_secs(1);
-/// How long one URL of a member may take until a line to it is open.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// The silence after which the other end is pinged.
-const PING_AFTER: Duration = Duration::from_millis(300);
-/// And within which it has to answer.
-const PONG_WITHIN: Duration = Duration::from_millis(700);
-/// Messages that may wait on one end of a line, in each direction.
-const MOST_MESSAGES: usize = 1024;
-/// Bytes of messages that were received and wait to be taken; one message may be larger.
-const MOST_BYTES: usize = 8 << 20;
-/// The largest message: the largest entry, and what stands around it.
-const LARGEST_MESSAGE: usize = (64 << 20) + (64 << 10);
+/// A connection that delivers nothing for this long, not even the response to a ping, is closed.
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time allowed to open a connection to one URL.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
+/// An idle connection is pinged after this long.
+const PING_INTERVAL: Duration = Duration::from_millis(300);
+const PING_TIMEOUT: Duration = Duration::from_millis(700);
+/// The limit at each end, in each direction.
+const MAX_QUEUED_MESSAGES: usize = 1024;
+/// The limit for received messages; a single one may be larger.
+const MAX_QUEUED_BYTES: usize = 8 << 20;
+/// The largest entry and its envelope.
+const MAX_MESSAGE_BYTES: usize = (64 << 20) + (64 << 10);
 const FOLLOW: &str = "/meridian.peer.v1.Replicas/Follow";
 
-/// Who has the writer's end of lines.
-pub trait Writer: Send + Sync + 'static {
-    /// Serves a follower until the line ends: when there are no more orders, or nobody hears the news. Given
-    /// a second for that, and then dropped.
+/// The leader's end of peer connections: the engine, or a fake in tests.
+pub trait Leader: Send + Sync + 'static {
+    /// Serves a follower until one of the channels closes. The future is dropped a second after the connection ends.
     ///
     /// # Errors
-    /// Why this follower is not served, also because there is no writer here.
-    fn follow(
+    /// If this member does not lead.
+    fn serve_follower(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<FollowerMessage>,
-        news: mpsc::Sender<LeaderMessage>,
+        from_follower: mpsc::Receiver<FollowerMessage>,
+        to_follower: mpsc::Sender<LeaderMessage>,
     ) -> BoxFuture<'static, Result<(), EngineError>>;
 }
 
-impl Writer for Engine {
-    fn follow(
+impl Leader for Engine {
+    fn serve_follower(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<FollowerMessage>,
-        news: mpsc::Sender<LeaderMessage>,
+        from_follower: mpsc::Receiver<FollowerMessage>,
+        to_follower: mpsc::Sender<LeaderMessage>,
     ) -> BoxFuture<'static, Result<(), EngineError>> {
         let engine = self.clone();
-        Box::pin(async move { Engine::follow(&engine, hello, orders, news).await })
+        Box::pin(
+            async move { engine.cluster().serve_follower(hello, from_follower, to_follower).await },
+        )
     }
 }

@@ -1,38 +1,37 @@
-//! What was received and waits to be taken, bounded in messages and in bytes: whoever is slow to take it
-//! holds up the other end, and never fills the memory here.
+//! A channel that is bounded in messages and in bytes, so that a slow receiver slows down its peer.
 
 use std::collections::VecDeque;
 
 use tokio::sync::mpsc;
 
-/// The way into a channel.
+/// The sending half.
 pub(super) struct Queue<T> {
     sender: mpsc::Sender<T>,
-    /// Sizes of what waits, the oldest first, some of which may have been taken since.
+    /// The sizes of queued messages, oldest first. Some may have been received since.
     sizes: VecDeque<usize>,
     bytes: usize,
-    most_bytes: usize,
+    max_bytes: usize,
 }
 
 impl<T> Queue<T> {
-    pub(super) fn new(most: usize, most_bytes: usize) -> (Self, mpsc::Receiver<T>) {
-        let (sender, receiver) = mpsc::channel(most);
-        (Self { sender, sizes: VecDeque::new(), bytes: 0, most_bytes }, receiver)
+    pub(super) fn new(max_messages: usize, max_bytes: usize) -> (Self, mpsc::Receiver<T>) {
+        let (sender, receiver) = mpsc::channel(max_messages);
+        (Self { sender, sizes: VecDeque::new(), bytes: 0, max_bytes }, receiver)
     }
 
-    /// Waits for room, which there is for one message of any size; false once nobody takes any more.
+    /// Waits for room; an empty queue takes a message of any size. False if the receiver is gone.
     pub(super) async fn send(&mut self, message: T, size: usize) -> bool {
         self.forget_taken();
         let mut kept = self.sizes.len();
         let mut bytes = self.bytes.saturating_add(size);
         for oldest in &self.sizes {
-            if bytes <= self.most_bytes {
+            if bytes <= self.max_bytes {
                 break;
             }
             bytes -= oldest;
             kept -= 1;
         }
-        // So many are to be taken before this one fits.
+        // The message fits once this many places are free.
         let free = self.sender.max_capacity() - kept;
         let Ok(permits) = self.sender.reserve_many(free).await else { return false };
         drop(permits);
@@ -42,7 +41,7 @@ impl<T> Queue<T> {
         self.sender.send(message).await.is_ok()
     }
 
-    /// Waits until nobody takes any more.
+    /// Waits until the receiver is dropped.
     pub(super) async fn closed(&self) {
         self.sender.closed().await;
     }
@@ -65,34 +64,34 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_and_messages_are_bounded_and_room_is_made_by_taking() {
-        let (mut queue, mut taker) = Queue::new(4, 100);
+        let (mut queue, mut receiver) = Queue::new(4, 100);
         assert!(queue.send(1, 60).now_or_never().unwrap());
         assert!(queue.send(2, 40).now_or_never().unwrap());
         assert!(queue.send(3, 1).now_or_never().is_none(), "too many bytes");
-        assert_eq!(taker.recv().await, Some(1));
+        assert_eq!(receiver.recv().await, Some(1));
         assert!(queue.send(3, 1).now_or_never().unwrap());
         assert!(queue.send(4, 0).now_or_never().unwrap());
         assert!(queue.send(5, 0).now_or_never().unwrap());
         assert!(queue.send(6, 0).now_or_never().is_none(), "too many messages");
         for expected in [2, 3, 4] {
-            assert_eq!(taker.recv().await, Some(expected));
+            assert_eq!(receiver.recv().await, Some(expected));
         }
-        // Larger than all there may be: alone it passes.
+        // A message above the limit passes alone.
         assert!(queue.send(7, 1000).now_or_never().is_none());
-        assert_eq!(taker.recv().await, Some(5));
+        assert_eq!(receiver.recv().await, Some(5));
         assert!(queue.send(7, 1000).now_or_never().unwrap());
         assert!(queue.send(8, 0).now_or_never().is_none());
-        assert_eq!(taker.recv().await, Some(7));
+        assert_eq!(receiver.recv().await, Some(7));
         assert!(queue.send(8, 0).now_or_never().unwrap());
     }
 
     #[tokio::test]
-    async fn who_waits_for_room_is_told_when_nobody_takes_any_more() {
-        let (mut queue, taker) = Queue::new(1, 100);
+    async fn a_waiting_sender_notices_a_dropped_receiver() {
+        let (mut queue, receiver) = Queue::new(1, 100);
         assert!(queue.send(1, 1).await);
         let waiting = tokio::spawn(async move { queue.send(2, 1).await });
         tokio::time::sleep(Duration::from_millis(10)).await;
-        drop(taker);
+        drop(receiver);
         assert!(!waiting.await.unwrap());
     }
 }

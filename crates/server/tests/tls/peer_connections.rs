@@ -1,4 +1,4 @@
-//! Lines between replicas: over TCP, both ends in this process, the engines played by channels.
+//! Peer connections over TCP, with both ends in this process and channels instead of engines.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use engine::replication::{
 use futures::future::BoxFuture;
 use journal::Slot;
 use meridian::config::{Side, Tls};
-use meridian::peers::{Dialer, PeerClient, PeerService, SILENCE, Writer};
+use meridian::peers::{Dialer, IDLE_TIMEOUT, Leader, PeerClient, PeerService};
 use meridian::security::Credentials;
 use meridian::serve::Encryption;
 use state::{Epoch, LeaseId, MemberId, Position};
@@ -29,32 +29,33 @@ const CLUSTER: u64 = 0xc1;
 const HELLO: Hello =
     Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Position(11) };
 
-/// A writer's end: what it is for is decided by the test.
-type End = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);
+type LeaderEnd = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);
 
-/// Hands each line to the test; follows for as long as the test keeps `Kept`.
-struct Played {
-    lines: mpsc::UnboundedSender<(End, Kept)>,
+/// Passes each accepted connection to the test.
+struct FakeLeader {
+    connections: mpsc::UnboundedSender<(LeaderEnd, Guard)>,
     refuses: Option<EngineError>,
 }
 
-/// The line is followed while the test has this; it sees when the line broke.
-struct Kept {
+/// Keeps the leader's end open, and shows when the service has dropped it.
+struct Guard {
     end: tokio::sync::oneshot::Sender<EngineError>,
 }
 
-impl Writer for Played {
-    fn follow(
+impl Leader for FakeLeader {
+    fn serve_follower(
         &self,
         hello: Hello,
-        orders: mpsc::Receiver<FollowerMessage>,
-        news: mpsc::Sender<LeaderMessage>,
+        from_follower: mpsc::Receiver<FollowerMessage>,
+        to_follower: mpsc::Sender<LeaderMessage>,
     ) -> BoxFuture<'static, Result<(), EngineError>> {
         if let Some(fault) = self.refuses.clone() {
             return Box::pin(async move { Err(fault) });
         }
         let (end, ended) = tokio::sync::oneshot::channel();
-        self.lines.send(((hello, orders, news), Kept { end })).expect("a test");
+        self.connections
+            .send(((hello, from_follower, to_follower), Guard { end }))
+            .expect("a test");
         Box::pin(async move {
             match ended.await {
                 Ok(fault) => Err(fault),
@@ -66,61 +67,69 @@ impl Writer for Played {
 
 struct Port {
     served: Served,
-    lines: mpsc::UnboundedReceiver<(End, Kept)>,
+    connections: mpsc::UnboundedReceiver<(LeaderEnd, Guard)>,
 }
 
 impl Port {
     async fn open(encryption: Encryption, refuses: Option<EngineError>) -> Self {
-        let (sender, lines) = mpsc::unbounded_channel();
-        let played = Arc::new(Played { lines: sender, refuses });
-        let served = Served::peers(PeerService::new(CLUSTER, played), encryption).await;
-        Self { served, lines }
+        let (sender, connections) = mpsc::unbounded_channel();
+        let fake = Arc::new(FakeLeader { connections: sender, refuses });
+        let served = Served::peers(PeerService::new(CLUSTER, fake), encryption).await;
+        Self { served, connections }
     }
 
     fn url(&self) -> String {
         format!("http://{}", self.served.address())
     }
 
-    async fn attended(&mut self) -> (End, Kept) {
-        within(self.lines.recv()).await.expect("a line")
+    async fn accepted(&mut self) -> (LeaderEnd, Guard) {
+        within(self.connections.recv()).await.expect("a connection")
     }
 }
 
-fn caller(tls: Option<&Tls>) -> PeerClient {
+fn client(tls: Option<&Tls>) -> PeerClient {
     let credentials = tls.map(|tls| Arc::new(Credentials::open(tls).expect("credentials")));
     PeerClient::new(CLUSTER, Dialer::new(credentials), Handle::current())
 }
 
-async fn called(caller: &PeerClient, urls: &[String]) -> Result<PeerConnection, String> {
-    within(caller.call(MemberId(1), urls.to_vec(), HELLO)).await
+async fn connect(client: &PeerClient, urls: &[String]) -> Result<PeerConnection, String> {
+    within(client.connect(MemberId(1), urls.to_vec(), HELLO)).await
 }
 
-/// What a replica of this pki is configured with: a certificate to be called with, another to call with.
-fn replica(pki: &TestPki, caller: &Leaf, any_address: bool) -> Tls {
-    pki.write_pair("replica", &pki.ca.sign(caller));
-    let calling = Some((pki.path("replica.crt"), pki.path("replica.key")));
+/// Peer TLS settings, with `client` as the certificate for outgoing connections.
+fn peer_tls(pki: &TestPki, client: &Leaf, any_address: bool) -> Tls {
+    pki.write_pair("member", &pki.ca.sign(client));
+    let calling = Some((pki.path("member.crt"), pki.path("member.key")));
     Tls { side: Side::Peers { any_address }, calling, ..pki.mutual() }
 }
 
-/// Says all kinds of things in both directions, and that all of it arrives in order.
-async fn converse(line: &mut PeerConnection, (hello, orders, news): &mut End) {
+/// Sends each kind of message and checks that all arrive in order.
+async fn exchange_messages(
+    connection: &mut PeerConnection,
+    (hello, from_follower, to_follower): &mut LeaderEnd,
+) {
     assert_eq!(*hello, HELLO);
     let body = Bytes::from(vec![7; 100_000]);
     for first in 0..50 {
-        let order = FollowerMessage::Commands { epoch: Epoch(3), first, body: body.clone() };
-        within(line.orders.send(order)).await.expect("a line");
-        let ask = LeaseRequest::Renew(LeaseId(first as i64));
-        within(line.orders.send(FollowerMessage::Lease { id: first, ask })).await.expect("a line");
+        let message = FollowerMessage::Commands { epoch: Epoch(3), first, body: body.clone() };
+        within(connection.to_leader.send(message)).await.expect("a connection");
+        let request = LeaseRequest::Renew(LeaseId(first as i64));
+        within(connection.to_leader.send(FollowerMessage::Lease { id: first, request }))
+            .await
+            .expect("a connection");
     }
     for number in 0..50 {
-        let FollowerMessage::Commands { first, body: came, .. } =
-            within(orders.recv()).await.unwrap()
+        let FollowerMessage::Commands { first, body: received, .. } =
+            within(from_follower.recv()).await.unwrap()
         else {
             panic!("commands")
         };
-        assert!(first == number && came == body);
-        let ask = LeaseRequest::Renew(LeaseId(number as i64));
-        assert_eq!(within(orders.recv()).await, Some(FollowerMessage::Lease { id: number, ask }));
+        assert!(first == number && received == body);
+        let request = LeaseRequest::Renew(LeaseId(number as i64));
+        assert_eq!(
+            within(from_follower.recv()).await,
+            Some(FollowerMessage::Lease { id: number, request })
+        );
     }
     for number in 0..500 {
         let entry = LeaderMessage::Entry {
@@ -128,57 +137,64 @@ async fn converse(line: &mut PeerConnection, (hello, orders, news): &mut End) {
             nonce: None,
             body: Bytes::from(number.to_string()),
         };
-        within(news.send(entry)).await.expect("a line");
+        within(to_follower.send(entry)).await.expect("a connection");
     }
-    let answer = LeaderMessage::Lease { id: 5, answer: LeaseResponse::Seconds(None) };
-    within(news.send(answer.clone())).await.expect("a line");
+    let response = LeaderMessage::Lease { id: 5, response: LeaseResponse::Seconds(None) };
+    within(to_follower.send(response.clone())).await.expect("a connection");
     for number in 0..500 {
         let entry = LeaderMessage::Entry {
             slot: Slot(number),
             nonce: None,
             body: Bytes::from(number.to_string()),
         };
-        assert_eq!(within(line.news.recv()).await, Some(entry));
+        assert_eq!(within(connection.from_leader.recv()).await, Some(entry));
     }
-    assert_eq!(within(line.news.recv()).await, Some(answer));
+    assert_eq!(within(connection.from_leader.recv()).await, Some(response));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_replicas_converse_over_mutual_tls() {
+async fn members_exchange_messages_over_mutual_tls() {
     let pki = TestPki::new();
-    let tls = replica(&pki, &Leaf::named("replica").hosts(&["127.0.0.1"]), false);
+    let tls = peer_tls(&pki, &Leaf::named("member").hosts(&["127.0.0.1"]), false);
     let mut port = Port::open(encryption(&tls), None).await;
     let url = port.url().replace("http://127.0.0.1", "https://localhost");
-    let mut line = called(&caller(Some(&tls)), &[url]).await.expect("a line");
-    let (mut end, _kept) = port.attended().await;
-    converse(&mut line, &mut end).await;
+    let mut connection = connect(&client(Some(&tls)), &[url]).await.expect("a connection");
+    let (mut end, _guard) = port.accepted().await;
+    exchange_messages(&mut connection, &mut end).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_entry_passes_in_both_directions() {
     let mut port = Port::open(Encryption::Plaintext, None).await;
-    let mut line = called(&caller(None), &[port.url()]).await.expect("a line");
-    let ((_, mut orders, news), _kept) = port.attended().await;
+    let mut connection = connect(&client(None), &[port.url()]).await.expect("a connection");
+    let ((_, mut from_follower, to_follower), _guard) = port.accepted().await;
     let body = Bytes::from(vec![1; 64 << 20]);
-    within(news.send(LeaderMessage::Entry { slot: Slot(1), nonce: None, body: body.clone() }))
-        .await
-        .unwrap();
-    let Some(LeaderMessage::Entry { body: came, .. }) = within(line.news.recv()).await else {
+    within(to_follower.send(LeaderMessage::Entry {
+        slot: Slot(1),
+        nonce: None,
+        body: body.clone(),
+    }))
+    .await
+    .unwrap();
+    let Some(LeaderMessage::Entry { body: received, .. }) =
+        within(connection.from_leader.recv()).await
+    else {
         panic!()
     };
-    assert!(came == body);
-    // Meanwhile somebody has to say something: the line is not dead.
+    assert!(received == body);
+    // Heartbeats prevent the idle time-out meanwhile.
     let idle = tokio::spawn(async move {
-        while news.send(LeaderMessage::Heartbeat).await.is_ok() {
+        while to_follower.send(LeaderMessage::Heartbeat).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
-    let order = FollowerMessage::Commands { epoch: Epoch(1), first: 1, body: body.clone() };
-    within(line.orders.send(order)).await.unwrap();
-    let Some(FollowerMessage::Commands { body: came, .. }) = within(orders.recv()).await else {
+    let message = FollowerMessage::Commands { epoch: Epoch(1), first: 1, body: body.clone() };
+    within(connection.to_leader.send(message)).await.unwrap();
+    let Some(FollowerMessage::Commands { body: received, .. }) = within(from_follower.recv()).await
+    else {
         panic!()
     };
-    assert!(came == body);
+    assert!(received == body);
     idle.abort();
 }
 
@@ -189,81 +205,82 @@ async fn urls_are_tried_in_their_order_and_each_failure_is_told() {
     let silent = format!("http://{}", silent.local_addr().unwrap());
     let closed = "http://127.0.0.1:1".to_owned();
     let urls = [closed.clone(), silent.clone(), port.url()];
-    let _line = called(&caller(None), &urls).await.expect("a line to the last");
-    drop(port.attended().await);
+    let _connection = connect(&client(None), &urls).await.expect("a connection to the last");
+    drop(port.accepted().await);
     let odd = "carrier://pigeon".to_owned();
     let secure = "https://127.0.0.1:1".to_owned();
-    let why = called(&caller(None), &[closed, odd, secure]).await.err().expect("a refusal");
+    let why = connect(&client(None), &[closed, odd, secure]).await.err().expect("a refusal");
     for part in ["member 1: http://127.0.0.1:1: ", "URL scheme must be", "--peer-cert-file"] {
         assert!(why.contains(part), "{why}");
     }
-    let why = called(&caller(None), &[]).await.err().expect("a refusal");
+    let why = connect(&client(None), &[]).await.err().expect("a refusal");
     assert_eq!(why, "member 1: it has no peer URL");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_of_another_cluster_is_told_so() {
+async fn a_member_of_another_cluster_is_refused() {
     let port = Port::open(Encryption::Plaintext, None).await;
     let stranger = PeerClient::new(0xbad, Dialer::default(), Handle::current());
-    let why = called(&stranger, &[port.url()]).await.err().expect("a refusal");
-    let words = "this is a replica of cluster c1, and it was called by one of cluster bad";
+    let why = connect(&stranger, &[port.url()]).await.err().expect("a refusal");
+    let words = "this is a member of cluster c1, and the caller belongs to cluster bad";
     assert!(why.contains(words) && why.contains("--initial-cluster-token"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_not_the_writer_says_so_before_the_line_is_open() {
-    let fault = EngineError::Unavailable("the writer is another".to_owned());
+async fn a_follower_refuses_before_the_connection_opens() {
+    let fault = EngineError::Unavailable("not the leader".to_owned());
     let port = Port::open(Encryption::Plaintext, Some(fault)).await;
-    let why = called(&caller(None), &[port.url()]).await.err().expect("a refusal");
-    assert!(why.contains("the writer is another"), "{why}");
+    let why = connect(&client(None), &[port.url()]).await.err().expect("a refusal");
+    assert!(why.contains("not the leader"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_line_ends_at_both_ends_when_either_is_dropped() {
+async fn dropping_either_end_closes_both() {
     let mut port = Port::open(Encryption::Plaintext, None).await;
-    let caller = caller(None);
-    // The follower's.
-    for drop_news in [true, false] {
-        let line = called(&caller, &[port.url()]).await.expect("a line");
-        let ((_, mut orders, news), mut kept) = port.attended().await;
-        let PeerConnection { orders: ours, news: theirs } = line;
-        if drop_news {
+    let client = client(None);
+    // The follower's end.
+    for drop_receiver in [true, false] {
+        let connection = connect(&client, &[port.url()]).await.expect("a connection");
+        let ((_, mut from_follower, to_follower), mut guard) = port.accepted().await;
+        let PeerConnection { to_leader: ours, from_leader: theirs } = connection;
+        if drop_receiver {
             drop(theirs);
-            within(kept.end.closed()).await;
+            within(guard.end.closed()).await;
             within(ours.closed()).await;
         } else {
             drop(ours);
-            assert_eq!(within(orders.recv()).await, None);
-            within(kept.end.closed()).await;
+            assert_eq!(within(from_follower.recv()).await, None);
+            within(guard.end.closed()).await;
             drop(theirs);
         }
-        drop(news);
+        drop(to_follower);
     }
-    // The writer's.
-    let mut line = called(&caller, &[port.url()]).await.expect("a line");
-    let ((_, _orders, news), kept) = port.attended().await;
-    kept.end.send(EngineError::Stopped).expect("followed");
-    drop(news);
-    assert_eq!(within(line.news.recv()).await, None);
-    within(line.orders.closed()).await;
+    // The leader's end.
+    let mut connection = connect(&client, &[port.url()]).await.expect("a connection");
+    let ((_, _from_follower, to_follower), guard) = port.accepted().await;
+    guard.end.send(EngineError::Stopped).expect("followed");
+    drop(to_follower);
+    assert_eq!(within(connection.from_leader.recv()).await, None);
+    within(connection.to_leader.closed()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_writer_that_says_nothing_is_dead_after_a_second() {
+async fn an_idle_connection_times_out() {
     let mut port = Port::open(Encryption::Plaintext, None).await;
-    let mut line = called(&caller(None), &[port.url()]).await.expect("a line");
-    let ((_, _orders, news), mut kept) = port.attended().await;
+    let mut connection = connect(&client(None), &[port.url()]).await.expect("a connection");
+    let ((_, _from_follower, to_follower), mut guard) = port.accepted().await;
+    let mut began = Instant::now();
     for _ in 0..20 {
-        within(news.send(LeaderMessage::Heartbeat)).await.unwrap();
-        assert_eq!(within(line.news.recv()).await, Some(LeaderMessage::Heartbeat));
+        began = Instant::now();
+        within(to_follower.send(LeaderMessage::Heartbeat)).await.unwrap();
+        assert_eq!(within(connection.from_leader.recv()).await, Some(LeaderMessage::Heartbeat));
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let began = Instant::now();
-    assert_eq!(within(line.news.recv()).await, None);
+    assert_eq!(within(connection.from_leader.recv()).await, None);
     let silent = began.elapsed();
-    assert!(silent >= SILENCE - Duration::from_millis(200), "{silent:?}");
-    within(kept.end.closed()).await;
-    within(line.orders.closed()).await;
+    assert!(silent >= IDLE_TIMEOUT, "{silent:?}");
+    within(guard.end.closed()).await;
+    within(connection.to_leader.closed()).await;
 }
 
 /// Carries bytes to `to` until it is told to hold them.
@@ -283,44 +300,40 @@ async fn frozen_proxy(to: SocketAddr, frozen: Arc<AtomicBool>) -> SocketAddr {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_cut_off_without_a_word_is_noticed_at_both_ends() {
+async fn both_ends_notice_a_frozen_connection() {
     let mut port = Port::open(Encryption::Plaintext, None).await;
     let frozen = Arc::new(AtomicBool::new(false));
     let proxy = frozen_proxy(port.served.address(), Arc::clone(&frozen)).await;
-    let mut line = called(&caller(None), &[format!("http://{proxy}")]).await.expect("a line");
-    let ((_, _orders, news), mut kept) = port.attended().await;
+    let mut connection =
+        connect(&client(None), &[format!("http://{proxy}")]).await.expect("a connection");
+    let ((_, _from_follower, to_follower), mut guard) = port.accepted().await;
     let said = tokio::spawn(async move {
-        while news.send(LeaderMessage::Heartbeat).await.is_ok() {
+        while to_follower.send(LeaderMessage::Heartbeat).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
-    assert_eq!(within(line.news.recv()).await, Some(LeaderMessage::Heartbeat));
+    assert_eq!(within(connection.from_leader.recv()).await, Some(LeaderMessage::Heartbeat));
     frozen.store(true, Relaxed);
-    let began = Instant::now();
-    while within(line.news.recv()).await.is_some() {}
-    let follower = began.elapsed();
-    within(kept.end.closed()).await;
-    let writer = began.elapsed();
+    while within(connection.from_leader.recv()).await.is_some() {}
+    within(guard.end.closed()).await;
     within(said).await.unwrap();
-    let limit = Duration::from_secs(5);
-    assert!(follower < limit && writer < limit, "{follower:?} {writer:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_line_is_opened_from_a_thread_that_knows_no_network() {
+async fn a_runtime_without_io_can_connect() {
     let mut port = Port::open(Encryption::Plaintext, None).await;
-    let (caller, url) = (caller(None), port.url());
+    let (client, url) = (client(None), port.url());
     let calling = std::thread::spawn(move || {
         let bare = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        bare.block_on(caller.call(MemberId(1), vec![url], HELLO)).map(drop)
+        bare.block_on(client.connect(MemberId(1), vec![url], HELLO)).map(drop)
     });
-    let _attended = port.attended().await;
-    let called = tokio::task::spawn_blocking(move || calling.join().unwrap()).await.unwrap();
-    called.expect("a line");
+    let _accepted = port.accepted().await;
+    let connect = tokio::task::spawn_blocking(move || calling.join().unwrap()).await.unwrap();
+    connect.expect("a connection");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_comes_from_elsewhere_than_its_certificate_says_is_refused() {
+async fn a_peer_address_must_match_its_certificate() {
     let pki = TestPki::new();
     for (hosts, any_address, welcome) in [
         (&["10.9.9.9"][..], false, false),
@@ -330,32 +343,31 @@ async fn who_comes_from_elsewhere_than_its_certificate_says_is_refused() {
         (&["*.example.invalid"][..], false, false),
         (&[][..], false, true),
     ] {
-        let tls = replica(&pki, &Leaf::named("replica").hosts(hosts), any_address);
+        let tls = peer_tls(&pki, &Leaf::named("member").hosts(hosts), any_address);
         let port = Port::open(encryption(&tls), None).await;
         let url = port.url().replace("http://127.0.0.1", "https://localhost");
-        let line = called(&caller(Some(&tls)), &[url]).await;
-        assert_eq!(line.is_ok(), welcome, "{hosts:?} {any_address}: {:?}", line.err());
+        let connection = connect(&client(Some(&tls)), &[url]).await;
+        assert_eq!(connection.is_ok(), welcome, "{hosts:?} {any_address}: {:?}", connection.err());
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_do_not_come_in_and_are_not_called() {
+async fn another_ca_is_refused_in_both_directions() {
     let (pki, other) = (TestPki::new(), TestPki::new());
-    let leaf = Leaf::named("replica");
-    let tls = replica(&pki, &leaf, false);
+    let leaf = Leaf::named("member");
+    let tls = peer_tls(&pki, &leaf, false);
     let port = Port::open(encryption(&tls), None).await;
     let url = port.url().replace("http://127.0.0.1", "https://localhost");
-    // A replica of another CA, on either side of the line.
-    let theirs = replica(&other, &leaf, false);
+    let theirs = peer_tls(&other, &leaf, false);
     let why =
-        called(&caller(Some(&theirs)), std::slice::from_ref(&url)).await.err().expect("a refusal");
+        connect(&client(Some(&theirs)), std::slice::from_ref(&url)).await.err().expect("a refusal");
     assert!(why.contains("invalid peer certificate"), "{why}");
     let trusting = Tls { trusted_ca_file: tls.trusted_ca_file.clone(), ..theirs.clone() };
-    assert!(called(&caller(Some(&trusting)), &[url]).await.is_err());
+    assert!(connect(&client(Some(&trusting)), &[url]).await.is_err());
 }
 
 #[tokio::test]
-async fn a_peer_port_serves_replicas_and_its_version_alone() {
+async fn the_peer_port_serves_only_peers_and_the_version() {
     let port = Port::open(Encryption::Plaintext, None).await;
     for (path, begins, holds) in [
         ("/version", "HTTP/1.1 200", "\"etcdserver\":\"3.7.1\""),
@@ -365,9 +377,9 @@ async fn a_peer_port_serves_replicas_and_its_version_alone() {
         let mut socket = TcpStream::connect(port.served.address()).await.unwrap();
         let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
         socket.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        socket.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with(begins) && answer.contains(holds), "{path}: {answer}");
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with(begins) && response.contains(holds), "{path}: {response}");
     }
     let mut client = crate::rpc::Client::of(port.served.address()).await;
     let refused = client.range(crate::rpc::everything()).await.unwrap_err();

@@ -63,7 +63,7 @@ struct PeerClient {
 }
 
 impl Peers for PeerClient {
-    fn call(
+    fn connect(
         &self,
         member: MemberId,
         _: Vec<String>,
@@ -88,11 +88,11 @@ impl Peers for PeerClient {
                     while !network.is_cut(me, member) && changed.changed().await.is_ok() {}
                 };
                 tokio::select! {
-                    _ = engine.follow(hello, taken, told) => {}
+                    _ = engine.cluster().serve_follower(hello, taken, told) => {}
                     () = until_cut => {}
                 }
             });
-            Ok(PeerConnection { orders, news })
+            Ok(PeerConnection { to_leader: orders, from_leader: news })
         }
         .boxed()
     }

@@ -129,7 +129,7 @@ async fn leadership_transfer_causes_no_pause() {
     finish(all.into_iter().flatten().collect()).await;
     assert_eq!(wait_for_leader(&[&first, &second, &third]).await, MemberId(1));
     let refused = second.engine.cluster().transfer_leadership(None).await;
-    assert_eq!(refused, Err(EngineError::Unavailable("this replica is not the writer".to_owned())));
+    assert_eq!(refused, Err(EngineError::Unavailable("this member is not the leader".to_owned())));
     assert_agree(&[&first, &second, &third]).await;
 }
 

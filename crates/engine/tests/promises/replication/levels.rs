@@ -185,7 +185,7 @@ async fn single_server_is_limited_by_its_own_level() {
     let node = Node::start(Arc::new(MemoryJournal::default()), options).await;
     let held = node.engine.commit(Command::LevelRaise { level: NEW }).await;
     let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
-    assert!(why.contains("this replica goes up to level 1"), "{why}");
+    assert!(why.contains("this member goes up to level 1"), "{why}");
 }
 
 #[tokio::test(start_paused = true)]

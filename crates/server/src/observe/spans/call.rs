@@ -96,7 +96,7 @@ impl CallSpan {
         let mut stages = self.stages.lock();
         let queued = stages.last;
         let since = |time: Duration| queued + time.saturating_sub(times.queued);
-        stages.step("order", since(times.offered));
+        stages.step("order", since(times.sent));
         stages.step("append", since(times.durable));
         stages.step("apply", since(times.applied));
     }

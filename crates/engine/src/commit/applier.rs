@@ -1,0 +1,175 @@
+//! Applies durable entries to the state machine and publishes the result.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::remote::Mark;
+use state::{Command, Entry, Outcome, Position, Reply, State};
+
+use super::backlog::is_compaction;
+use super::shared::Shared;
+use crate::checkpoint::{Checkpointer, Written};
+use crate::entries::Stored;
+use crate::observer::{Applied, Checkpointed, Observer};
+use crate::status::Progress;
+use crate::watch::Hub;
+
+/// The records that one step of a compaction visits between two entries.
+const COMPACTION_STEP: usize = 1_000;
+
+/// Owns the state machine and keeps everything that derives from it current: the published view, the status, lease
+/// deadlines and checkpoints.
+pub(crate) struct Applier {
+    pub(super) state: State,
+    shared: Arc<Shared>,
+    hub: Hub,
+    observer: Arc<dyn Observer>,
+    pub(super) checkpointer: Checkpointer,
+    /// When the running compaction was committed.
+    compacting_since: Option<Duration>,
+    /// The newest entry applied since the start.
+    last: Mark,
+}
+
+/// When an entry passed the stages before apply.
+#[derive(Clone, Copy)]
+pub(crate) struct EntryTimes {
+    /// The duration of the append, if this member made it.
+    pub(crate) append: Option<Duration>,
+    /// When this member learnt that the entry is durable.
+    pub(crate) durable: Duration,
+}
+
+impl Applier {
+    pub(crate) fn new(
+        state: State,
+        shared: Arc<Shared>,
+        hub: Hub,
+        observer: Arc<dyn Observer>,
+        checkpointer: Checkpointer,
+    ) -> Self {
+        Self {
+            state,
+            shared,
+            hub,
+            observer,
+            checkpointer,
+            compacting_since: None,
+            last: Mark::default(),
+        }
+    }
+
+    /// Applies the next entry. Readers and watchers see its effect when this returns.
+    pub(super) fn apply(
+        &mut self,
+        stored: Stored<'_>,
+        entry: &Entry,
+        times: EntryTimes,
+        progress: Progress,
+    ) -> Vec<Outcome> {
+        let (position, bytes) = (Position(stored.slot.0), stored.body.len() as u64);
+        self.checkpointer.appended(bytes);
+        if entry.commands.iter().any(is_compaction) {
+            self.hub.before_compaction(self.shared.view());
+            self.compacting_since = Some(times.durable);
+        }
+        let started = self.shared.clock.monotonic();
+        let outcomes = self.state.apply(position, entry);
+        self.last = Mark { slot: stored.slot, nonce: stored.nonce };
+        self.update_leases(&entry.commands, &outcomes);
+        {
+            let mut status = self.shared.status.lock();
+            status.durable = position;
+            status.batches += 1;
+            status.committed += outcomes.len() as u64;
+            status.appended_bytes += bytes;
+            status.update(&self.state, progress);
+            assert!(status.applied <= status.durable, "applied never runs ahead of durable");
+        }
+        // Permissions go first, so that no reader of this view is checked against older ones.
+        if !Arc::ptr_eq(self.state.auth(), &self.shared.auth.borrow()) {
+            self.shared.auth.send_replace(Arc::clone(self.state.auth()));
+        }
+        self.shared.published.send_replace(Arc::new(self.state.view()));
+        let ended = self.shared.clock.monotonic();
+        self.observer.applied(&Applied {
+            commands: &entry.commands,
+            outcomes: &outcomes,
+            bytes,
+            append: times.append,
+            lag: ended.saturating_sub(times.durable),
+            apply: ended.saturating_sub(started),
+        });
+        outcomes
+    }
+
+    fn update_leases(&self, commands: &[Command], outcomes: &[Outcome]) {
+        let (leases, now) = (&self.shared.leases, || self.shared.clock.monotonic());
+        let mut revoked = false;
+        for (command, outcome) in commands.iter().zip(outcomes) {
+            match (command.bare(), &outcome.result) {
+                (_, Ok(Reply::LeaseGrant { id, ttl })) => leases.start(*id, *ttl, now()),
+                (Command::LeaseRevoke { id }, Ok(Reply::LeaseRevoke)) => {
+                    leases.remove(*id);
+                    revoked = true;
+                }
+                (Command::LeaseRevoke { id }, _) => leases.postpone(*id, now()),
+                (Command::LeaseRenew { ids }, Ok(Reply::LeaseRenew(_))) => {
+                    ids.iter().for_each(|id| leases.renewed(*id, now()));
+                }
+                _ => {}
+            }
+        }
+        if revoked {
+            leases.notify_removed();
+        }
+    }
+
+    /// Frees a part of the compacted history. True if that finished the compaction.
+    pub(super) fn compaction_step(&mut self) -> bool {
+        let started = self.shared.clock.monotonic();
+        let finished = !self.state.maintain(COMPACTION_STEP);
+        let ended = self.shared.clock.monotonic();
+        self.observer.compaction_step(ended.saturating_sub(started));
+        if let Some(since) = self.compacting_since.take_if(|_| finished) {
+            self.observer.compacted(ended.saturating_sub(since));
+        }
+        finished
+    }
+
+    pub(super) fn checkpoint_if_due(&mut self, is_leader: bool) {
+        self.checkpointer.consider(&self.state, self.shared.clock.monotonic(), is_leader);
+    }
+
+    pub(super) fn record_applied_if_due(&mut self, now: Duration) {
+        self.checkpointer.follow(self.last, now);
+    }
+
+    pub(super) fn checkpoint_finished(&self, result: Result<Written, String>) {
+        match result {
+            Ok(Written { position, bytes, took, sync, .. }) => {
+                assert!(
+                    position <= self.state.position(),
+                    "a checkpoint holds only applied entries"
+                );
+                self.observer.checkpointed(&Checkpointed { took, sync });
+                let mut status = self.shared.status.lock();
+                status.checkpoint = position;
+                status.checkpoint_at = Some(self.shared.clock.wall());
+                status.checkpoint_bytes = bytes;
+                drop(status);
+                tracing::info!(%position, bytes, ?took, "checkpoint is durable");
+            }
+            Err(error) => tracing::error!(%error, "checkpoint failed, will be tried again"),
+        }
+    }
+
+    /// Saves what the next start or `meridian repair` needs, and waits for a running checkpoint.
+    pub(super) async fn close(&mut self) {
+        self.checkpointer.remember(self.last);
+        self.checkpointer.abandon().await;
+        if self.shared.diverged.get().is_some() {
+            self.checkpointer.preserve(&self.state);
+        }
+    }
+}

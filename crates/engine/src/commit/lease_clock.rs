@@ -1,0 +1,256 @@
+//! The deadlines of leases. The state machine has the leases and their keys, but no time.
+//!
+//! Renewals are not journalled: a renewal moves a deadline in memory. After a restart every lease has
+//! its full time again, as in etcd.
+
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, HashMap};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use state::LeaseId;
+use tokio::sync::Notify;
+
+/// Revocations of expired leases in flight at a time, so that a mass expiry shares the journal with other traffic
+/// (etcd: 500 every 500 ms).
+const MAX_REVOCATIONS: usize = 500;
+
+/// A revocation that had no effect is proposed again after this long.
+const RETRY: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Copy, Debug)]
+struct Deadline {
+    at: Duration,
+    ttl: Duration,
+    /// The lease can no longer be renewed.
+    expired: bool,
+    /// Its revocation is in flight. A second one could revoke a new lease with the same id.
+    proposed: bool,
+}
+
+#[derive(Default)]
+struct Deadlines {
+    leases: HashMap<LeaseId, Deadline>,
+    /// Lazy: an entry earlier than the lease's deadline is put back when it comes up.
+    queue: BinaryHeap<Reverse<(Duration, LeaseId)>>,
+    /// The number of revocations in flight.
+    proposed: usize,
+}
+
+impl Deadlines {
+    /// The expired lease with the earliest deadline. Drops or requeues outdated entries until it heads the queue.
+    fn first_due(&mut self, now: Duration) -> Option<LeaseId> {
+        while let Some(&Reverse((at, id))) = self.queue.peek() {
+            if at > now {
+                return None;
+            }
+            let lease = self.leases.get(&id).filter(|lease| !lease.proposed);
+            if lease.is_some_and(|lease| lease.at <= now) {
+                return Some(id);
+            }
+            let again = lease.map(|lease| lease.at);
+            self.queue.pop();
+            if let Some(again) = again {
+                self.queue.push(Reverse((again, id)));
+            }
+        }
+        None
+    }
+
+    /// Leases revoked long before they were due leave an entry in the queue: drop these when they
+    /// outnumber the leases.
+    fn shrink_queue(&mut self) {
+        if self.queue.len() > 2 * self.leases.len() + 1024 {
+            let waiting = self.leases.iter().filter(|(_, due)| !due.proposed);
+            self.queue = waiting.map(|(id, due)| Reverse((due.at, *id))).collect();
+        }
+    }
+}
+
+/// The deadline of each lease, shared by request handlers and the commit loop. Only the leader's is accurate. It
+/// reports expired leases and never revokes one itself.
+#[derive(Default)]
+pub(crate) struct LeaseClock {
+    deadlines: Mutex<Deadlines>,
+    removed: Notify,
+}
+
+/// The result of a renewal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Renewal {
+    /// Renewed; the granted time in seconds.
+    Renewed(i64),
+    /// There is no such lease.
+    Absent,
+    /// The lease has expired and is not revoked yet. Try again after [`LeaseClock::removed`].
+    Expiring,
+}
+
+impl LeaseClock {
+    /// Starts the TTL of a lease that was granted or recovered.
+    pub(crate) fn start(&self, id: LeaseId, ttl_seconds: i64, now: Duration) {
+        let ttl = Duration::from_secs(u64::try_from(ttl_seconds).unwrap_or(0));
+        let at = now.saturating_add(ttl);
+        let mut deadlines = self.deadlines.lock();
+        deadlines.leases.insert(id, Deadline { at, ttl, expired: false, proposed: false });
+        deadlines.queue.push(Reverse((at, id)));
+        deadlines.shrink_queue();
+    }
+
+    /// Resets all leases to their full TTL, except those whose revocation is in flight.
+    pub(crate) fn restart(&self, now: Duration) {
+        let mut deadlines = self.deadlines.lock();
+        for due in deadlines.leases.values_mut().filter(|due| !due.proposed) {
+            due.expired = false;
+            due.at = now.saturating_add(due.ttl);
+        }
+    }
+
+    /// Forgets a revoked lease. Call [`LeaseClock::notify_removed`] once after a batch of these.
+    pub(crate) fn remove(&self, id: LeaseId) {
+        let mut deadlines = self.deadlines.lock();
+        let proposed = deadlines.leases.remove(&id).is_some_and(|due| due.proposed);
+        deadlines.proposed -= usize::from(proposed);
+    }
+
+    pub(crate) fn notify_removed(&self) {
+        self.removed.notify_waiters();
+    }
+
+    /// Schedules another revocation after one had no effect.
+    pub(crate) fn postpone(&self, id: LeaseId, now: Duration) {
+        let mut deadlines = self.deadlines.lock();
+        let Some(due) = deadlines.leases.get_mut(&id).filter(|due| due.proposed) else { return };
+        due.proposed = false;
+        deadlines.proposed -= 1;
+        deadlines.queue.push(Reverse((now.saturating_add(RETRY), id)));
+        deadlines.shrink_queue();
+    }
+
+    /// Resets a lease to its full TTL, unless it has expired.
+    pub(crate) fn renew(&self, id: LeaseId, now: Duration) -> Renewal {
+        let mut deadlines = self.deadlines.lock();
+        let Some(due) = deadlines.leases.get_mut(&id) else { return Renewal::Absent };
+        if due.expired || due.at <= now {
+            return Renewal::Expiring;
+        }
+        due.at = now.saturating_add(due.ttl);
+        Renewal::Renewed(i64::try_from(due.ttl.as_secs()).unwrap_or(i64::MAX))
+    }
+
+    /// Applies a renewal from the journal. It precedes any revocation in flight, so it also revives an expired lease.
+    pub(crate) fn renewed(&self, id: LeaseId, now: Duration) {
+        let mut deadlines = self.deadlines.lock();
+        let Some(due) = deadlines.leases.get_mut(&id) else { return };
+        due.expired = false;
+        due.at = now.saturating_add(due.ttl);
+    }
+
+    /// Resolves at the next revocation. Create it before checking a lease, so that none is missed.
+    pub(crate) fn removed(&self) -> tokio::sync::futures::Notified<'_> {
+        self.removed.notified()
+    }
+
+    /// The remaining TTL in whole seconds; 0 once the lease has expired.
+    pub(crate) fn remaining(&self, id: LeaseId, now: Duration) -> Option<i64> {
+        let deadlines = self.deadlines.lock();
+        let due = deadlines.leases.get(&id)?;
+        let left = if due.expired { 0 } else { due.at.saturating_sub(now).as_secs() };
+        Some(i64::try_from(left).unwrap_or(i64::MAX))
+    }
+
+    /// All leases, ordered by deadline.
+    pub(crate) fn by_expiry(&self) -> Vec<LeaseId> {
+        let mut all: Vec<(Duration, LeaseId)> =
+            self.deadlines.lock().leases.iter().map(|(id, due)| (due.at, *id)).collect();
+        all.sort_unstable();
+        all.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// True if [`LeaseClock::take_due`] would return a lease.
+    pub(crate) fn is_due(&self, now: Duration) -> bool {
+        let mut deadlines = self.deadlines.lock();
+        deadlines.proposed < MAX_REVOCATIONS && deadlines.first_due(now).is_some()
+    }
+
+    /// The leases to revoke now. They can no longer be renewed, and are not returned again unless
+    /// [postponed](LeaseClock::postpone).
+    pub(crate) fn take_due(&self, now: Duration) -> Vec<LeaseId> {
+        let deadlines = &mut *self.deadlines.lock();
+        let mut due = Vec::new();
+        while deadlines.proposed < MAX_REVOCATIONS {
+            let Some(id) = deadlines.first_due(now) else { break };
+            deadlines.queue.pop();
+            if let Some(lease) = deadlines.leases.get_mut(&id) {
+                lease.expired = true;
+                lease.proposed = true;
+                deadlines.proposed += 1;
+                due.push(id);
+            }
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn a_renewal_moves_the_deadline() {
+        let clock = LeaseClock::default();
+        clock.start(LeaseId(7), 10, Duration::ZERO);
+        assert_eq!(clock.renew(LeaseId(7), 9 * SECOND), Renewal::Renewed(10));
+        assert!(clock.take_due(11 * SECOND).is_empty());
+        assert_eq!(clock.remaining(LeaseId(7), 11 * SECOND), Some(8));
+        assert_eq!(clock.take_due(19 * SECOND), vec![LeaseId(7)]);
+    }
+
+    #[test]
+    fn a_due_lease_cannot_be_renewed_and_is_proposed_again_only_later() {
+        let clock = LeaseClock::default();
+        clock.start(LeaseId(7), 10, Duration::ZERO);
+        assert_eq!(clock.take_due(10 * SECOND), vec![LeaseId(7)]);
+        assert_eq!(clock.renew(LeaseId(7), 10 * SECOND), Renewal::Expiring);
+        assert!(clock.take_due(60 * SECOND).is_empty(), "the proposal is still on its way");
+        clock.postpone(LeaseId(7), 10 * SECOND);
+        assert!(clock.take_due(12 * SECOND).is_empty());
+        assert_eq!(clock.take_due(13 * SECOND), vec![LeaseId(7)]);
+        clock.remove(LeaseId(7));
+        assert_eq!(clock.renew(LeaseId(7), 13 * SECOND), Renewal::Absent);
+        assert!(clock.take_due(60 * SECOND).is_empty());
+        assert!(clock.deadlines.lock().queue.is_empty());
+    }
+
+    #[test]
+    fn a_renewal_in_the_journal_cancels_a_proposed_revocation() {
+        let clock = LeaseClock::default();
+        clock.start(LeaseId(7), 10, Duration::ZERO);
+        assert_eq!(clock.take_due(10 * SECOND), vec![LeaseId(7)]);
+        clock.renewed(LeaseId(7), 10 * SECOND);
+        // Its slot was lost to the renewal.
+        clock.postpone(LeaseId(7), 10 * SECOND);
+        assert_eq!(clock.remaining(LeaseId(7), 13 * SECOND), Some(7));
+        assert!(clock.take_due(13 * SECOND).is_empty());
+        assert_eq!(clock.renew(LeaseId(7), 19 * SECOND), Renewal::Renewed(10));
+        assert_eq!(clock.take_due(29 * SECOND), vec![LeaseId(7)]);
+        clock.remove(LeaseId(7));
+    }
+
+    #[test]
+    fn a_mass_expiry_is_spread_over_rounds() {
+        let clock = LeaseClock::default();
+        for id in 1..=1_200 {
+            clock.start(LeaseId(id), 1, Duration::ZERO);
+        }
+        for expected in [500, 500, 200] {
+            let due = clock.take_due(2 * SECOND);
+            assert_eq!(due.len(), expected);
+            assert!(clock.take_due(2 * SECOND).is_empty() || expected < 500);
+            due.into_iter().for_each(|id| clock.remove(id));
+        }
+        assert_eq!(clock.by_expiry(), []);
+    }
+}

@@ -1,0 +1,26 @@
+//! The commit path: order, append, apply, publish, respond.
+//!
+//! A command passes `inbox`, `backlog`, `pipeline` and `applier`. `node` owns the last three, and `run` is the one
+//! task that drives it. A [`Coordinator`] decides when this member may append.
+
+mod applier;
+mod backlog;
+mod coordinator;
+mod inbox;
+mod lease_clock;
+mod node;
+mod pipeline;
+mod quota;
+mod run;
+mod shared;
+
+pub(crate) use applier::{Applier, EntryTimes};
+pub(crate) use backlog::Batch;
+pub(crate) use coordinator::{Coordinator, Standalone};
+pub(crate) use inbox::ForwardedId;
+pub(crate) use lease_clock::Renewal;
+pub(crate) use node::Node;
+pub(crate) use pipeline::InFlight;
+pub(crate) use quota::check_quota;
+pub(crate) use run::run;
+pub(crate) use shared::Shared;

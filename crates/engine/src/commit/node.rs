@@ -1,0 +1,271 @@
+//! The steps of the commit path, from a batch to its responses.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::{Journal, Slot};
+use state::{Command, Entry, Epoch, Outcome, State};
+
+use super::applier::{Applier, EntryTimes};
+use super::backlog::{Backlog, Batch};
+use super::inbox::Query;
+use super::pipeline::{InFlight, Pipeline};
+use super::quota::Quota;
+use super::shared::Shared;
+use crate::entries::{Stored, is_void};
+use crate::error::EngineError;
+use crate::level;
+use crate::observer::CommitTimes;
+use crate::status::{Progress, Role, StopReason};
+
+/// The local half of a member: its backlog, appends and state machine. The commit loop owns it. It knows no other
+/// member; the coordinator sets its role and tells it when to append.
+pub(crate) struct Node {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) backlog: Backlog,
+    pub(crate) pipeline: Pipeline,
+    pub(super) applier: Applier,
+    pub(super) queries: VecDeque<Query>,
+    quota: Quota,
+    pub(crate) role: Role,
+    /// Set while the leader that the state names has been silent for too long.
+    pub(crate) leader_lost: bool,
+    /// Leases have expired. Their revocation goes before all other commands.
+    leases_due: bool,
+    /// The member cannot continue: it starts no append and applies no further entry of others.
+    pub(crate) stopped: bool,
+}
+
+impl Node {
+    pub(crate) fn new(shared: Arc<Shared>, journal: Arc<dyn Journal>, applier: Applier) -> Self {
+        let next_slot = Slot(applier.state.position().0).next();
+        Self {
+            backlog: Backlog::default(),
+            pipeline: Pipeline::new(Arc::clone(&shared), journal, next_slot),
+            applier,
+            queries: VecDeque::new(),
+            quota: Quota::new(shared.options.quota),
+            role: Role::Leader,
+            leader_lost: false,
+            leases_due: false,
+            stopped: false,
+            shared,
+        }
+    }
+
+    pub(crate) fn state(&self) -> &State {
+        &self.applier.state
+    }
+
+    /// Moves the inbox to the backlog. True if the inbox is closed.
+    pub(super) fn take_requests(&mut self) -> bool {
+        self.backlog.take_from(&self.shared.inbox, &mut self.queries)
+    }
+
+    /// True if the next append directly follows the applied state, so that a decision made on this state still holds
+    /// if that append is committed.
+    pub(crate) fn is_at_tail(&self) -> bool {
+        self.pipeline.is_empty()
+            && self.pipeline.next_slot == Slot(self.state().position().0).next()
+    }
+
+    /// The next batch to append. While an append is in flight a small batch waits for more commands.
+    pub(crate) fn next_batch(&mut self, max_in_flight: usize) -> Option<Batch> {
+        let options = &self.shared.options;
+        while !self.backlog.is_empty() {
+            let eager =
+                self.pipeline.len() < max_in_flight && self.backlog.bytes() >= options.eager_bytes;
+            if !self.pipeline.is_empty() && !eager {
+                break;
+            }
+            let batch = self.backlog.next_batch(options.max_batch_bytes);
+            if !batch.commands.is_empty() {
+                return Some(batch);
+            }
+        }
+        None
+    }
+
+    /// Appends a batch to the next slot, in the current epoch.
+    pub(crate) fn append(&mut self, batch: Batch) {
+        let append = self.pipeline.prepare(self.pipeline.next_slot, self.state().epoch(), batch);
+        let supported = level::is_supported_by_all(
+            &append.entry,
+            self.state().cluster(),
+            self.shared.options.level,
+        );
+        assert!(supported, "every member can apply an entry that is appended");
+        self.pipeline.send(append);
+    }
+
+    /// Revokes expired leases. Returns false if that has to wait for the pipeline to drain; nothing else may be
+    /// appended meanwhile.
+    ///
+    /// A detached member renews a lease by an entry. At the tail such an entry is either applied already, or it takes
+    /// the very slot of the revocation.
+    pub(crate) fn revoke_expired_leases(&mut self) -> bool {
+        if !self.leases_due {
+            return true;
+        }
+        if !self.is_at_tail() {
+            return false;
+        }
+        self.leases_due = false;
+        let due = self.shared.leases.take_due(self.shared.clock.monotonic());
+        if !due.is_empty() {
+            self.shared.status.lock().leases_expired += due.len() as u64;
+            let revocations =
+                due.into_iter().map(|id| self.shared.internal(Command::LeaseRevoke { id }));
+            self.append(Batch::internal(revocations.collect()));
+        }
+        true
+    }
+
+    /// Applies and publishes the next durable entry, of this member or another.
+    pub(crate) fn apply(
+        &mut self,
+        stored: Stored<'_>,
+        entry: &Entry,
+        times: EntryTimes,
+    ) -> Vec<Outcome> {
+        self.pipeline.next_slot = self.pipeline.next_slot.max(stored.slot.next());
+        let outcomes = self.applier.apply(stored, entry, times, self.progress());
+        self.quota.applied(&self.shared.raising_alarm, &entry.commands, &outcomes);
+        outcomes
+    }
+
+    /// Responds to the clients of an applied entry. If its epoch was over, their commands are tried again.
+    pub(crate) fn respond(&mut self, append: InFlight, outcomes: Vec<Outcome>, durable: Duration) {
+        assert_eq!(outcomes.len(), append.entry.commands.len());
+        if is_void(&outcomes) {
+            return self.retry(append.entry.epoch, append.into_batch());
+        }
+        // The inbox gets its room back first: a client may send its next request at once.
+        self.backlog.release(append.load);
+        self.take_requests();
+        for (waiter, outcome) in append.waiters.into_iter().zip(outcomes) {
+            let Some(waiter) = waiter else { continue };
+            if let Some(times) = &waiter.times {
+                let applied = self.shared.clock.monotonic();
+                times.get_or_init(|| CommitTimes {
+                    queued: waiter.since,
+                    sent: append.sent_at,
+                    durable,
+                    applied,
+                });
+            }
+            waiter.respond(Ok(outcome));
+        }
+    }
+
+    /// Queues a batch of `epoch` again that had no effect. If the epoch is over, followers send their commands to the
+    /// new leader themselves. Internal commands may be out of date and are dropped.
+    pub(crate) fn retry(&mut self, epoch: Epoch, batch: Batch) {
+        let still_leading = self.role == Role::Leader && epoch == self.state().epoch();
+        let internal = self.backlog.retry(batch, still_leading);
+        self.cancel_proposals(&internal);
+    }
+
+    /// Fails the clients of an append.
+    pub(super) fn fail(&mut self, append: InFlight, error: &EngineError) {
+        self.backlog.release(append.load);
+        self.cancel_proposals(&append.entry.commands);
+        append.waiters.into_iter().flatten().for_each(|waiter| waiter.respond(Err(error.clone())));
+    }
+
+    /// Drops the queued commands that only a leader may order.
+    pub(crate) fn step_down(&mut self) {
+        let internal = self.backlog.retain_clients();
+        self.cancel_proposals(&internal);
+    }
+
+    /// Lets the lease clock and the quota propose these commands anew.
+    fn cancel_proposals(&mut self, commands: &[Command]) {
+        for command in commands.iter().map(Command::bare) {
+            if let Command::LeaseRevoke { id } = command {
+                self.shared.leases.postpone(*id, self.shared.clock.monotonic());
+            }
+            self.quota.cancel(command);
+        }
+    }
+
+    /// Continues a compaction by one step, and ends the NOSPACE alarm once there is room.
+    pub(crate) fn maintain(&mut self) {
+        if self.state().needs_maintenance() {
+            if !self.applier.compaction_step() {
+                return;
+            }
+            self.publish_status();
+        }
+        if self.role == Role::Leader
+            && let Some(command) = self.quota.relief(&self.applier.state)
+        {
+            self.backlog.push(self.shared.internal(command), None);
+        }
+    }
+
+    /// Checks the deadlines of leases, requests and checkpoints.
+    pub(super) fn tick(&mut self, now: Duration) {
+        let is_leader = self.role == Role::Leader;
+        self.leases_due = is_leader && self.shared.leases.is_due(now);
+        self.pipeline.expire(self.shared.options.request_timeout, now);
+        self.backlog.expire(self.shared.options.request_timeout, now);
+        self.maintain();
+        self.applier.checkpoint_if_due(is_leader);
+        self.applier.record_applied_if_due(now);
+        self.publish_status();
+    }
+
+    fn progress(&self) -> Progress {
+        let pending = self.backlog.pending() + self.pipeline.commands();
+        Progress { role: self.role, leader_lost: self.leader_lost, pending }
+    }
+
+    pub(crate) fn publish_status(&self) {
+        self.shared.status.lock().update(self.state(), self.progress());
+    }
+
+    /// Stops the member and fails all queued requests with the error that it returns. Appends in flight still complete,
+    /// unless the journal has lost entries.
+    pub(crate) fn stop(&mut self, reason: StopReason, mut why: String) -> EngineError {
+        if reason == StopReason::Diverged {
+            let (slot, revision) = (self.state().position(), self.state().revision());
+            why = format!(
+                "the journal's database has lost entries: {why}. This member has applied all up to slot {slot} \
+                 (revision {revision})"
+            );
+            self.shared.diverged.get_or_init(|| why.clone());
+        }
+        if reason != StopReason::Removed {
+            tracing::error!(error = %why, "this member stops");
+        }
+        self.stopped = true;
+        self.shared.status.lock().stop_reason.get_or_insert(reason);
+        self.shared.inbox.close();
+        self.take_requests();
+        let error = EngineError::Unavailable(why);
+        self.backlog.fail(&error, |_| true);
+        if reason == StopReason::Diverged {
+            self.abort(&error);
+        }
+        error
+    }
+
+    /// Fails every request and stops waiting for the journal. Entries in flight may still become durable.
+    pub(super) fn abort(&mut self, error: &EngineError) {
+        self.stopped = true;
+        for append in self.pipeline.abandon() {
+            self.fail(append, error);
+        }
+        self.backlog.fail(error, |_| true);
+    }
+}
+
+impl Drop for Node {
+    /// Drops the requests that are still in the inbox, which fails their clients.
+    fn drop(&mut self) {
+        self.shared.inbox.close();
+        self.take_requests();
+    }
+}

@@ -1,0 +1,153 @@
+//! The appends in flight, in the order of their slots.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::{self, BoxFuture};
+use futures::stream::FuturesOrdered;
+use futures::{FutureExt, StreamExt};
+use journal::{Journal, JournalError, Record, Slot};
+use state::{Entry, Epoch};
+
+use super::backlog::Batch;
+use super::inbox::{Load, Waiter};
+use super::shared::Shared;
+use crate::append::{AppendOutcome, append_until_known, random_nonce};
+use crate::error::EngineError;
+
+/// The pause before a slot that the journal refused is tried again.
+const REFUSED_PAUSE: Duration = Duration::from_millis(200);
+
+/// An entry that was sent to the journal, and the clients that wait for it.
+pub(crate) struct InFlight {
+    pub(crate) entry: Entry,
+    /// The entry as the journal stores it.
+    pub(crate) record: Record,
+    /// One for each command.
+    pub(super) waiters: Vec<Option<Waiter>>,
+    pub(super) load: Load,
+    pub(crate) sent_at: Duration,
+}
+
+impl InFlight {
+    pub(super) fn into_batch(self) -> Batch {
+        let Self { entry: Entry { commands, origins, .. }, waiters, load, .. } = self;
+        Batch { commands, waiters, origins, load }
+    }
+}
+
+/// Assigns slots to batches, appends them concurrently and yields the outcomes in the order of the slots.
+pub(crate) struct Pipeline {
+    shared: Arc<Shared>,
+    journal: Arc<dyn Journal>,
+    /// One for each future of `outcomes`.
+    appends: VecDeque<InFlight>,
+    outcomes: FuturesOrdered<BoxFuture<'static, AppendOutcome>>,
+    pub(super) next_slot: Slot,
+}
+
+impl Pipeline {
+    pub(super) fn new(shared: Arc<Shared>, journal: Arc<dyn Journal>, next_slot: Slot) -> Self {
+        Self {
+            shared,
+            journal,
+            appends: VecDeque::new(),
+            outcomes: FuturesOrdered::new(),
+            next_slot,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.appends.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.appends.len()
+    }
+
+    pub(super) fn commands(&self) -> usize {
+        self.appends.iter().map(|append| append.entry.commands.len()).sum()
+    }
+
+    /// Encodes a batch as the entry for `slot`.
+    pub(super) fn prepare(&self, slot: Slot, epoch: Epoch, batch: Batch) -> InFlight {
+        let Batch { commands, waiters, origins, load } = batch;
+        let entry = Entry { epoch, clock: self.shared.clock.wall(), commands, origins };
+        let record = Record { slot, nonce: random_nonce(), body: entry.encode() };
+        InFlight { entry, record, waiters, load, sent_at: self.shared.clock.monotonic() }
+    }
+
+    /// Starts the append to the next slot.
+    pub(super) fn send(&mut self, append: InFlight) {
+        self.next_slot = append.record.slot.next();
+        self.shared.next_append.store(self.next_slot.0, Ordering::Release);
+        let mut outcome = self.outcome_of(&append.record);
+        // The first poll sends the request; it must not wait for the loop's next turn.
+        if let Some(known) = (&mut outcome).now_or_never() {
+            outcome = future::ready(known).boxed();
+        }
+        self.outcomes.push_back(outcome);
+        self.appends.push_back(append);
+    }
+
+    fn outcome_of(&self, record: &Record) -> BoxFuture<'static, AppendOutcome> {
+        let (journal, level) = (Arc::clone(&self.journal), self.shared.options.level);
+        append_until_known(journal, (record.slot, record.nonce), record.body.clone(), level)
+    }
+
+    /// Waits for the outcome of the oldest append; `None` if there is none. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<(InFlight, AppendOutcome)> {
+        let outcome = self.outcomes.next().await?;
+        Some((self.appends.pop_front()?, outcome))
+    }
+
+    /// Returns `first`, which the journal refused, and the appends behind it that it refused too. Their slots are free
+    /// again. If later appends wait behind those slots, empty entries fill the gap.
+    pub(super) fn take_refused(&mut self, first: InFlight, epoch: Epoch) -> Vec<InFlight> {
+        let mut refused = vec![first];
+        while let Some(Some(next)) = self.outcomes.next().now_or_never() {
+            if !matches!(&next, AppendOutcome::Refused(why) if transient(why).is_some()) {
+                self.outcomes.push_front(future::ready(next).boxed());
+                break;
+            }
+            refused.extend(self.appends.pop_front());
+        }
+        if self.appends.is_empty() {
+            self.next_slot = refused[0].record.slot;
+            return refused;
+        }
+        for append in refused.iter().rev() {
+            let filler = self.prepare(append.record.slot, epoch, Batch::default());
+            let outcome = self.outcome_of(&filler.record);
+            self.outcomes.push_front(tokio::time::sleep(REFUSED_PAUSE).then(|()| outcome).boxed());
+            self.appends.push_front(filler);
+        }
+        refused
+    }
+
+    /// Fails the clients that have waited longer than `timeout`. Their commands may still take effect.
+    pub(super) fn expire(&mut self, timeout: Duration, now: Duration) {
+        for waiter in self.appends.iter_mut().flat_map(|append| &mut append.waiters) {
+            if let Some(late) = waiter.take_if(|waiter| waiter.has_waited(timeout, now)) {
+                late.respond(Err(EngineError::Timeout));
+            }
+        }
+    }
+
+    /// Stops waiting for the journal. The returned entries may still become durable.
+    pub(super) fn abandon(&mut self) -> VecDeque<InFlight> {
+        self.outcomes = FuturesOrdered::new();
+        std::mem::take(&mut self.appends)
+    }
+}
+
+/// The error for clients, if the journal may accept a later append after this refusal.
+pub(super) fn transient(refusal: &JournalError) -> Option<EngineError> {
+    match refusal {
+        JournalError::Full(_) => Some(EngineError::NoSpace),
+        JournalError::Unavailable(why) => Some(EngineError::Unavailable(why.clone())),
+        _ => None,
+    }
+}

@@ -1,0 +1,152 @@
+//! The quota: raises and clears the NOSPACE alarm.
+//!
+//! etcd's alarm stays until the operator compacts, defragments and disarms. Here it is cleared as soon as there is
+//! room. A delete frees nothing while history keeps the value, so under this alarm a compaction follows it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use state::{
+    Alarm, AlarmAction, AlarmType, Command, MemberId, OpReply, Outcome, Refusal, Reply, Revision,
+    State, TxnReply,
+};
+
+use super::shared::Shared;
+use crate::error::EngineError;
+
+/// True if `bytes` more fit the quota. Otherwise raises the alarm, once for all concurrent requests.
+pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {
+    if let Some(fits) = fits(shared, bytes) {
+        return Ok(fits);
+    }
+    let _gate = shared.alarm_gate.lock().await;
+    if let Some(fits) = fits(shared, bytes) {
+        return Ok(fits);
+    }
+    tracing::warn!(bytes, "quota exceeded, raising NOSPACE");
+    let member = shared.status.lock().member;
+    let alarm = Command::Alarm { action: AlarmAction::Activate, member, alarm: AlarmType::NoSpace };
+    shared.raising_alarm.store(true, Ordering::Release);
+    let raised = shared.commit_internal(alarm).await;
+    if !matches!(&raised, Ok(Outcome { result: Ok(_), .. })) {
+        shared.raising_alarm.store(false, Ordering::Release);
+    }
+    raised.map(|_| false)
+}
+
+/// `None` if the bytes do not fit and the alarm is still off.
+fn fits(shared: &Shared, bytes: u64) -> Option<bool> {
+    if bytes == 0 {
+        return Some(true);
+    }
+    let status = shared.status.lock();
+    if status.alarms.iter().any(|alarm| alarm.alarm == AlarmType::NoSpace) {
+        return Some(false);
+    }
+    status
+        .quota
+        .is_none_or(|quota| status.in_use_bytes.saturating_add(bytes) < quota)
+        .then_some(true)
+}
+
+/// Decides when the leader clears the alarm. The commit loop owns it.
+pub(super) struct Quota {
+    limit: Option<u64>,
+    /// There may be room again. Set at the start, because the quota may have been raised.
+    recheck: bool,
+    /// Keys were deleted since the alarm was raised, so a compaction may make room.
+    deleted: bool,
+    /// A client raised the alarm, so only a client clears it.
+    manual: bool,
+    /// The proposal in flight.
+    proposed: Option<Command>,
+}
+
+impl Quota {
+    pub(super) fn new(limit: Option<u64>) -> Self {
+        Self { limit, recheck: true, deleted: false, manual: false, proposed: None }
+    }
+
+    /// Notes what the commands of a batch mean for the alarm. `raised_here` is set while the engine raises
+    /// it itself.
+    pub(super) fn applied(
+        &mut self,
+        raised_here: &AtomicBool,
+        commands: &[Command],
+        outcomes: &[Outcome],
+    ) {
+        for (command, outcome) in commands.iter().map(Command::bare).zip(outcomes) {
+            if self.proposed.as_ref() == Some(command) {
+                self.proposed = None;
+                // A retry would be refused too, unless authentication was enabled after the proposal was made.
+                self.recheck &= matches!(outcome.result, Ok(_) | Err(Refusal::UserEmpty));
+            }
+            match (command, &outcome.result) {
+                (Command::Alarm { action: AlarmAction::Activate, alarm, .. }, Ok(_))
+                    if *alarm == AlarmType::NoSpace =>
+                {
+                    (self.recheck, self.deleted) = (false, false);
+                    self.manual = !raised_here.swap(false, Ordering::AcqRel);
+                }
+                (Command::Compact { .. }, Ok(_)) => self.recheck = true,
+                (_, Ok(reply)) if deletes(reply) => (self.recheck, self.deleted) = (true, true),
+                _ => {}
+            }
+        }
+    }
+
+    /// A command will not take effect.
+    pub(super) fn cancel(&mut self, command: &Command) {
+        if self.proposed.as_ref() == Some(command) {
+            self.proposed = None;
+        }
+    }
+
+    /// The command to propose now, if any.
+    pub(super) fn relief(&mut self, state: &State) -> Option<Command> {
+        if !self.recheck || self.manual || self.proposed.is_some() {
+            return None;
+        }
+        let member = alarmed(state)?;
+        let fits = |bytes: u64| self.limit.is_none_or(|limit| bytes < limit);
+        let sizes = state.sizes();
+        let command = if fits(sizes.in_use) {
+            tracing::info!(in_use = sizes.in_use, "there is room again, NOSPACE ends");
+            let action = AlarmAction::Deactivate;
+            Command::Alarm { action, member, alarm: AlarmType::NoSpace }
+        } else if self.deleted && fits(sizes.live) && state.compact_revision() < state.revision() {
+            let revision: Revision = state.revision();
+            tracing::info!(%revision, "compacting, since keys were deleted to make room");
+            Command::Compact { revision }
+        } else {
+            // Nothing changes until something is deleted or compacted.
+            self.recheck = false;
+            return None;
+        };
+        self.proposed = Some(command.clone());
+        Some(command)
+    }
+}
+
+fn alarmed(state: &State) -> Option<MemberId> {
+    state
+        .alarms()
+        .find(|Alarm { alarm, .. }| *alarm == AlarmType::NoSpace)
+        .map(|alarm| alarm.member)
+}
+
+fn deletes(reply: &Reply) -> bool {
+    match reply {
+        Reply::DeleteRange { deleted, .. } => *deleted > 0,
+        Reply::LeaseRevoke => true,
+        Reply::Txn(txn) => txn_deletes(txn),
+        _ => false,
+    }
+}
+
+fn txn_deletes(txn: &TxnReply) -> bool {
+    txn.responses.iter().any(|(_, reply)| match reply {
+        OpReply::DeleteRange { deleted, .. } => *deleted > 0,
+        OpReply::Txn(txn) => txn_deletes(txn),
+        _ => false,
+    })
+}

@@ -1,0 +1,196 @@
+//! The commit loop: the one task that changes a member's state.
+//!
+//! While an entry becomes durable the next batch fills. It is appended before the first is applied, so that the journal
+//! and the state machine work at the same time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::JournalError;
+use tokio::time::{Interval, MissedTickBehavior};
+
+use super::applier::EntryTimes;
+use super::coordinator::Coordinator;
+use super::node::Node;
+use super::pipeline::{InFlight, transient};
+use crate::append::AppendOutcome;
+use crate::error::EngineError;
+use crate::status::{Role, StopReason};
+
+/// How often deadlines and the quota are checked (etcd: 500 ms).
+const TICK: Duration = Duration::from_millis(250);
+/// How long a shutdown waits for the appends in flight.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+/// The queries that run between two entries.
+const QUERIES_PER_TURN: usize = 256;
+/// The least time between two log lines about refused appends: the log may be on the same full disk.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Runs until the inbox is closed and every accepted request has its response.
+pub(crate) async fn run(node: Node, coordinator: impl Coordinator) {
+    CommitLoop { node, coordinator, refusals: LogLimit::default(), closed_at: None }.run().await;
+}
+
+struct CommitLoop<C> {
+    node: Node,
+    coordinator: C,
+    refusals: LogLimit,
+    closed_at: Option<Duration>,
+}
+
+impl<C: Coordinator> CommitLoop<C> {
+    async fn run(mut self) {
+        let (mut tick, mut coordinator_tick) = (interval(TICK), interval(C::TICK.unwrap_or(TICK)));
+        let shared = Arc::clone(&self.node.shared);
+        loop {
+            let closed = self.node.take_requests();
+            self.run_queries();
+            self.dispatch();
+            if closed && self.is_drained() {
+                break;
+            }
+            let Self { node, coordinator, .. } = &mut self;
+            let has_work = node.state().needs_maintenance() || !node.queries.is_empty();
+            // Rare events go first, or a busy inbox would starve them.
+            tokio::select! {
+                biased;
+                _ = tick.tick() => self.tick(),
+                _ = coordinator_tick.tick(), if C::TICK.is_some() && !node.stopped => coordinator.tick(node),
+                result = node.applier.checkpointer.finished() => node.applier.checkpoint_finished(result),
+                Some((append, outcome)) = node.pipeline.next() => self.complete(append, outcome).await,
+                input = coordinator.next_input(), if !node.stopped => coordinator.handle(node, input),
+                () = shared.inbox.changed() => {}
+                () = tokio::task::yield_now(), if has_work => node.maintain(),
+            }
+        }
+        self.coordinator.shut_down(&mut self.node);
+        self.node.applier.close().await;
+    }
+
+    fn run_queries(&mut self) {
+        let count = self.node.queries.len().min(QUERIES_PER_TURN);
+        for query in self.node.queries.drain(..count) {
+            query(&self.node.applier.state);
+        }
+    }
+
+    fn dispatch(&mut self) {
+        if !self.node.stopped {
+            self.coordinator.dispatch(&mut self.node);
+        }
+    }
+
+    fn is_drained(&self) -> bool {
+        let node = &self.node;
+        node.pipeline.is_empty()
+            && (node.stopped || (node.queries.is_empty() && node.backlog.pending() == 0))
+    }
+
+    /// Acts on the outcome of the oldest append. An unknown outcome never gets here: see `append_until_known`.
+    async fn complete(&mut self, append: InFlight, outcome: AppendOutcome) {
+        match outcome {
+            AppendOutcome::Committed => self.committed(append).await,
+            AppendOutcome::Lost(entry, record) => {
+                self.coordinator.apply_foreign(&mut self.node, (&record).into(), &entry);
+                self.node.retry(append.entry.epoch, append.into_batch());
+            }
+            AppendOutcome::Refused(why) => self.refused(append, &why),
+            AppendOutcome::Overtaken(why) => self.give_up(append, StopReason::Overtaken, why),
+            AppendOutcome::Failed(why) => self.give_up(append, StopReason::Failed, why),
+            AppendOutcome::Diverged(why) => self.give_up(append, StopReason::Diverged, why),
+        }
+    }
+
+    async fn committed(&mut self, append: InFlight) {
+        let durable = self.node.shared.clock.monotonic();
+        if self.node.role == Role::Leader {
+            self.node.take_requests();
+            self.dispatch();
+        }
+        if !self.node.pipeline.is_empty() {
+            // The journal's connection may run on this thread: let it send the next entry.
+            tokio::task::yield_now().await;
+        }
+        let times = EntryTimes { append: Some(durable.saturating_sub(append.sent_at)), durable };
+        self.coordinator.commit(&mut self.node, append, times);
+        self.node.maintain();
+        self.node.applier.checkpoint_if_due(self.node.role == Role::Leader);
+    }
+
+    fn refused(&mut self, append: InFlight, why: &JournalError) {
+        if let Some(suppressed) = self.refusals.allow(self.node.shared.clock.monotonic()) {
+            let slot = append.record.slot;
+            tracing::error!(%slot, error = %why, "left-out" = suppressed, "the journal refused a batch");
+        }
+        let Some(error) = transient(why) else {
+            return self.give_up(append, StopReason::Failed, why.to_string());
+        };
+        for append in self.node.pipeline.take_refused(append, self.node.applier.state.epoch()) {
+            self.coordinator.refused(&mut self.node, &append.entry, &error);
+            self.node.fail(append, &error);
+        }
+    }
+
+    /// Stops the member because the journal takes no further entry from it.
+    fn give_up(&mut self, append: InFlight, reason: StopReason, why: String) {
+        let error = self.node.stop(reason, why);
+        self.node.fail(append, &error);
+        self.node.abort(&error);
+    }
+
+    fn tick(&mut self) {
+        let now = self.node.shared.clock.monotonic();
+        self.node.tick(now);
+        if self.node.shared.inbox.is_closed()
+            && now.saturating_sub(*self.closed_at.get_or_insert(now)) >= SHUTDOWN_GRACE
+        {
+            tracing::warn!(
+                entries = self.node.pipeline.len(),
+                "stopping before the journal has answered"
+            );
+            self.node.abort(&EngineError::outcome_unknown());
+        }
+    }
+}
+
+fn interval(period: Duration) -> Interval {
+    let mut interval = tokio::time::interval(period);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    interval
+}
+
+/// Allows one log line in each [`REFUSAL_LOG_INTERVAL`].
+#[derive(Default)]
+struct LogLimit {
+    last: Option<Duration>,
+    suppressed: u64,
+}
+
+impl LogLimit {
+    /// If a line is allowed now, returns the number of lines suppressed since the last one.
+    fn allow(&mut self, now: Duration) -> Option<u64> {
+        if self.last.is_some_and(|last| now.saturating_sub(last) < REFUSAL_LOG_INTERVAL) {
+            self.suppressed += 1;
+            return None;
+        }
+        self.last = Some(now);
+        Some(std::mem::take(&mut self.suppressed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_logged_once_in_an_interval() {
+        let mut limit = LogLimit::default();
+        let now = Duration::from_secs(100);
+        assert_eq!(limit.allow(now), Some(0));
+        for _ in 0..1000 {
+            assert_eq!(limit.allow(now + REFUSAL_LOG_INTERVAL / 2), None);
+        }
+        assert_eq!(limit.allow(now + REFUSAL_LOG_INTERVAL), Some(1000));
+        assert_eq!(limit.allow(now + 3 * REFUSAL_LOG_INTERVAL), Some(0));
+    }
+}

@@ -1,0 +1,107 @@
+//! The data that the commit loop shares with the engine's handles.
+
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use state::{Auth, Command, Identity, Level, Outcome, State, View};
+use tokio::sync::{oneshot, watch};
+
+use super::inbox::Inbox;
+use super::lease_clock::LeaseClock;
+use crate::clock::Clock;
+use crate::error::EngineError;
+use crate::level;
+use crate::observer::CommitTimes;
+use crate::options::Options;
+use crate::status::Status;
+
+/// The way into the commit loop and everything that it publishes. Readers use it without waiting for the loop.
+pub(crate) struct Shared {
+    pub(crate) inbox: Inbox,
+    pub(crate) leases: LeaseClock,
+    pub(crate) status: Mutex<Status>,
+    /// The newest view, sent after its entries are durable and before any response about them.
+    pub(crate) published: watch::Sender<Arc<View>>,
+    /// Users and roles. Sent before the view, so they are never older than it.
+    pub(crate) auth: watch::Sender<Arc<Auth>>,
+    /// The slot after the newest append. Any append to it or beyond starts after the value was read.
+    pub(crate) next_append: AtomicU64,
+    /// Held by the one request that raises the NOSPACE alarm.
+    pub(super) alarm_gate: tokio::sync::Mutex<()>,
+    /// Set if the next NOSPACE alarm comes from the quota and not from a client.
+    pub(super) raising_alarm: AtomicBool,
+    /// Set once the journal is known to have lost applied entries. No read is served afterwards.
+    pub(crate) diverged: OnceLock<String>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) options: Options,
+}
+
+impl Shared {
+    /// Publishes a recovered state. As in etcd, every lease starts with its full TTL.
+    pub(crate) fn new(
+        state: &State,
+        status: Status,
+        clock: Arc<dyn Clock>,
+        options: Options,
+    ) -> Self {
+        let (leases, now) = (LeaseClock::default(), clock.monotonic());
+        for (id, ttl) in state.leases().iter() {
+            leases.start(id, ttl, now);
+        }
+        Self {
+            inbox: Inbox::new(options.max_waiting, options.max_waiting_bytes),
+            leases,
+            status: Mutex::new(status),
+            published: watch::Sender::new(Arc::new(state.view())),
+            auth: watch::Sender::new(Arc::clone(state.auth())),
+            next_append: AtomicU64::new(state.position().0 + 1),
+            alarm_gate: tokio::sync::Mutex::default(),
+            raising_alarm: AtomicBool::new(false),
+            diverged: OnceLock::new(),
+            clock,
+            options,
+        }
+    }
+
+    pub(crate) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.published.borrow())
+    }
+
+    /// Fails once the journal has lost entries that the published view may show.
+    pub(crate) fn check_not_diverged(&self) -> Result<(), EngineError> {
+        self.diverged.get().map_or(Ok(()), |why| Err(EngineError::Unavailable(why.clone())))
+    }
+
+    /// Marks a command as the server's own, which exempts it from permissions.
+    pub(crate) fn internal(&self, command: Command) -> Command {
+        if self.auth.borrow().is_enabled() { command.by(Identity::Server) } else { command }
+    }
+
+    /// Queues a command and waits for its outcome.
+    pub(crate) async fn commit(
+        &self,
+        command: Command,
+        times: Option<Arc<OnceLock<CommitTimes>>>,
+    ) -> Result<Outcome, EngineError> {
+        if command.level() > Level::FIRST {
+            level::check_command(&command, &self.status.lock().cluster, self.options.level)?;
+        }
+        let outcome = self.inbox.push(command, self.clock.monotonic(), times)?;
+        outcome.await.unwrap_or_else(|_| Err(EngineError::outcome_unknown()))
+    }
+
+    pub(crate) async fn commit_internal(&self, command: Command) -> Result<Outcome, EngineError> {
+        self.commit(self.internal(command), None).await
+    }
+
+    /// Runs `query` on the state machine between two entries.
+    pub(crate) async fn inspect<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, EngineError> {
+        let (reply, result) = oneshot::channel();
+        self.inbox.push_query(Box::new(move |state| drop(reply.send(query(state)))))?;
+        result.await.map_err(|_| EngineError::outcome_unknown())
+    }
+}

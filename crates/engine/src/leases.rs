@@ -1,0 +1,148 @@
+//! Keep-alive and time-to-live: the lease operations that need no journal entry. Grants and revocations are commands.
+
+use bytes::Bytes;
+use state::{Command, LeaseId, Reply};
+
+use crate::commit::{Renewal, Shared};
+use crate::error::EngineError;
+use crate::replication::{DriverHandle, LeaseRequest, LeaseResponse};
+
+/// The result of [`Leases::time_to_live`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaseStatus {
+    /// The remaining seconds; 0 once the lease has expired.
+    pub ttl: i64,
+    /// The granted seconds.
+    pub granted_ttl: i64,
+    /// The attached keys, if they were asked for.
+    pub keys: Vec<Bytes>,
+}
+
+/// Access to the deadlines of leases, from [`Engine::leases`](crate::Engine::leases). A standalone member uses its lease
+/// clock directly; in a cluster the requests go to the leader's.
+#[derive(Clone, Copy)]
+pub struct Leases<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) driver: Option<&'a DriverHandle>,
+}
+
+impl Leases<'_> {
+    /// Resets a lease to its full TTL and returns that in seconds; 0 if the lease does not exist.
+    ///
+    /// # Errors
+    /// If the engine is stopping, or the leader or the journal does not respond in time.
+    pub async fn keep_alive(self, id: LeaseId) -> Result<i64, EngineError> {
+        if self.shared.inbox.is_closed() {
+            return Err(EngineError::Stopped);
+        }
+        if let Some(driver) = self.driver {
+            return self.renew_at_leader(driver, id).await;
+        }
+        if let Some(ttl) = self.try_renew(id) {
+            return Ok(ttl);
+        }
+        // The client hears of an expiry only when the revocation is durable.
+        let after_revocation = async {
+            loop {
+                let removed = self.shared.leases.removed();
+                if let Some(ttl) = self.try_renew(id) {
+                    return ttl;
+                }
+                removed.await;
+            }
+        };
+        tokio::time::timeout(self.shared.options.request_timeout, after_revocation)
+            .await
+            .map_err(|_| EngineError::Timeout)
+    }
+
+    fn try_renew(self, id: LeaseId) -> Option<i64> {
+        match self.shared.leases.renew(id, self.shared.clock.monotonic()) {
+            Renewal::Renewed(ttl) => Some(ttl),
+            Renewal::Absent => Some(0),
+            Renewal::Expiring => None,
+        }
+    }
+
+    async fn renew_at_leader(self, driver: &DriverHandle, id: LeaseId) -> Result<i64, EngineError> {
+        let current_epoch = || self.shared.status.lock().epoch;
+        let epoch = current_epoch();
+        if let LeaseResponse::Seconds(seconds) =
+            driver.lease_request(LeaseRequest::Renew(id)).await?
+        {
+            // The leader may have been replaced, or may have missed a grant by a detached member.
+            driver.catch_up().await?;
+            match seconds {
+                // Any later epoch starts after the renewal and resets all leases.
+                Some(seconds) if current_epoch() == epoch => return Ok(seconds),
+                None if self
+                    .shared
+                    .inspect(move |state| state.leases().ttl(id))
+                    .await?
+                    .is_none() =>
+                {
+                    return Ok(0);
+                }
+                _ => {}
+            }
+        }
+        // Without a reliable response from the leader, the renewal goes through the journal.
+        match self.shared.commit_internal(Command::LeaseRenew { ids: vec![id] }).await?.result {
+            Ok(Reply::LeaseRenew(seconds)) => Ok(seconds.first().copied().unwrap_or(0)),
+            _ => Err(EngineError::Timeout),
+        }
+    }
+
+    /// The remaining TTL of a lease; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// As [`Leases::keep_alive`].
+    pub async fn time_to_live(
+        self,
+        id: LeaseId,
+        with_keys: bool,
+    ) -> Result<Option<LeaseStatus>, EngineError> {
+        if let Some(driver) = self.driver {
+            // Another member may have granted the lease a moment ago.
+            driver.catch_up().await?;
+        }
+        let found = self.shared.inspect(move |state| {
+            if with_keys {
+                return state.leases().get(id).map(|lease| (lease.ttl, lease.keys));
+            }
+            state.leases().ttl(id).map(|ttl| (ttl, Vec::new()))
+        });
+        let Some((granted_ttl, keys)) = found.await? else { return Ok(None) };
+        let remaining = match self.driver {
+            None => self.shared.leases.remaining(id, self.shared.clock.monotonic()),
+            Some(driver) => match driver.lease_request(LeaseRequest::Remaining(id)).await? {
+                LeaseResponse::Seconds(seconds) => seconds,
+                _ => None,
+            },
+        };
+        Ok(Some(LeaseStatus { ttl: remaining.unwrap_or(granted_ttl), granted_ttl, keys }))
+    }
+
+    /// All leases, ordered by the leader's deadlines if it can be reached.
+    pub async fn list(self) -> Vec<LeaseId> {
+        if let Some(driver) = self.driver
+            && let Ok(LeaseResponse::Leases(leases)) =
+                driver.lease_request(LeaseRequest::Leases).await
+        {
+            return leases;
+        }
+        self.by_expiry()
+    }
+
+    /// All leases, ordered by this member's own deadlines.
+    #[must_use]
+    pub fn by_expiry(self) -> Vec<LeaseId> {
+        self.shared.leases.by_expiry()
+    }
+
+    /// A positive id for a grant that names none.
+    #[must_use]
+    pub fn random_id(self) -> LeaseId {
+        LeaseId(rand::random_range(1..i64::MAX))
+    }
+}

@@ -1,0 +1,71 @@
+//! Checks of levels: a command is ordered only if every member can apply it. `docs/replication.md` has the rule.
+
+use state::{Cluster, Command, Entry, Level, Member, MemberId};
+
+use crate::error::{EngineError, NEWER, OpenError};
+
+/// Describes the member that keeps the cluster below `level`, if there is one.
+#[must_use]
+pub fn held_back(cluster: &Cluster, level: Level) -> Option<String> {
+    member_below(cluster, level).map(|(id, member)| {
+        let name = if member.name.is_empty() { format!("{:x}", id.0) } else { member.name.clone() };
+        match member.version {
+            Some(_) => format!("{name}, which can apply level {}", member.level),
+            None => format!("{name}, which has not started"),
+        }
+    })
+}
+
+fn member_below(cluster: &Cluster, level: Level) -> Option<(MemberId, &Member)> {
+    cluster.lowest().filter(|(_, lowest)| lowest.level < level && cluster.level() < level)
+}
+
+/// Rejects a command above the cluster's level. A standalone member uses its `own` level instead.
+pub(crate) fn check_command(
+    command: &Command,
+    cluster: &Cluster,
+    own: Level,
+) -> Result<(), EngineError> {
+    let (required, standalone) = (command.level(), cluster.members().is_empty());
+    let current = if standalone { own } else { cluster.level() };
+    if required <= current {
+        return Ok(());
+    }
+    let cause = match held_back(cluster, required) {
+        _ if standalone => format!("this member goes up to level {own}"),
+        Some(by) => format!("the cluster's is {current}, held back by {by}"),
+        None => format!("the cluster's is {current} and about to rise"),
+    };
+    Err(EngineError::HeldBack(format!("this takes level {required}: {cause}")))
+}
+
+/// Rejects stored data above this member's `own` level. `subject` names the data in the error.
+pub(crate) fn check_stored(
+    required: Level,
+    own: Level,
+    subject: impl std::fmt::Display,
+) -> Result<(), OpenError> {
+    if required <= own {
+        return Ok(());
+    }
+    let remedy = if own < Level::NEWEST {
+        format!(
+            "this member is held at level {own}: a level cannot be lowered, so start it without --hold-level"
+        )
+    } else {
+        format!("this program goes up to level {own}: {NEWER}")
+    };
+    Err(OpenError::Entry(format!("{subject} takes level {required}, and {remedy}")))
+}
+
+/// True if every member can apply the entry, which may itself raise the cluster's level.
+pub(crate) fn is_supported_by_all(entry: &Entry, cluster: &Cluster, own: Level) -> bool {
+    let common = cluster.lowest().map_or(own, |(_, lowest)| lowest.level);
+    entry.level() <= cluster.level().max(common)
+}
+
+/// The level to which the cluster can be raised now, if all members support a higher one.
+pub(crate) fn next_level(cluster: &Cluster, own: Level) -> Option<Level> {
+    let common = cluster.lowest().map(|(_, lowest)| lowest.level.min(own));
+    common.filter(|common| *common > cluster.level())
+}

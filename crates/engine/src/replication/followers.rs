@@ -1,0 +1,100 @@
+//! The leader's end of a peer connection.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use state::Entry;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Semaphore, broadcast, mpsc};
+
+use super::handle::{DriverHandle, Input, Outgoing};
+use super::message::{FollowerMessage, Hello, LeaderMessage, LeaseResponse};
+use super::protocol::{Event, Forwarded};
+use crate::error::EngineError;
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// The lease requests of one follower that may wait at a time.
+const MAX_LEASE_REQUESTS: usize = 1_024;
+
+/// Serves one follower until a channel closes or the epoch ends.
+pub(super) async fn serve(
+    driver: &Arc<DriverHandle>,
+    hello: Hello,
+    from_follower: mpsc::Receiver<FollowerMessage>,
+    to_follower: mpsc::Sender<LeaderMessage>,
+) -> Result<(), EngineError> {
+    let outgoing = driver.followers.lock().as_ref().map(broadcast::Sender::subscribe);
+    let outgoing = outgoing.ok_or_else(EngineError::not_leader)?;
+    let (member, connection) =
+        (hello.member, driver.next_connection.fetch_add(1, Ordering::Relaxed));
+    tracing::info!(%member, applied = %hello.applied, "a follower has connected");
+    driver.send(Input::Event(Event::FollowerConnected { connection, member })).await?;
+    tokio::select! {
+        () = receive(driver, hello, from_follower, &to_follower) => {}
+        () = send(hello, outgoing, &to_follower) => {}
+    }
+    drop(driver.send(Input::Event(Event::FollowerDisconnected { connection })).await);
+    Ok(())
+}
+
+async fn receive(
+    driver: &Arc<DriverHandle>,
+    hello: Hello,
+    mut from_follower: mpsc::Receiver<FollowerMessage>,
+    to_follower: &mpsc::Sender<LeaderMessage>,
+) {
+    let Hello { member, session, .. } = hello;
+    let lease_requests = Arc::new(Semaphore::new(MAX_LEASE_REQUESTS));
+    while let Some(message) = from_follower.recv().await {
+        let event = match message {
+            FollowerMessage::Commands { epoch, first, body } => match Entry::decode(&body) {
+                Ok(Entry { commands, .. }) => {
+                    Event::Forwarded(Forwarded { member, session, epoch, first, commands })
+                }
+                Err(error) => {
+                    return tracing::error!(%member, %error, "cannot decode forwarded commands");
+                }
+            },
+            FollowerMessage::Leaving => Event::FollowerLeaving(member),
+            FollowerMessage::Lease { id, request } => {
+                let permit = Arc::clone(&lease_requests).acquire_owned().await;
+                let (driver, to_follower) = (Arc::clone(driver), to_follower.clone());
+                tokio::spawn(async move {
+                    let response =
+                        driver.lease_request(request).await.unwrap_or(LeaseResponse::Unknown);
+                    drop(to_follower.send(LeaderMessage::Lease { id, response }).await);
+                    drop(permit);
+                });
+                continue;
+            }
+        };
+        if driver.send(Input::Event(event)).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn send(
+    hello: Hello,
+    mut outgoing: broadcast::Receiver<Outgoing>,
+    to_follower: &mpsc::Sender<LeaderMessage>,
+) {
+    loop {
+        let message = match tokio::time::timeout(HEARTBEAT_INTERVAL, outgoing.recv()).await {
+            Err(_) => LeaderMessage::Heartbeat,
+            Ok(Ok(Outgoing::All(message))) => message,
+            Ok(Ok(Outgoing::One { member, session, message }))
+                if (member, session) == (hello.member, hello.session) =>
+            {
+                message
+            }
+            // A follower that lags notices the gap and reads the journal.
+            Ok(Ok(Outgoing::One { .. }) | Err(RecvError::Lagged(_))) => continue,
+            Ok(Err(RecvError::Closed)) => return,
+        };
+        if to_follower.send(message).await.is_err() {
+            return;
+        }
+    }
+}

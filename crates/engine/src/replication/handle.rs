@@ -1,0 +1,160 @@
+//! The way to the replication driver from other tasks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use journal::{Journal, JournalError, Record};
+use parking_lot::Mutex;
+use state::{MemberId, Position};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
+
+use super::barrier::Barrier;
+use super::message::{LeaderMessage, LeaseRequest, LeaseResponse};
+use super::options::PeerConnection;
+use super::protocol::Event;
+use crate::commit::Shared;
+use crate::error::EngineError;
+use crate::status::StopReason;
+
+/// The inputs that may wait for the driver. Further senders wait.
+const MAX_INPUTS: usize = 1_024;
+/// The pause before a failed read barrier is repeated; it doubles up to the maximum.
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_BACKOFF: Duration = Duration::from_millis(200);
+
+/// A message to the driver.
+pub(crate) enum Input {
+    /// An event that goes to the protocol as it is.
+    Event(Event<'static>),
+    /// The result of a read of the journal.
+    Records(Result<Vec<Record>, JournalError>),
+    /// An attempt to connect to the leader has ended.
+    Connected {
+        generation: u64,
+        result: Result<PeerConnection, String>,
+    },
+    /// A message from the leader, or `None` when the connection has closed.
+    Received {
+        generation: u64,
+        message: Option<LeaderMessage>,
+    },
+    Lease(LeaseRequest, oneshot::Sender<LeaseResponse>),
+    Transfer(Option<MemberId>, oneshot::Sender<Result<MemberId, EngineError>>),
+    Stop(StopReason, String),
+}
+
+/// A message of the leader and its recipients.
+#[derive(Clone, Debug)]
+pub(super) enum Outgoing {
+    All(LeaderMessage),
+    One { member: MemberId, session: u64, message: LeaderMessage },
+}
+
+/// The data that the driver shares with request handlers and peer connections.
+pub(crate) struct DriverHandle {
+    pub(super) shared: Arc<Shared>,
+    pub(super) journal: Arc<dyn Journal>,
+    pub(super) inputs: mpsc::Sender<Input>,
+    /// Present while this member leads. Dropping it closes the connections of all followers.
+    pub(super) followers: Mutex<Option<broadcast::Sender<Outgoing>>>,
+    /// Numbers the connections of followers.
+    pub(super) next_connection: AtomicU64,
+    barrier: Barrier,
+    /// The newest published entry.
+    pub(super) applied: watch::Sender<Position>,
+    /// The newest published entry that this member appended.
+    pub(super) applied_own: watch::Sender<Position>,
+}
+
+impl DriverHandle {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        journal: Arc<dyn Journal>,
+        applied: Position,
+    ) -> (Arc<Self>, mpsc::Receiver<Input>) {
+        let (inputs, receiver) = mpsc::channel(MAX_INPUTS);
+        let handle = Self {
+            shared,
+            journal,
+            inputs,
+            followers: Mutex::new(None),
+            next_connection: AtomicU64::new(0),
+            barrier: Barrier::default(),
+            applied: watch::Sender::new(applied),
+            applied_own: watch::Sender::new(Position::default()),
+        };
+        (Arc::new(handle), receiver)
+    }
+
+    pub(super) async fn send(&self, input: Input) -> Result<(), EngineError> {
+        self.inputs.send(input).await.map_err(|_| EngineError::Stopped)
+    }
+
+    /// Runs `work` as a task and sends its result to the driver, if that still runs.
+    pub(super) fn spawn(&self, work: impl Future<Output = Input> + Send + 'static) {
+        let inputs = self.inputs.clone();
+        tokio::spawn(async move { drop(inputs.send(work.await).await) });
+    }
+
+    /// Sends a request to the lease clock of the leader, which may be this member.
+    pub(crate) async fn lease_request(
+        &self,
+        request: LeaseRequest,
+    ) -> Result<LeaseResponse, EngineError> {
+        let (reply, response) = oneshot::channel();
+        self.send(Input::Lease(request, reply)).await?;
+        response.await.map_err(|_| EngineError::Timeout)
+    }
+
+    /// Waits until every entry is published that any member may have acknowledged before this call.
+    pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
+        let next_append = Position(self.shared.next_append.load(Ordering::Acquire));
+        let caught_up = async {
+            tokio::select! {
+                biased;
+                // An append that started after this call and was committed has proved the end of the journal.
+                result = wait_for(&self.applied_own, next_append) => result,
+                end = self.end_of_journal() => {
+                    let end = end?;
+                    let behind = *self.applied.borrow() < end;
+                    if behind {
+                        self.send(Input::Event(Event::ReadWaiting(end))).await?;
+                    }
+                    wait_for(&self.applied, end).await
+                }
+            }
+        };
+        let timeout = self.shared.options.request_timeout;
+        tokio::time::timeout(timeout, caught_up).await.map_err(|_| EngineError::Timeout)??;
+        self.shared.check_not_diverged()
+    }
+
+    async fn end_of_journal(&self) -> Result<Position, EngineError> {
+        let mut backoff = MIN_BACKOFF;
+        loop {
+            match self.barrier.pass(&*self.journal).await {
+                Ok(end) => return Ok(end),
+                Err(JournalError::Diverged(why)) => {
+                    drop(self.send(Input::Stop(StopReason::Diverged, why.clone())).await);
+                    return Err(EngineError::Unavailable(why));
+                }
+                Err(error) => tracing::debug!(%error, "cannot read the end of the journal"),
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+        }
+    }
+}
+
+async fn wait_for(
+    positions: &watch::Sender<Position>,
+    position: Position,
+) -> Result<(), EngineError> {
+    positions
+        .subscribe()
+        .wait_for(|now| *now >= position)
+        .await
+        .map(drop)
+        .map_err(|_| EngineError::Stopped)
+}

@@ -1,0 +1,67 @@
+//! The engine's operations that concern other members.
+
+use std::sync::Arc;
+
+use state::{Level, MemberId};
+use tokio::sync::{mpsc, oneshot};
+
+use super::followers;
+use super::handle::{DriverHandle, Input};
+use super::message::{FollowerMessage, Hello, LeaderMessage};
+use crate::commit::Shared;
+use crate::error::EngineError;
+use crate::status::Role;
+
+/// This member's part in its cluster, from [`Engine::cluster`](crate::Engine::cluster). A standalone member is a leader
+/// without followers.
+#[derive(Clone, Copy)]
+pub struct Membership<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) driver: Option<&'a Arc<DriverHandle>>,
+}
+
+impl Membership<'_> {
+    /// The current role.
+    #[must_use]
+    pub fn role(self) -> Role {
+        self.shared.status.lock().role
+    }
+
+    /// True for a learner. Cheap enough to call for every request.
+    #[must_use]
+    pub fn is_learner(self) -> bool {
+        let status = self.shared.status.lock();
+        status.cluster.members().get(&status.member).is_some_and(|member| member.learner)
+    }
+
+    /// The highest level that this member declares it can apply.
+    #[must_use]
+    pub fn level(self) -> Level {
+        self.shared.options.level
+    }
+
+    /// Makes `to`, or any connected follower, the leader and returns it. Clients see a pause of one append.
+    ///
+    /// # Errors
+    /// [`EngineError::Unavailable`] if this member does not lead, or no such follower is connected.
+    pub async fn transfer_leadership(self, to: Option<MemberId>) -> Result<MemberId, EngineError> {
+        let standalone = || EngineError::Unavailable("the journal has no other member".to_owned());
+        let (reply, result) = oneshot::channel();
+        self.driver.ok_or_else(standalone)?.send(Input::Transfer(to, reply)).await?;
+        result.await.unwrap_or(Err(EngineError::Stopped))
+    }
+
+    /// Serves the leader's end of a peer connection until a channel closes or the epoch ends.
+    ///
+    /// # Errors
+    /// [`EngineError::Unavailable`] at the first poll if this member does not lead.
+    pub async fn serve_follower(
+        self,
+        hello: Hello,
+        from_follower: mpsc::Receiver<FollowerMessage>,
+        to_follower: mpsc::Sender<LeaderMessage>,
+    ) -> Result<(), EngineError> {
+        let driver = self.driver.ok_or_else(EngineError::not_leader)?;
+        followers::serve(driver, hello, from_follower, to_follower).await
+    }
+}

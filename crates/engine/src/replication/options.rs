@@ -1,0 +1,66 @@
+//! The settings of a cluster's member, and the network that it needs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use journal::Objects;
+use state::{ClusterVersion, MemberId};
+use tokio::sync::mpsc;
+
+use super::message::{FollowerMessage, Hello, LeaderMessage};
+
+/// The settings that make an engine one member of a cluster.
+#[derive(Clone)]
+pub struct ClusterOptions {
+    /// Connects to other members.
+    pub peers: Arc<dyn Peers>,
+    /// Holds the checkpoints that members share.
+    pub objects: Arc<dyn Objects>,
+    /// This member.
+    pub local: LocalMember,
+    /// The members that an empty journal starts with, this one included, and their peer URLs.
+    pub initial_members: Vec<(MemberId, Vec<String>)>,
+    /// How often members compare digests of their states.
+    pub digest_every: Duration,
+    /// A follower claims the next epoch if the leader is silent for this long.
+    pub election_timeout: Duration,
+}
+
+/// The attributes that a member publishes when it starts.
+#[derive(Clone, Debug)]
+pub struct LocalMember {
+    /// Its id at an earlier start, if any.
+    pub member: Option<MemberId>,
+    /// Its `--name`.
+    pub name: String,
+    /// Where other members reach it.
+    pub peer_urls: Vec<String>,
+    /// Where clients reach it.
+    pub client_urls: Vec<String>,
+    /// The newest cluster version that it supports.
+    pub version: ClusterVersion,
+}
+
+/// The network between members.
+pub trait Peers: Send + Sync + 'static {
+    /// Opens a peer connection to the leader, trying its URLs in order. The other end is
+    /// [`Membership::serve_follower`](super::Membership::serve_follower).
+    ///
+    /// # Errors
+    /// The cause, for the log.
+    fn connect(
+        &self,
+        member: MemberId,
+        peer_urls: Vec<String>,
+        hello: Hello,
+    ) -> BoxFuture<'static, Result<PeerConnection, String>>;
+}
+
+/// A follower's end of a peer connection. Each direction keeps its order; dropping either closes the connection.
+pub struct PeerConnection {
+    /// Messages to the leader.
+    pub to_leader: mpsc::Sender<FollowerMessage>,
+    /// Messages from the leader.
+    pub from_leader: mpsc::Receiver<LeaderMessage>,
+}

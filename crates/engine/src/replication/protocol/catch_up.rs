@@ -1,0 +1,111 @@
+//! Decides when a member reads the journal, and which entries of other members it applies.
+
+use std::time::Duration;
+
+use journal::{JournalError, Slot};
+use state::Position;
+
+use super::event::{Action, Step};
+use crate::entries::Stored;
+use crate::status::StopReason;
+
+/// How often a member reads the journal if it expects to find nothing new there.
+pub(super) const SLOW_POLL: Duration = Duration::from_secs(1);
+/// How often a member reads the journal if no leader sends it entries.
+pub(super) const FAST_POLL: Duration = Duration::from_millis(50);
+/// The journal counts as reachable for this long after a successful read.
+const REACHABLE_FOR: Duration = SLOW_POLL.saturating_add(Duration::from_millis(500));
+/// How long a read waits for an entry before the member looks for it in the journal.
+const DELIVERY_DELAY: Duration = Duration::from_millis(10);
+
+/// The member's reads of the journal, at most one at a time.
+pub(super) struct CatchUp {
+    reading: bool,
+    /// When the last read ended.
+    last_read: Duration,
+    /// Since when every read has succeeded.
+    reachable_since: Option<Duration>,
+    /// The newest entry that a linearizable read waits for.
+    wanted: Position,
+}
+
+impl CatchUp {
+    pub(super) fn new(now: Duration) -> Self {
+        Self { reading: false, last_read: now, reachable_since: None, wanted: Position::default() }
+    }
+
+    /// Reads the entries after the applied ones. An append in flight finds out by itself what its slot holds.
+    pub(super) fn read(&mut self, step: &mut Step<'_>) {
+        if !self.reading && !step.local.appending {
+            self.reading = true;
+            step.push(Action::ReadJournal(Slot(step.applied().0).next()));
+        }
+    }
+
+    pub(super) fn poll(&mut self, step: &mut Step<'_>, interval: Duration) {
+        if step.since(self.last_read) >= interval {
+            self.read(step);
+        }
+    }
+
+    /// Applies a committed entry if it is the next one. A gap before it is read from the journal.
+    pub(super) fn entry(&mut self, step: &mut Step<'_>, stored: Stored<'_>) {
+        let Stored { slot, nonce, body } = stored;
+        let next = Slot(step.applied().0).next();
+        if slot > next {
+            self.read(step);
+        } else if slot == next && !step.local.appending {
+            step.push(Action::Apply { slot, nonce, body: body.clone() });
+        }
+    }
+
+    pub(super) fn read_finished(
+        &mut self,
+        step: &mut Step<'_>,
+        result: &Result<bool, JournalError>,
+    ) {
+        self.reading = false;
+        self.last_read = step.now;
+        self.reachable_since = result.is_ok().then(|| self.reachable_since.unwrap_or(step.now));
+        match result {
+            // There may be more.
+            Ok(true) => return self.read(step),
+            Ok(false) => {}
+            Err(JournalError::Trimmed { first }) => {
+                let applied = step.applied();
+                let why = format!(
+                    "the journal begins at slot {first}, and this member has applied up to {applied}: it starts again \
+                     from a checkpoint"
+                );
+                return step.push(Action::Stop(StopReason::Overtaken, why));
+            }
+            Err(JournalError::Diverged(why)) => {
+                return step.push(Action::Stop(StopReason::Diverged, why.clone()));
+            }
+            Err(error) => tracing::warn!(%error, "cannot read the journal"),
+        }
+        if self.wanted > step.applied() && !step.local.appending {
+            // Without the delay, a journal that fails or lags would be read in a busy loop.
+            step.push(Action::RepeatReadWaiting { position: self.wanted, after: DELIVERY_DELAY });
+        }
+    }
+
+    /// Gets the entries up to `position` for a linearizable read. A `connected` leader has a moment to deliver them.
+    pub(super) fn want(&mut self, step: &mut Step<'_>, position: Position, connected: bool) {
+        if position <= step.applied() {
+            return;
+        }
+        if connected && position > self.wanted {
+            step.push(Action::RepeatReadWaiting { position, after: DELIVERY_DELAY });
+        } else {
+            self.read(step);
+        }
+        self.wanted = self.wanted.max(position);
+    }
+
+    /// For how long the journal has been reachable without interruption.
+    pub(super) fn reachable_for(&self, step: &Step<'_>) -> Duration {
+        let since = self.reachable_since.filter(|_| step.since(self.last_read) < REACHABLE_FOR);
+        since.map_or(Duration::ZERO, |since| step.since(since))
+    }
+}

@@ -1,0 +1,121 @@
+//! Detects a corrupt state. The leader has all members compute a digest at the same slot and appends its own result.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use state::{Command, Digest, Position};
+
+use super::event::{Action, Step};
+
+/// The digests kept of each side.
+const MAX_DIGESTS: usize = 8;
+/// The entries that one comparison appends.
+const OWN_ENTRIES: u64 = 2;
+
+/// The newest digests of this member and of the leader, by slot. Either may arrive first.
+pub(super) struct Digests {
+    local: BTreeMap<Position, Digest>,
+    leader: BTreeMap<Position, Digest>,
+    proposed_at: Duration,
+    proposed_after: Position,
+}
+
+impl Digests {
+    pub(super) fn new(now: Duration, applied: Position) -> Self {
+        Self {
+            local: BTreeMap::new(),
+            leader: BTreeMap::new(),
+            proposed_at: now,
+            proposed_after: applied,
+        }
+    }
+
+    /// Starts a comparison if the interval has passed and the state has changed.
+    pub(super) fn propose_if_due(&mut self, step: &mut Step<'_>) {
+        let changed = step.applied().0 > self.proposed_after.0 + OWN_ENTRIES;
+        if changed && step.since(self.proposed_at) >= step.config.digest_interval {
+            (self.proposed_at, self.proposed_after) = (step.now, step.applied());
+            step.push(Action::Propose(Command::DigestDue));
+        }
+    }
+
+    pub(super) fn applied(&mut self, step: &mut Step<'_>, commands: &[Command]) {
+        for command in commands {
+            match command.bare() {
+                Command::DigestDue => step.push(Action::ComputeDigest),
+                Command::DigestIs { position, digest } => {
+                    self.leader.insert(*position, *digest);
+                    step.actions.extend(self.compare(*position));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn computed(
+        &mut self,
+        step: &mut Step<'_>,
+        position: Position,
+        digest: Digest,
+        leads: bool,
+    ) {
+        if leads {
+            step.push(Action::Propose(Command::DigestIs { position, digest }));
+        }
+        self.local.insert(position, digest);
+        step.actions.extend(self.compare(position));
+    }
+
+    fn compare(&mut self, position: Position) -> Option<Action> {
+        let pair = self.local.get(&position).copied().zip(self.leader.get(&position).copied());
+        for digests in [&mut self.local, &mut self.leader] {
+            if digests.len() > MAX_DIGESTS {
+                digests.pop_first();
+            }
+        }
+        let (local, leader) = pair.filter(|(local, leader)| local != leader)?;
+        let why = format!(
+            "this member's state differs from the leader's at slot {position}: its digest is {local}, the leader's \
+             {leader}. The CORRUPT alarm is on and all members refuse writes. If only this member differs, empty its \
+             --data-dir and start it again, so that it loads a shared checkpoint; then run `etcdctl alarm disarm`"
+        );
+        tracing::error!(%why, "CORRUPT");
+        Some(Action::StopCorrupt(why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use state::{MemberId, State};
+
+    use super::*;
+    use crate::replication::protocol::event::Local;
+    use crate::replication::protocol::tests::config;
+
+    #[test]
+    fn a_difference_is_found_whichever_digest_comes_first() {
+        let (state, now) = (State::new(), Duration::ZERO);
+        let local = Local { state: &state, has_backlog: false, appending: false, at_tail: true };
+        let mut digests = Digests::new(now, Position(0));
+        for slot in 0..100 {
+            let mut step = Step { now, config: config(MemberId(1)), local, actions: Vec::new() };
+            let (position, local_first, differs) = (Position(slot), slot % 2 == 0, slot % 3 == 0);
+            let of_leader = Digest { keys: differs.into(), rest: 0 };
+            for is_local in [local_first, !local_first] {
+                assert!(step.actions.is_empty());
+                if is_local {
+                    digests.computed(&mut step, position, Digest { keys: 0, rest: 0 }, false);
+                } else {
+                    digests
+                        .applied(&mut step, &[Command::DigestIs { position, digest: of_leader }]);
+                }
+            }
+            assert_eq!(
+                matches!(step.actions[..], [Action::StopCorrupt(_)]),
+                differs,
+                "slot {slot}"
+            );
+        }
+        assert_eq!((digests.local.len(), digests.leader.len()), (MAX_DIGESTS, MAX_DIGESTS));
+    }
+}

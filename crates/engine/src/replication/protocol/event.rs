@@ -1,0 +1,227 @@
+//! The inputs and outputs of the protocol.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use journal::{JournalError, Nonce, Slot};
+use state::{Cluster, Command, Digest, Entry, Epoch, Level, MemberId, Outcome, Position, State};
+
+use crate::commit::ForwardedId;
+use crate::entries::Stored;
+use crate::error::EngineError;
+use crate::replication::message::{
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse,
+};
+use crate::status::StopReason;
+
+/// The constants of one process of a member.
+#[derive(Clone, Copy)]
+pub(crate) struct Config {
+    pub(crate) member: MemberId,
+    /// A random number that tells this process from earlier ones of the member.
+    pub(crate) session: u64,
+    pub(crate) level: Level,
+    pub(crate) election_timeout: Duration,
+    pub(crate) digest_interval: Duration,
+    /// Forwarded commands are split into messages of about this size.
+    pub(crate) max_message_bytes: usize,
+}
+
+/// A read-only view of the member's commit path at the time of an event.
+#[derive(Clone, Copy)]
+pub(crate) struct Local<'a> {
+    pub(crate) state: &'a State,
+    /// Commands wait to be appended or forwarded.
+    pub(crate) has_backlog: bool,
+    /// An append is in flight.
+    pub(crate) appending: bool,
+    /// No append is in flight, and every committed one is applied.
+    pub(crate) at_tail: bool,
+}
+
+/// Something that has happened to the member. A role ignores the events that do not concern it.
+pub(crate) enum Event<'a> {
+    Tick,
+    /// The commit loop can append or forward.
+    Ready,
+    /// The leader is about to append these commands.
+    BatchClosed(&'a [Command]),
+    /// The journal has refused an entry of this member.
+    AppendRefused(&'a Entry, &'a EngineError),
+    /// An entry was applied. `append` is the duration of the append if this member made it.
+    Applied {
+        entry: &'a Entry,
+        outcomes: &'a [Outcome],
+        append: Option<Duration>,
+    },
+    /// [`Action::ReadJournal`] has found an entry.
+    Entry(Stored<'a>),
+    /// [`Action::ReadJournal`] has ended; `true` if any of its entries was applied.
+    JournalRead(Result<bool, JournalError>),
+    /// A linearizable read waits for this entry.
+    ReadWaiting(Position),
+
+    /// [`Action::Connect`] has succeeded.
+    Connected,
+    ConnectFailed,
+    /// The connection to the leader is closed or congested.
+    Disconnected,
+    Received(LeaderMessage),
+    /// The commands that [`Action::ForwardBacklog`] asked for.
+    Forward(Vec<Numbered>),
+
+    FollowerConnected {
+        connection: u64,
+        member: MemberId,
+    },
+    FollowerDisconnected {
+        connection: u64,
+    },
+    FollowerLeaving(MemberId),
+    Forwarded(Forwarded),
+    /// A request to make this follower, or any, the leader.
+    Transfer(Option<MemberId>),
+    TransferCancelled,
+
+    LeaseRequest {
+        id: u64,
+        request: LeaseRequest,
+    },
+    /// The result of [`Action::ServeLease`], or `Unknown` for a request that could not be sent.
+    LeaseResponse {
+        id: u64,
+        response: LeaseResponse,
+    },
+    /// The client of a lease request has timed out or left.
+    LeaseCancelled(u64),
+
+    DigestComputed(Position, Digest),
+    Shutdown,
+}
+
+/// A command of a local client on its way to the leader.
+pub(crate) struct Numbered {
+    pub(crate) number: u64,
+    pub(crate) command: Command,
+    /// When the client sent it.
+    pub(crate) since: Duration,
+}
+
+/// A decoded [`FollowerMessage::Commands`] and its sender.
+pub(crate) struct Forwarded {
+    pub(crate) member: MemberId,
+    pub(crate) session: u64,
+    pub(crate) epoch: Epoch,
+    pub(crate) first: u64,
+    pub(crate) commands: Vec<Command>,
+}
+
+/// Something that the driver must do.
+#[derive(Debug)]
+pub(crate) enum Action {
+    /// Close all peer connections. A leader resets all leases to their full TTL; a follower drops the queued commands
+    /// that no local client waits for.
+    BeginEpoch,
+    /// Append these commands as an entry of their own.
+    Append(Vec<Command>),
+    /// Revoke expired leases and fill the pipeline from the backlog.
+    AppendBacklog,
+    /// Append one batch of the backlog.
+    AppendOneBatch,
+    /// Take about `limit` commands from the backlog, for [`Event::Forward`].
+    ForwardBacklog {
+        limit: usize,
+    },
+    /// Add an internal command to the backlog.
+    Propose(Command),
+    /// Add a follower's command to the backlog.
+    Enqueue(ForwardedId, Command),
+    /// Respond to the client of a forwarded command.
+    Respond {
+        number: u64,
+        result: Result<Outcome, EngineError>,
+    },
+    /// Return a forwarded command to the backlog: it can no longer take effect.
+    Retry {
+        number: u64,
+        command: Command,
+    },
+    /// Apply another member's entry.
+    Apply {
+        slot: Slot,
+        nonce: Option<Nonce>,
+        body: Bytes,
+    },
+    ReadJournal(Slot),
+    /// Deliver [`Event::ReadWaiting`] again after a delay.
+    RepeatReadWaiting {
+        position: Position,
+        after: Duration,
+    },
+
+    /// Replace the connection to the leader. No event of an earlier connection may follow.
+    Connect {
+        leader: MemberId,
+        urls: Vec<String>,
+        hello: Hello,
+    },
+    /// Close the connection to the leader. No event of it may follow.
+    Disconnect,
+    SendToLeader(FollowerMessage),
+    SendToFollower {
+        member: MemberId,
+        session: u64,
+        message: LeaderMessage,
+    },
+
+    /// Ask the local lease clock.
+    ServeLease {
+        id: u64,
+        request: LeaseRequest,
+    },
+    CompleteLease {
+        id: u64,
+        response: LeaseResponse,
+    },
+    CompleteTransfer(Result<MemberId, EngineError>),
+    /// Compute the digest of the current state in the background.
+    ComputeDigest,
+    /// Raise the CORRUPT alarm, then stop.
+    StopCorrupt(String),
+    Stop(StopReason, String),
+}
+
+/// The context of one step, and the actions collected so far.
+pub(super) struct Step<'a> {
+    pub(super) now: Duration,
+    pub(super) config: Config,
+    pub(super) local: Local<'a>,
+    pub(super) actions: Vec<Action>,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn push(&mut self, action: Action) {
+        self.actions.push(action);
+    }
+
+    pub(super) fn since(&self, moment: Duration) -> Duration {
+        self.now.saturating_sub(moment)
+    }
+
+    pub(super) fn cluster(&self) -> &'a Cluster {
+        self.local.state.cluster()
+    }
+
+    pub(super) fn epoch(&self) -> Epoch {
+        self.local.state.epoch()
+    }
+
+    pub(super) fn applied(&self) -> Position {
+        self.local.state.position()
+    }
+
+    /// The command that makes `member` the leader of the next epoch.
+    pub(super) fn claim(&self, member: MemberId) -> Command {
+        Command::Claim { epoch: Epoch(self.epoch().0 + 1), member }
+    }
+}

@@ -1,0 +1,91 @@
+//! The commands that a follower has forwarded and not yet seen in the journal.
+//!
+//! A command takes effect at most once. Within an epoch it is sent again under the same number, and the leader skips
+//! numbers that it has seen. It returns to the backlog only when the epoch is over.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use state::{Entry, Outcome};
+
+use super::event::{Action, Numbered, Step};
+use crate::entries::is_void;
+use crate::error::EngineError;
+use crate::replication::message::FollowerMessage;
+
+/// A follower forwards no further batch while this many commands are outstanding.
+const MAX_OUTSTANDING: usize = 4_096;
+
+/// The outstanding commands of one epoch, by number.
+#[derive(Default)]
+pub(super) struct Outstanding(BTreeMap<u64, Numbered>);
+
+impl Outstanding {
+    pub(super) fn room(&self) -> usize {
+        MAX_OUTSTANDING.saturating_sub(self.0.len())
+    }
+
+    /// How long the oldest command has waited.
+    pub(super) fn longest_wait(&self, step: &Step<'_>) -> Duration {
+        self.0.values().next().map_or(Duration::ZERO, |oldest| step.since(oldest.since))
+    }
+
+    pub(super) fn forward(&mut self, step: &mut Step<'_>, commands: Vec<Numbered>) {
+        send(step, commands.iter());
+        self.0.extend(commands.into_iter().map(|command| (command.number, command)));
+    }
+
+    pub(super) fn resend(&self, step: &mut Step<'_>) {
+        send(step, self.0.values());
+    }
+
+    /// Responds to the commands of this process that an applied entry holds.
+    pub(super) fn applied(&mut self, step: &mut Step<'_>, entry: &Entry, outcomes: &[Outcome]) {
+        if is_void(outcomes) {
+            return;
+        }
+        let own = (step.config.member, step.config.session);
+        for origin in entry.origins.iter().filter(|origin| (origin.member, origin.session) == own) {
+            let numbers = origin.first..origin.first + origin.count;
+            for (number, outcome) in numbers.zip(&outcomes[origin.at..]) {
+                if self.0.remove(&number).is_some() {
+                    step.push(Action::Respond { number, result: Ok(outcome.clone()) });
+                }
+            }
+        }
+    }
+
+    pub(super) fn refused(
+        &mut self,
+        step: &mut Step<'_>,
+        first: u64,
+        count: u64,
+        error: &EngineError,
+    ) {
+        for (number, _) in self.0.extract_if(first..first.saturating_add(count), |_, _| true) {
+            step.push(Action::Respond { number, result: Err(error.clone()) });
+        }
+    }
+
+    /// Returns all commands to the backlog. An entry of the old epoch that holds them is void from now on.
+    pub(super) fn end_epoch(self, step: &mut Step<'_>) {
+        for Numbered { number, command, .. } in self.0.into_values() {
+            step.push(Action::Retry { number, command });
+        }
+    }
+}
+
+/// Sends each run of consecutive numbers in messages of limited size.
+fn send<'a>(step: &mut Step<'_>, commands: impl Iterator<Item = &'a Numbered>) {
+    let mut commands = commands.peekable();
+    while let Some(first) = commands.next() {
+        let (mut run, mut bytes) = (vec![first.command.clone()], first.command.size());
+        while let Some(next) = commands.next_if(|next| {
+            bytes += next.command.size();
+            next.number == first.number + run.len() as u64 && bytes <= step.config.max_message_bytes
+        }) {
+            run.push(next.command.clone());
+        }
+        step.push(Action::SendToLeader(FollowerMessage::commands(step.epoch(), first.number, run)));
+    }
+}

@@ -1,0 +1,223 @@
+//! The leader's role: order the commands of all members, raise the level, transfer leadership.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use state::{Cluster, Command, MemberId, Origin};
+
+use super::catch_up::{CatchUp, SLOW_POLL};
+use super::event::{Action, Event, Forwarded, Step};
+use crate::commit::ForwardedId;
+use crate::error::EngineError;
+use crate::level::{check_command, next_level};
+use crate::replication::message::LeaderMessage;
+
+/// A detached member must read the journal before each append, so it never wins a slot against a busy leader. The
+/// leader therefore pauses once in this many ticks, until `PAUSE_WINDOW` after the last sign of such a member.
+const PAUSE_EVERY_TICKS: u32 = 10;
+const PAUSE_WINDOW: Duration = Duration::from_secs(10);
+/// A pause lasts for this many of the leader's own appends, and at least until the next tick.
+const PAUSE_APPENDS: u32 = 5;
+
+/// A member's data for an epoch that it leads.
+#[derive(Default)]
+pub(super) struct Leader {
+    /// The follower on each open connection.
+    connections: BTreeMap<u64, MemberId>,
+    /// Followers that announced their shutdown. They are not detached.
+    shut_down: BTreeSet<MemberId>,
+    /// The newest command accepted from each follower.
+    accepted: BTreeMap<MemberId, ForwardedId>,
+    /// The follower that is to lead the next epoch.
+    successor: Option<MemberId>,
+    /// At the last tick, all members supported a higher level.
+    may_raise_level: bool,
+    /// The last sign that a member may be detached.
+    detached_sign: Option<Duration>,
+    paused_until: Option<Duration>,
+    ticks: u32,
+    /// The duration of the newest append.
+    last_append: Duration,
+}
+
+impl Leader {
+    /// When an epoch begins, the previous leader may be detached.
+    pub(super) fn new(epoch_began: Option<Duration>) -> Self {
+        Self { detached_sign: epoch_began, ..Self::default() }
+    }
+
+    pub(super) fn is_transferring(&self) -> bool {
+        self.successor.is_some()
+    }
+
+    pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event<'_>, catch_up: &mut CatchUp) {
+        match event {
+            Event::Tick => {
+                catch_up.poll(step, SLOW_POLL);
+                self.update_pause(step);
+                self.may_raise_level = next_level(step.cluster(), step.config.level).is_some();
+            }
+            Event::Ready if self.paused_until.is_none() => self.dispatch(step),
+            Event::BatchClosed(commands) => self.transfer_before_removal(step, commands),
+            Event::AppendRefused(entry, error) => {
+                for &Origin { member, session, first, count, .. } in &entry.origins {
+                    let message = LeaderMessage::Refused { first, count, error: error.clone() };
+                    step.push(Action::SendToFollower { member, session, message });
+                }
+            }
+            Event::ReadWaiting(position) => catch_up.want(step, position, false),
+            Event::FollowerConnected { connection, member } => {
+                self.shut_down.remove(&member);
+                self.connections.insert(connection, member);
+            }
+            Event::FollowerDisconnected { connection } => {
+                self.connections.remove(&connection);
+                self.detached_sign = Some(step.now);
+            }
+            // With a second connection the member has already restarted.
+            Event::FollowerLeaving(member) if self.connections_of(member) == 1 => {
+                self.shut_down.insert(member);
+            }
+            // In another epoch the follower retries the commands itself.
+            Event::Forwarded(forwarded) if forwarded.epoch == step.epoch() => {
+                self.accept(step, forwarded)
+            }
+            Event::Transfer(to) => self.transfer(step, to),
+            Event::TransferCancelled => self.successor = None,
+            _ => {}
+        }
+    }
+
+    /// A claim for the successor and a new level are appended alone, when the pipeline has drained.
+    fn dispatch(&mut self, step: &mut Step<'_>) {
+        if self.successor.take_if(|member| !step.cluster().may_lead(*member)).is_some() {
+            fail_transfer(step, "the member was removed");
+        }
+        let exclusive = match self.successor {
+            Some(member) => Some(step.claim(member)),
+            None if self.may_raise_level => next_level(step.cluster(), step.config.level)
+                .map(|level| Command::LevelRaise { level }),
+            None => None,
+        };
+        match exclusive {
+            Some(command) if step.local.at_tail => step.push(Action::Append(vec![command])),
+            Some(_) => {}
+            None => step.push(Action::AppendBacklog),
+        }
+    }
+
+    /// Queues a follower's commands, except those that it has sent before.
+    fn accept(&mut self, step: &mut Step<'_>, forwarded: Forwarded) {
+        let Forwarded { member, session, first, commands, .. } = forwarded;
+        let none = ForwardedId { member, session, number: 0 };
+        let newest = self.accepted.entry(member).or_insert(none);
+        if newest.session != session {
+            *newest = none;
+        }
+        for (number, command) in (first..).zip(commands) {
+            if number <= newest.number {
+                continue;
+            }
+            newest.number = number;
+            step.push(match check_command(&command, step.cluster(), step.config.level) {
+                Ok(()) => Action::Enqueue(*newest, command),
+                Err(error) => {
+                    let message = LeaderMessage::Refused { first: number, count: 1, error };
+                    Action::SendToFollower { member, session, message }
+                }
+            });
+        }
+    }
+
+    fn transfer(&mut self, step: &mut Step<'_>, to: Option<MemberId>) {
+        if to == Some(step.config.member) {
+            return step.push(Action::CompleteTransfer(Ok(step.config.member)));
+        }
+        self.successor = self.find_successor(step.cluster(), to);
+        if self.successor.is_none() {
+            fail_transfer(step, "no such follower is connected");
+        }
+    }
+
+    /// Lets a successor order the leader's own removal, so that the cluster needs no election.
+    fn transfer_before_removal(&mut self, step: &Step<'_>, commands: &[Command]) {
+        let removes_leader = |command: &Command| {
+            matches!(command.bare(), Command::MemberRemove { member } if *member == step.config.member)
+                && step.local.state.auth().may_administer(command.identity()).is_ok()
+        };
+        if commands.iter().any(removes_leader) {
+            self.successor = self.find_successor(step.cluster(), None);
+        }
+    }
+
+    fn find_successor(&self, cluster: &Cluster, wanted: Option<MemberId>) -> Option<MemberId> {
+        let voters = self.connections.values().copied().filter(|id| cluster.may_lead(*id));
+        voters.filter(|id| wanted.is_none_or(|wanted| *id == wanted)).min()
+    }
+
+    fn connections_of(&self, member: MemberId) -> usize {
+        self.connections.values().filter(|id| **id == member).count()
+    }
+
+    fn update_pause(&mut self, step: &Step<'_>) {
+        if self.paused_until.is_some_and(|until| step.now < until) {
+            return;
+        }
+        self.ticks = self.ticks.wrapping_add(1);
+        let mut started =
+            step.cluster().members().iter().filter(|(_, member)| member.version.is_some());
+        let pause = self.ticks.is_multiple_of(PAUSE_EVERY_TICKS)
+            && self.detached_sign.is_some_and(|sign| step.since(sign) < PAUSE_WINDOW)
+            && started.any(|(id, _)| {
+                *id != step.config.member
+                    && self.connections_of(*id) == 0
+                    && !self.shut_down.contains(id)
+            });
+        self.paused_until =
+            pause.then(|| step.now + pause_length(self.last_append, step.config.election_timeout));
+    }
+
+    /// An entry was applied that did not end the epoch. Without `append` it is another member's.
+    pub(super) fn applied(&mut self, now: Duration, append: Option<Duration>) {
+        match append {
+            Some(append) => self.last_append = append,
+            None => {
+                // Entries do not name their author: any member may have restarted.
+                self.shut_down.clear();
+                self.detached_sign = Some(now);
+            }
+        }
+    }
+
+    pub(super) fn end_epoch(self, step: &mut Step<'_>) {
+        match self.successor {
+            Some(member) if step.cluster().leader() == Some(member) => {
+                step.push(Action::CompleteTransfer(Ok(member)))
+            }
+            Some(_) => fail_transfer(step, "another member became the leader"),
+            None => {}
+        }
+    }
+}
+
+fn fail_transfer(step: &mut Step<'_>, why: &str) {
+    step.push(Action::CompleteTransfer(Err(EngineError::Unavailable(why.to_owned()))));
+}
+
+/// The limit keeps a slow append during an outage from causing an election.
+fn pause_length(append: Duration, election_timeout: Duration) -> Duration {
+    append.saturating_mul(PAUSE_APPENDS).min(election_timeout / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_does_not_cause_a_long_pause() {
+        let (millis, timeout) = (Duration::from_millis, Duration::from_secs(1));
+        assert_eq!(pause_length(millis(5), timeout), millis(25));
+        assert_eq!(pause_length(millis(40), timeout), millis(200));
+        assert_eq!(pause_length(Duration::from_secs(10), timeout), millis(250));
+    }
+}

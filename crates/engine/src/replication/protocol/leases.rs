@@ -1,0 +1,75 @@
+//! Routes lease requests to the leader's lease clock, and repeats them until they have a response.
+
+use std::collections::BTreeMap;
+
+use super::event::{Action, Step};
+use crate::replication::message::{FollowerMessage, LeaseRequest, LeaseResponse};
+
+/// Where a lease request goes in the member's present role.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// To this member's own lease clock.
+    Local,
+    /// Over the peer connection.
+    Leader,
+    /// Nowhere until there is a connection.
+    Wait,
+    /// Back to the caller, which then renews through the journal.
+    Unreachable,
+}
+
+/// The lease requests without a response, by id. They outlive connections and epochs.
+#[derive(Default)]
+pub(super) struct LeaseRequests {
+    sent: BTreeMap<u64, LeaseRequest>,
+    waiting: BTreeMap<u64, LeaseRequest>,
+}
+
+impl LeaseRequests {
+    pub(super) fn add(
+        &mut self,
+        step: &mut Step<'_>,
+        id: u64,
+        request: LeaseRequest,
+        route: Route,
+    ) {
+        match route {
+            Route::Local => step.push(Action::ServeLease { id, request }),
+            Route::Leader => {
+                step.push(Action::SendToLeader(FollowerMessage::Lease { id, request }))
+            }
+            Route::Wait => {}
+            Route::Unreachable => {
+                return step.push(Action::CompleteLease { id, response: LeaseResponse::Unknown });
+            }
+        }
+        let requests = if route == Route::Wait { &mut self.waiting } else { &mut self.sent };
+        requests.insert(id, request);
+    }
+
+    pub(super) fn response(&mut self, step: &mut Step<'_>, id: u64, response: &LeaseResponse) {
+        let Some(request) = self.sent.remove(&id) else { return };
+        if *response == LeaseResponse::Unknown {
+            self.waiting.insert(id, request);
+        } else {
+            step.push(Action::CompleteLease { id, response: response.clone() });
+        }
+    }
+
+    pub(super) fn retry(&mut self, step: &mut Step<'_>, route: Route) {
+        if route != Route::Wait {
+            for (id, request) in std::mem::take(&mut self.waiting) {
+                self.add(step, id, request, route);
+            }
+        }
+    }
+
+    pub(super) fn connection_closed(&mut self) {
+        self.waiting.append(&mut self.sent);
+    }
+
+    pub(super) fn cancel(&mut self, id: u64) {
+        self.sent.remove(&id);
+        self.waiting.remove(&id);
+    }
+}

@@ -1,0 +1,215 @@
+//! The replication protocol as a pure state machine: `step(now, event) -> actions`.
+//!
+//! It has no clock, randomness, task or channel. `event` lists its inputs and outputs, `leader` and `follower` are the
+//! two roles, and the other modules serve both. The files in `transcripts/` show it at work.
+
+mod catch_up;
+mod digests;
+mod election;
+mod event;
+mod follower;
+mod forwarding;
+mod leader;
+mod leases;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use state::{Entry, Epoch, Level, Outcome, State};
+
+use self::catch_up::CatchUp;
+use self::digests::Digests;
+use self::event::Step;
+pub(crate) use self::event::{Action, Config, Event, Forwarded, Local, Numbered};
+use self::follower::Follower;
+use self::leader::Leader;
+use self::leases::{LeaseRequests, Route};
+use super::message::LeaderMessage;
+use crate::entries::Stored;
+use crate::level::held_back;
+use crate::status::{Role, StopReason};
+
+/// The interval of [`Event::Tick`].
+pub(super) const TICK: Duration = Duration::from_millis(25);
+
+/// One member's side of the protocol. It decides who leads and where commands go. Whether an entry counts is decided by
+/// its slot and epoch alone, so a wrong time-out here costs time and never data.
+pub(super) struct Protocol {
+    config: Config,
+    /// The epoch that `role` belongs to.
+    epoch: Epoch,
+    role: RoleState,
+    catch_up: CatchUp,
+    leases: LeaseRequests,
+    digests: Digests,
+    /// The cluster's level and the member that holds it back, as last logged.
+    logged_level: Option<(Level, Option<String>)>,
+}
+
+/// A role with its data. Each epoch starts with a new one.
+enum RoleState {
+    Leader(Leader),
+    Follower(Follower),
+}
+
+impl RoleState {
+    /// `epoch_began` is `None` if the member starts within an epoch.
+    fn new(config: &Config, state: &State, now: Duration, epoch_began: Option<Duration>) -> Self {
+        if state.cluster().leader() == Some(config.member) {
+            Self::Leader(Leader::new(epoch_began))
+        } else {
+            Self::Follower(Follower::new(now, epoch_began))
+        }
+    }
+
+    fn lease_route(&self) -> Route {
+        match self {
+            Self::Leader(_) => Route::Local,
+            Self::Follower(follower) => follower.lease_route(),
+        }
+    }
+}
+
+impl Protocol {
+    pub(super) fn new(config: Config, state: &State, now: Duration) -> Self {
+        Self {
+            config,
+            epoch: state.epoch(),
+            role: RoleState::new(&config, state, now, None),
+            catch_up: CatchUp::new(now),
+            leases: LeaseRequests::default(),
+            digests: Digests::new(now, state.position()),
+            logged_level: None,
+        }
+    }
+
+    pub(super) fn role(&self) -> Role {
+        match &self.role {
+            RoleState::Leader(_) => Role::Leader,
+            RoleState::Follower(follower) => follower.role(),
+        }
+    }
+
+    /// True if there has been no sign of a leader for longer than an election should take.
+    pub(super) fn has_lost_leader(&self, now: Duration) -> bool {
+        matches!(&self.role, RoleState::Follower(follower) if follower.has_lost_leader(&self.config, now))
+    }
+
+    /// True while the leader appends nothing but the claim for its successor.
+    pub(super) fn is_transferring(&self) -> bool {
+        matches!(&self.role, RoleState::Leader(leader) if leader.is_transferring())
+    }
+
+    /// Processes one event. The caller carries out the actions in order.
+    pub(super) fn step(
+        &mut self,
+        now: Duration,
+        event: Event<'_>,
+        local: Local<'_>,
+    ) -> Vec<Action> {
+        let mut step = Step { now, config: self.config, local, actions: Vec::new() };
+        self.handle_in_any_role(&mut step, &event);
+        match (event, &mut self.role) {
+            (Event::Applied { entry, outcomes, append }, _) => {
+                self.applied(&mut step, entry, outcomes, append)
+            }
+            (event, RoleState::Leader(leader)) => {
+                leader.handle(&mut step, event, &mut self.catch_up)
+            }
+            (event, RoleState::Follower(follower)) => {
+                follower.handle(&mut step, event, &mut self.catch_up, &mut self.leases)
+            }
+        }
+        step.actions
+    }
+
+    fn handle_in_any_role(&mut self, step: &mut Step<'_>, event: &Event<'_>) {
+        let (route, leads) = (self.role.lease_route(), self.role() == Role::Leader);
+        match event {
+            Event::Tick => {
+                self.leases.retry(step, route);
+                if leads {
+                    self.digests.propose_if_due(step);
+                }
+                self.log_level(step.local.state);
+            }
+            Event::Entry(stored) => self.catch_up.entry(step, *stored),
+            Event::Received(LeaderMessage::Entry { slot, nonce, body }) => {
+                self.catch_up.entry(step, Stored { slot: *slot, nonce: *nonce, body });
+            }
+            Event::JournalRead(result) => self.catch_up.read_finished(step, result),
+            Event::LeaseRequest { id, request } => self.leases.add(step, *id, *request, route),
+            Event::LeaseResponse { id, response }
+            | Event::Received(LeaderMessage::Lease { id, response }) => {
+                self.leases.response(step, *id, response);
+            }
+            Event::LeaseCancelled(id) => self.leases.cancel(*id),
+            Event::DigestComputed(position, digest) => {
+                self.digests.computed(step, *position, *digest, leads)
+            }
+            _ => {}
+        }
+    }
+
+    fn applied(
+        &mut self,
+        step: &mut Step<'_>,
+        entry: &Entry,
+        outcomes: &[Outcome],
+        append: Option<Duration>,
+    ) {
+        if let RoleState::Follower(follower) = &mut self.role {
+            follower.respond(step, entry, outcomes);
+        }
+        match &mut self.role {
+            _ if step.epoch() != self.epoch => self.begin_epoch(step),
+            RoleState::Leader(leader) => leader.applied(step.now, append),
+            RoleState::Follower(follower) => follower.applied(step, append.is_some()),
+        }
+        self.digests.applied(step, &entry.commands);
+        if step.cluster().is_removed(self.config.member) {
+            // etcd's words.
+            let error = "the member has been permanently removed from the cluster";
+            tracing::warn!(member = %format_args!("{:x}", self.config.member.0), error, "server error");
+            tracing::warn!("data-dir used by this member must be removed");
+            step.push(Action::Stop(StopReason::Removed, error.to_owned()));
+        }
+    }
+
+    fn begin_epoch(&mut self, step: &mut Step<'_>) {
+        self.epoch = step.epoch();
+        step.push(Action::BeginEpoch);
+        let next = RoleState::new(&self.config, step.local.state, step.now, Some(step.now));
+        match std::mem::replace(&mut self.role, next) {
+            RoleState::Leader(leader) => leader.end_epoch(step),
+            RoleState::Follower(follower) => follower.end_epoch(step),
+        }
+        match &mut self.role {
+            RoleState::Leader(_) => {
+                tracing::info!(epoch = %self.epoch, "this member is the leader")
+            }
+            RoleState::Follower(follower) => {
+                tracing::info!(epoch = %self.epoch, "another member is the leader");
+                follower.connect_if_due(step);
+            }
+        }
+        self.leases.connection_closed();
+        self.leases.retry(step, self.role.lease_route());
+    }
+
+    fn log_level(&mut self, state: &State) {
+        let cluster = state.cluster();
+        let highest = cluster.members().values().map(|member| member.level).max();
+        let current = (cluster.level(), held_back(cluster, highest.unwrap_or_default()));
+        if self.logged_level.as_ref() == Some(&current) {
+            return;
+        }
+        match self.logged_level.insert(current) {
+            (level, Some(by)) => tracing::info!(%level, %by, "the cluster's level is held back"),
+            (level, None) => {
+                tracing::info!(%level, "the cluster's level: no program of a lower one can join")
+            }
+        }
+    }
+}

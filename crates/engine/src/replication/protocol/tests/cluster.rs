@@ -1,0 +1,366 @@
+//! A synchronous driver for the transcripts: real protocols and state machines, a vector as the journal, no latency.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Display;
+use std::time::Duration;
+
+use journal::Slot;
+use state::{Command, Entry, Epoch, MemberId, Origin, Outcome, Position, Put, State, Timestamp};
+
+use super::config;
+use crate::commit::ForwardedId;
+use crate::entries::Stored;
+use crate::replication::protocol::{
+    Action, Config, Event, Forwarded, Local, Numbered, Protocol, TICK,
+};
+use crate::replication::{FollowerMessage, LeaderMessage, Role};
+
+struct Member {
+    protocol: Protocol,
+    state: State,
+    backlog: VecDeque<(Command, Option<ForwardedId>)>,
+    last_number: u64,
+    connected_to: Option<MemberId>,
+    /// Repeated failures to connect are printed once.
+    connect_failed: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Cluster {
+    now: Duration,
+    journal: Vec<Entry>,
+    members: BTreeMap<MemberId, Member>,
+    sessions: u64,
+    /// Killed or paused.
+    halted: BTreeSet<MemberId>,
+    /// The directions in which messages are lost.
+    dropped: BTreeSet<(MemberId, MemberId)>,
+    events: VecDeque<(MemberId, Event<'static>)>,
+    output: String,
+}
+
+impl Cluster {
+    pub(super) fn new() -> Self {
+        let ids = [1, 2, 3].map(MemberId);
+        let claim = Command::Claim { epoch: Epoch(1), member: ids[0] };
+        let journal = vec![entry(Epoch(0), ids.map(add).into()), entry(Epoch(0), vec![claim])];
+        let mut cluster = Self { journal, ..Self::default() };
+        ids.into_iter().for_each(|id| cluster.start(id));
+        cluster.run("wait 100");
+        cluster
+    }
+
+    /// Runs one command until all members are idle, and returns what they did.
+    pub(super) fn run(&mut self, line: &str) -> String {
+        let id = |name: &str| MemberId(name[1..].parse().expect("a member, such as m1"));
+        let mut request = |at, command| self.member(id(at)).backlog.push_back((command, None));
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            ["put", at, key] => {
+                request(at, Command::Put(Put { key: key.to_owned().into(), ..Put::default() }))
+            }
+            ["add", at, new] => request(at, add(id(new))),
+            ["remove", at, old] => request(at, Command::MemberRemove { member: id(old) }),
+            ["transfer", at, to] => self.step(id(at), Event::Transfer(Some(id(to)))),
+            ["wait", millis] => {
+                self.wait(Duration::from_millis(millis.parse().expect("milliseconds")))
+            }
+            ["start", member] => self.start(id(member)),
+            ["kill", member] => self.kill(id(member)),
+            ["pause", member] => assert!(self.halted.insert(id(member))),
+            ["resume", member] => assert!(self.halted.remove(&id(member))),
+            ["drop", from, to] => assert!(self.dropped.insert((id(from), id(to)))),
+            ["heal"] => self.dropped.clear(),
+            ["reset", member] => self.step(id(member), Event::Disconnected),
+            ["status"] => {
+                for id in self.running() {
+                    let Member { protocol, state, .. } = &self.members[&id];
+                    let (role, epoch, slot, revision) =
+                        (protocol.role(), state.epoch(), state.position(), state.revision());
+                    self.print(
+                        id,
+                        format!("{role:?}, epoch {epoch}, slot {slot}, revision {revision}"),
+                    );
+                }
+            }
+            _ => panic!("unknown command: {line}"),
+        }
+        self.run_until_idle();
+        std::mem::take(&mut self.output)
+    }
+
+    fn member(&mut self, id: MemberId) -> &mut Member {
+        self.members.get_mut(&id).expect("a member that was started")
+    }
+
+    fn running(&self) -> Vec<MemberId> {
+        self.members.keys().copied().filter(|id| !self.halted.contains(id)).collect()
+    }
+
+    fn followers_of(&self, leader: MemberId) -> Vec<MemberId> {
+        self.members
+            .keys()
+            .copied()
+            .filter(|id| self.members[id].connected_to == Some(leader))
+            .collect()
+    }
+
+    fn print(&mut self, id: MemberId, text: impl Display) {
+        self.output += &format!("  {:>5} m{} {text}\n", self.now.as_millis(), id.0);
+    }
+
+    fn start(&mut self, id: MemberId) {
+        let mut state = State::new();
+        for (slot, entry) in (1..).zip(&self.journal) {
+            state.apply(Position(slot), entry);
+        }
+        self.sessions += 1;
+        let protocol =
+            Protocol::new(Config { session: self.sessions, ..config(id) }, &state, self.now);
+        let backlog = VecDeque::new();
+        self.members.insert(
+            id,
+            Member {
+                protocol,
+                state,
+                backlog,
+                last_number: 0,
+                connected_to: None,
+                connect_failed: false,
+            },
+        );
+        self.halted.remove(&id);
+    }
+
+    fn kill(&mut self, id: MemberId) {
+        self.halted.insert(id);
+        self.close_connections(id);
+    }
+
+    fn close_connections(&mut self, id: MemberId) {
+        if let Some(leader) = self.member(id).connected_to.take() {
+            self.send(id, leader, Event::FollowerDisconnected { connection: id.0 });
+        }
+        self.events.retain(|(to, event)| {
+            *to != id || !matches!(event, Event::Disconnected | Event::Received(_))
+        });
+        for follower in self.followers_of(id) {
+            self.send(id, follower, Event::Disconnected);
+        }
+    }
+
+    fn send(&mut self, from: MemberId, to: MemberId, event: Event<'static>) {
+        if !self.dropped.contains(&(from, to)) {
+            self.events.push_back((to, event));
+        }
+    }
+
+    fn broadcast(&mut self, leader: MemberId, message: &LeaderMessage) {
+        for follower in self.followers_of(leader) {
+            self.send(leader, follower, Event::Received(message.clone()));
+        }
+    }
+
+    fn wait(&mut self, duration: Duration) {
+        let end = self.now + duration;
+        while self.now < end {
+            self.now += TICK;
+            for id in self.running() {
+                self.broadcast(id, &LeaderMessage::Heartbeat);
+                self.step(id, Event::Tick);
+                self.run_until_idle();
+            }
+        }
+    }
+
+    fn run_until_idle(&mut self) {
+        for _ in 0..100 {
+            let printed = self.output.len();
+            for id in self.running() {
+                self.step(id, Event::Ready);
+                while let Some((to, event)) = self.events.pop_front() {
+                    self.step(to, event);
+                }
+            }
+            if self.output.len() == printed {
+                return;
+            }
+        }
+        panic!("the members never become idle:\n{}", self.output);
+    }
+
+    fn step(&mut self, id: MemberId, event: Event<'_>) {
+        if self.halted.contains(&id) {
+            return;
+        }
+        let now = self.now;
+        let Member { protocol, state, backlog, .. } = self.member(id);
+        let before = protocol.role();
+        let local =
+            Local { state, has_backlog: !backlog.is_empty(), appending: false, at_tail: true };
+        let actions = protocol.step(now, event, local);
+        let role = protocol.role();
+        if role != before {
+            self.print(id, format!("{before:?} -> {role:?}"));
+        }
+        actions.into_iter().for_each(|action| self.execute(id, action));
+    }
+
+    fn execute(&mut self, id: MemberId, action: Action) {
+        match action {
+            Action::BeginEpoch | Action::Disconnect => {
+                self.member(id).backlog.retain(|(_, from)| from.is_none());
+                self.close_connections(id);
+            }
+            Action::Append(commands) => {
+                drop(self.append(id, entry(self.members[&id].state.epoch(), commands)))
+            }
+            Action::AppendBacklog | Action::AppendOneBatch => self.append_backlog(id),
+            Action::ForwardBacklog { .. } => {
+                while let Some((command, _)) = self.member(id).backlog.pop_front() {
+                    self.member(id).last_number += 1;
+                    let number = self.member(id).last_number;
+                    self.step(
+                        id,
+                        Event::Forward(vec![Numbered { number, command, since: self.now }]),
+                    );
+                }
+            }
+            Action::Enqueue(from, command) => {
+                self.member(id).backlog.push_back((command, Some(from)))
+            }
+            Action::Respond { number, result } => self
+                .print(id, format!("responds to #{number}: revision {}", result.unwrap().revision)),
+            Action::Retry { number, command } => {
+                self.print(id, format!("takes #{number} back"));
+                self.member(id).backlog.push_back((command, None));
+            }
+            Action::Apply { slot, body, .. } => {
+                drop(self.apply(id, slot, &Entry::decode(&body).unwrap(), None))
+            }
+            Action::ReadJournal(from) => {
+                let entries = self.journal[from.0 as usize - 1..].to_vec();
+                for (slot, entry) in (from.0..).map(Slot).zip(&entries) {
+                    self.print(id, format!("reads slot {slot} from the journal"));
+                    self.step(
+                        id,
+                        Event::Entry(Stored { slot, nonce: None, body: &entry.encode() }),
+                    );
+                }
+                self.step(id, Event::JournalRead(Ok(!entries.is_empty())));
+            }
+            Action::Connect { leader, .. } => self.connect(id, leader),
+            Action::SendToLeader(FollowerMessage::Commands { epoch, first, body }) => {
+                let (leader, session) = (
+                    self.member(id).connected_to.unwrap(),
+                    self.member(id).protocol.config.session,
+                );
+                let commands = Entry::decode(&body).unwrap().commands;
+                self.print(
+                    id,
+                    format!("forwards #{first} to m{}: {}", leader.0, describe(&commands)),
+                );
+                self.send(
+                    id,
+                    leader,
+                    Event::Forwarded(Forwarded { member: id, session, epoch, first, commands }),
+                );
+            }
+            Action::CompleteTransfer(Ok(to)) => {
+                self.print(id, format!("has transferred leadership to m{}", to.0))
+            }
+            Action::Stop(reason, _) => {
+                self.print(id, format!("stops: {reason:?}"));
+                self.kill(id);
+            }
+            other => self.print(id, format!("{other:?}")),
+        }
+    }
+
+    fn connect(&mut self, id: MemberId, leader: MemberId) {
+        let failed = self.halted.contains(&leader)
+            || self.members[&leader].protocol.role() != Role::Leader
+            || [(id, leader), (leader, id)]
+                .iter()
+                .any(|direction| self.dropped.contains(direction));
+        let failed_before = std::mem::replace(&mut self.member(id).connect_failed, failed);
+        if !failed {
+            self.print(id, format!("connects to m{}", leader.0));
+            self.member(id).connected_to = Some(leader);
+            self.send(id, leader, Event::FollowerConnected { connection: id.0, member: id });
+        } else if !failed_before {
+            self.print(id, format!("cannot connect to m{}", leader.0));
+        }
+        self.events.push_back((id, if failed { Event::ConnectFailed } else { Event::Connected }));
+    }
+
+    /// Appends the first command of the backlog as an entry.
+    fn append_backlog(&mut self, id: MemberId) {
+        let Some((command, from)) = self.member(id).backlog.front().cloned() else { return };
+        let mut entry = entry(self.member(id).state.epoch(), vec![command]);
+        self.step(id, Event::BatchClosed(&entry.commands));
+        if self.member(id).protocol.is_transferring() {
+            return self.print(id, format!("holds back: {}", describe(&entry.commands)));
+        }
+        entry.origins.extend(from.map(|ForwardedId { member, session, number }| Origin {
+            at: 0,
+            count: 1,
+            member,
+            session,
+            first: number,
+        }));
+        let Some(outcomes) = self.append(id, entry) else { return };
+        self.member(id).backlog.pop_front();
+        if from.is_none() {
+            self.print(id, format!("responds: revision {}", outcomes[0].revision));
+        }
+    }
+
+    /// Returns `None` if the slot is taken.
+    fn append(&mut self, id: MemberId, entry: Entry) -> Option<Vec<Outcome>> {
+        let slot = Slot(self.member(id).state.position().0).next();
+        if let Some(winner) = self.journal.get(slot.0 as usize - 1).cloned() {
+            self.print(id, format!("loses slot {slot} to: {}", describe(&winner.commands)));
+            self.apply(id, slot, &winner, None);
+            return None;
+        }
+        self.print(id, format!("commits slot {slot}: {}", describe(&entry.commands)));
+        self.journal.push(entry.clone());
+        Some(self.apply(id, slot, &entry, Some(Duration::ZERO)))
+    }
+
+    fn apply(
+        &mut self,
+        id: MemberId,
+        slot: Slot,
+        entry: &Entry,
+        append: Option<Duration>,
+    ) -> Vec<Outcome> {
+        self.broadcast(id, &LeaderMessage::Entry { slot, nonce: None, body: entry.encode() });
+        let outcomes = self.member(id).state.apply(Position(slot.0), entry);
+        self.step(id, Event::Applied { entry, outcomes: &outcomes, append });
+        outcomes
+    }
+}
+
+fn entry(epoch: Epoch, commands: Vec<Command>) -> Entry {
+    Entry { epoch, clock: Timestamp::default(), commands, origins: Vec::new() }
+}
+
+fn add(member: MemberId) -> Command {
+    Command::MemberAdd { member, peer_urls: vec![format!("http://m{}", member.0)], learner: false }
+}
+
+fn describe(commands: &[Command]) -> String {
+    let one = |command: &Command| match command {
+        Command::Put(put) => format!("put {}", put.key.escape_ascii()),
+        Command::Claim { epoch, member } => format!("claim of epoch {epoch} for m{}", member.0),
+        Command::MemberAdd { member, .. } => format!("add m{}", member.0),
+        Command::MemberRemove { member } => format!("remove m{}", member.0),
+        other => format!("{other:?}"),
+    };
+    if commands.is_empty() {
+        "no command".to_owned()
+    } else {
+        commands.iter().map(one).collect::<Vec<_>>().join(", ")
+    }
+}
