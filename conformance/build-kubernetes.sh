@@ -5,9 +5,9 @@
 set -euo pipefail
 bin="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/bin"
 mkdir -p "$bin"
-cd "$bin/../tools/kubernetes"
+cd "$bin/.."
 command -v go >/dev/null || { echo "go is not on PATH: Go 1.26 or later is needed" >&2; exit 1; }
-export CGO_ENABLED=0 GOGC="${GOGC:-400}"
+. ./go-env.sh
 
 version="$(go list -m -f '{{.Version}}' k8s.io/kubernetes)"
 [[ "$version" =~ ^v([0-9]+)\.([0-9]+)\. ]] || { echo "no version in '$version'" >&2; exit 1; }
@@ -31,7 +31,7 @@ for program; do
   echo "$program $version: building" >&2
   began=$SECONDS
   # One line for every hundredth package, so that a long build can be seen to move.
-  nice -n "${GO_NICE:-10}" go build -v -buildvcs=false -tags notest,grpcnotrace -ldflags "$ldflags" \
+  GOGC=400 nice -n "${GO_NICE:-10}" go build -v -ldflags "$ldflags" \
     -o "$bin/$program" "k8s.io/kubernetes/cmd/$program" 2>&1 |
     awk -v name="$program" '/^[a-zA-Z0-9_.\/~-]+$/ { if (++n % 100 == 0) print "  " name ": " n " packages compiled"; fflush(); next } 1' >&2
   [[ "$(version_of "$program")" == "$version" ]] || { echo "$program says it is '$(version_of "$program")', not $version" >&2; exit 1; }

@@ -3,7 +3,7 @@
 # unless they are there. Needs Go and the module proxy; etcd alone takes about a minute cold.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
-export CGO_ENABLED=0 GOGC="${GOGC:-400}"
+. "$here/go-env.sh"
 mkdir -p "$here/bin"
 [ $# -gt 0 ] || set -- etcd etcdctl etcdutl benchmark bbolt
 for program; do
@@ -16,5 +16,5 @@ for program; do
     esac
     [ ! -x "$here/bin/$program" ] || continue
     echo "building $program" >&2
-    (cd "$here/tools/etcd" && go build -buildvcs=false -ldflags="-s -w" -o "$here/bin/$program" "$package")
+    (cd "$here" && GOGC=400 go build -ldflags="-s -w" -o "$here/bin/$program" "$package")
 done

@@ -162,7 +162,7 @@ func isKey(key string) (bool, error) {
 // goList asks Go where the code of etcd's pinned release is.
 func goList(arguments ...string) (string, error) {
 	command := process.Command(context.Background(), "go", append([]string{"list", "-f", "{{.Dir}}"}, arguments...)...)
-	command.Dir = filepath.Join(options.Root(), "tools", "etcd")
+	command.Dir = options.Root()
 	out, err := command.Output()
 	if err != nil {
 		return "", fmt.Errorf("go list: %w", err)
