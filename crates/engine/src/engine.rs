@@ -74,8 +74,14 @@ impl Engine {
         let began = clock.monotonic();
         let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
         let own = options.level;
-        let found =
-            recover::recover(&*journal, checkpoints.as_deref(), objects.as_deref(), own).await?;
+        let found = recover::recover(
+            &*journal,
+            checkpoints.as_deref(),
+            objects.as_deref(),
+            own,
+            &options.encryption,
+        )
+        .await?;
         let mut state = found.state;
         let member = match &cluster {
             None => member,
@@ -100,7 +106,7 @@ impl Engine {
             Arc::clone(&journal),
             objects,
             Arc::clone(&spawner),
-            options.checkpoint_after,
+            &options,
             checkpoint,
             found.tail_bytes,
         );

@@ -24,7 +24,9 @@ mod spawner;
 mod status;
 pub mod watch;
 
+pub use checkpoint::CheckpointKeys;
 pub use clock::{Clock, SystemClock};
+pub use encryption::Encryption;
 pub use engine::{Engine, Parts, Tasks, run};
 pub use error::{EngineError, OpenError};
 pub use leases::{LeaseStatus, Leases};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use encryption::Encryption;
 use state::Level;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
@@ -31,6 +32,8 @@ pub struct Options {
     pub level: Level,
     /// The limits of watches.
     pub watch: crate::watch::Options,
+    /// Encrypts checkpoints. The caller wraps the journal with the same value.
+    pub encryption: Encryption,
 }
 
 impl Default for Options {
@@ -47,6 +50,7 @@ impl Default for Options {
             checkpoint_after: 64 << 20,
             level: Level::NEWEST,
             watch: crate::watch::Options::default(),
+            encryption: Encryption::default(),
         }
     }
 }

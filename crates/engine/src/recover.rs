@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
+use encryption::Encryption;
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, Position, State};
@@ -35,9 +36,10 @@ pub(crate) async fn recover(
     folder: Option<&Path>,
     objects: Option<&dyn Objects>,
     own: Level,
+    encryption: &Encryption,
 ) -> Result<Recovered, OpenError> {
     loop {
-        let (state, checkpoint) = from_checkpoint(folder)?;
+        let (state, checkpoint) = from_checkpoint(folder, encryption)?;
         let begun = state.position();
         check_stored(state.cluster().level(), own, format!("the checkpoint at slot {begun}"))?;
         if objects.is_some() {
@@ -128,7 +130,10 @@ pub(crate) async fn replay(
 }
 
 /// The state of the newest checkpoint, and what is known of its file.
-fn from_checkpoint(folder: Option<&Path>) -> Result<(State, Written), OpenError> {
+fn from_checkpoint(
+    folder: Option<&Path>,
+    encryption: &Encryption,
+) -> Result<(State, Written), OpenError> {
     let Some(folder) = folder else { return Ok((State::new(), Written::default())) };
     let failed = |error| OpenError::Io(format!("cannot list {}: {error}", folder.display()));
     let Some(path) = checkpoint::newest(folder).map_err(failed)? else {
@@ -136,7 +141,7 @@ fn from_checkpoint(folder: Option<&Path>) -> Result<(State, Written), OpenError>
     };
     let file = path.metadata().map_err(failed)?;
     let at = file.modified().ok().map(timestamp);
-    let state = checkpoint::read(&path)?;
+    let state = checkpoint::read(&path, encryption)?;
     let written =
         Written { position: state.position(), bytes: file.len(), at, ..Written::default() };
     Ok((state, written))

@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use encryption::Encryption;
 use futures::future::join_all;
 use journal::{Journal, Objects, Slot};
 use state::{Entry, Level, Position, Revision, State, Timestamp, View};
@@ -79,6 +80,7 @@ pub struct Repair {
     objects: Arc<dyn Objects>,
     folder: PathBuf,
     own: Level,
+    encryption: Encryption,
     database: State,
     member: State,
 }
@@ -102,14 +104,17 @@ impl Repair {
         objects: Arc<dyn Objects>,
         folder: &Path,
         own: Level,
+        encryption: &Encryption,
     ) -> Result<Self, Unusable> {
-        let member = newest_of(folder)?;
+        let member = newest_of(folder, &encryption.for_other_store())?;
         let scratch = folder.join(SCRATCH);
         clear(&scratch)?;
-        let found = recover::recover(&*journal, Some(&scratch), Some(&*objects), own).await;
+        let found =
+            recover::recover(&*journal, Some(&scratch), Some(&*objects), own, encryption).await;
         clear(&scratch)?;
         let database = found?.state;
-        Ok(Self { journal, objects, folder: folder.to_path_buf(), own, database, member })
+        let (folder, encryption) = (folder.to_path_buf(), encryption.clone());
+        Ok(Self { journal, objects, folder, own, encryption, database, member })
     }
 
     /// What each choice keeps and loses.
@@ -170,9 +175,14 @@ impl Repair {
         let by = newest.0.saturating_sub(state.revision().0).unsigned_abs() + JUMP;
         state.bump_revision(by).map_err(|error| Unusable(error.to_string()))?;
         let scratch = self.folder.join(SCRATCH);
-        let done =
-            checkpoint::replace(&scratch, &state.checkpoint(), &*self.journal, &*self.objects)
-                .await;
+        let done = checkpoint::replace(
+            &scratch,
+            &state.checkpoint(),
+            &*self.journal,
+            &*self.objects,
+            &self.encryption,
+        )
+        .await;
         clear(&scratch)?;
         done.map_err(Unusable)?;
         Ok(Repaired { position: state.position(), revision: state.revision() })
@@ -180,7 +190,7 @@ impl Repair {
 }
 
 /// The state that a member kept when its journal had lost entries, or its newest checkpoint if that is newer.
-fn newest_of(folder: &Path) -> Result<State, Unusable> {
+fn newest_of(folder: &Path, encryption: &Encryption) -> Result<State, Unusable> {
     let folders = [folder.join(PRESERVED), folder.to_path_buf()];
     let mut found = Vec::new();
     for folder in folders {
@@ -193,7 +203,7 @@ fn newest_of(folder: &Path) -> Result<State, Unusable> {
             folder.display()
         ))
     })?;
-    Ok(checkpoint::read(&newest)?)
+    Ok(checkpoint::read(&newest, encryption)?)
 }
 
 fn clear(folder: &Path) -> Result<(), Unusable> {

@@ -1,7 +1,7 @@
 //! The command line: selects the subcommand and parses its arguments.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use text::Cause;
 
@@ -21,7 +21,7 @@ pub enum Invocation {
     /// Repair a journal whose database has lost entries.
     Repair(Box<repair::Order>),
     /// Verify a data directory.
-    Check(PathBuf),
+    Check(check::Arguments),
     /// Print the status of the server at this address.
     Status(String),
     /// Create a Cosmos DB container for a journal.
@@ -133,8 +133,8 @@ fn parse_repair(
 }
 
 fn parse_check(arguments: &[OsString]) -> Invocation {
-    match check::directory(arguments) {
-        Ok(Some(dir)) => Invocation::Check(dir),
+    match check::Arguments::parse(arguments) {
+        Ok(Some(parsed)) => Invocation::Check(parsed),
         Ok(None) => Invocation::Print(check::HELP.to_owned()),
         Err(message) => Invocation::Refuse { exit_code: check::UNREADABLE, message },
     }

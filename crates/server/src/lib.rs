@@ -5,6 +5,7 @@ pub mod config;
 pub mod ctl;
 pub mod grpc;
 pub mod http;
+pub mod keys;
 pub mod observe;
 pub mod peers;
 pub mod probe;

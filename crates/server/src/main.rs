@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use encryption::{Encryption, unblock};
 use engine::{Engine, StopReason};
 use meridian::cli::{self, Invocation};
 use meridian::config::{Config, Notice};
@@ -13,7 +14,8 @@ use meridian::signals::Signals;
 use meridian::start::{
     CommitThread, DIVERGED, Member, RunningCommitThread, StartFailure, diverged, start,
 };
-use meridian::{observe, serve};
+use meridian::{keys, observe, serve};
+use tokio::task::JoinSet;
 
 /// Chosen for low fragmentation with millions of small values; see ADR 0003.
 #[global_allocator]
@@ -47,9 +49,9 @@ fn main() -> ExitCode {
             let done = repair::repair(&order, &mut std::io::stdout());
             report(done.map(|()| String::new()), "Error: ")
         }
-        Invocation::Check(dir) => {
+        Invocation::Check(arguments) => {
             let (out, err) = (&mut std::io::stdout(), &mut std::io::stderr());
-            ExitCode::from(check::check(&dir, out, err))
+            ExitCode::from(check::check(&arguments, out, err))
         }
         Invocation::Refuse { exit_code, message } => {
             print_error(&message);
@@ -164,8 +166,14 @@ enum Outcome {
 /// Runs the member, restarting it whenever the journal was trimmed past it. Returns the stop
 /// reason.
 async fn run_until_stopped(config: &Config, mut signals: Signals) -> Result<&'static str, Failure> {
+    // The keys outlive a restart of the member, which therefore does not depend on the KMS.
+    let path = config.encryption_config.clone();
+    let keys = tokio::select! {
+        keys = unblock(move || keys::load(path.as_deref())) => keys??,
+        signal = signals.shutdown() => return Ok(signal),
+    };
     loop {
-        match run_member(config, &mut signals).await? {
+        match run_member(config, &keys, &mut signals).await? {
             Outcome::Stopped(why) => return Ok(why),
             Outcome::Overtaken => {
                 tracing::warn!("journal was trimmed; restarting from a checkpoint")
@@ -175,19 +183,24 @@ async fn run_until_stopped(config: &Config, mut signals: Signals) -> Result<&'st
 }
 
 /// Runs a member until a signal arrives or the engine stops.
-async fn run_member(config: &Config, signals: &mut Signals) -> Result<Outcome, Failure> {
+async fn run_member(
+    config: &Config,
+    keys: &Encryption,
+    signals: &mut Signals,
+) -> Result<Outcome, Failure> {
     let thread = CommitThread::start();
     let thread = thread.map_err(|error| format!("cannot start the commit thread: {error}"))?;
     let started = tokio::select! {
-        started = start(config, thread.handle()) => started?,
+        started = start(config, keys, thread.handle()) => started?,
         // Startup can wait a long time for the database.
         signal = signals.shutdown() => return Ok(Outcome::Stopped(signal)),
     };
-    let Member { engine, tasks, parts, listeners, exporter, lock } = started;
+    let Member { engine, tasks, parts, listeners, exporter, rotation, lock } = started;
     let exporting = exporter.map(|exporter| tokio::spawn(exporter.run()));
     let RunningCommitThread { ended, thread } = thread.run(tasks.commit_loop);
     let watches = tokio::spawn(tasks.watches);
     let compactor = tokio::spawn(tasks.compactor);
+    let mut rotation: JoinSet<()> = rotation.into_iter().map(|task| task.run()).collect();
     for listen in &config.listen_client_urls {
         tracing::info!(address = listen.url.as_str(), "ready to serve client requests");
     }
@@ -208,6 +221,7 @@ async fn run_member(config: &Config, signals: &mut Signals) -> Result<Outcome, F
         }
     };
     let served = serve::serve(parts, listeners, shutdown).await;
+    rotation.shutdown().await;
     engine.stop();
     let joined = tokio::task::spawn_blocking(move || thread.join());
     let end = match (joined.await, stop_signal, engine.status().stop_reason) {

@@ -6,6 +6,7 @@ mod directory;
 mod journal;
 mod listen;
 mod postgres;
+mod rotation;
 mod thread;
 
 use std::fmt;
@@ -14,16 +15,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::journal::JournalError;
+use encryption::Encryption;
 use engine::repair::Repair;
 use engine::{Engine, OpenError, Options, SystemClock, Tasks, Threads};
 use state::MemberId;
 use tokio::runtime::Handle;
 
 pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
+use self::rotation::Encrypted;
 pub use self::thread::{CommitThread, RunningCommitThread};
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::grpc;
 use crate::http::Access;
+use crate::keys::{self, RotationTask};
 use crate::observe::metrics::Settings;
 use crate::observe::spans::{Exporter, Spans};
 use crate::observe::store::StoreMetrics;
@@ -115,6 +119,8 @@ pub struct Member {
     pub listeners: Vec<Listener>,
     /// The span exporter, if tracing is enabled. The caller must run it.
     pub exporter: Option<Exporter>,
+    /// The key rotation, with `--encryption-config`. The caller must run it.
+    pub rotation: Option<RotationTask>,
     /// The data directory lock. A file journal holds its own.
     pub lock: Option<File>,
 }
@@ -124,7 +130,11 @@ pub struct Member {
 ///
 /// # Errors
 /// The first failure, with the file or address and the remedy.
-pub async fn start(config: &Config, commit_runtime: Handle) -> Result<Member, StartFailure> {
+pub async fn start(
+    config: &Config,
+    keys: &Encryption,
+    commit_runtime: Handle,
+) -> Result<Member, StartFailure> {
     let max = if config.journal.is_shared() { MAX_SHARED_REQUEST_BYTES } else { MAX_REQUEST_BYTES };
     if config.max_request_bytes.0 > max {
         return Err(StartError(format!(
@@ -150,7 +160,8 @@ pub async fn start(config: &Config, commit_runtime: Handle) -> Result<Member, St
     let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
     metrics.spans = spans;
     let metrics = Arc::new(metrics);
-    let opened = journal::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
+    let mut opened = journal::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
+    let encrypted = Encrypted::wrap(&mut opened, keys);
     let engine = engine::Parts {
         journal: opened.journal,
         checkpoints: Some(config.data_dir.join("checkpoints")),
@@ -161,7 +172,7 @@ pub async fn start(config: &Config, commit_runtime: Handle) -> Result<Member, St
             cluster::options(config, dir.member, objects, &metrics.peers, peer_credentials)
         }),
         observer: Arc::<StoreMetrics>::clone(&metrics.store),
-        options: engine_options(config),
+        options: Options { encryption: encrypted.encryption.clone(), ..engine_options(config) },
     };
     let (engine, tasks) = Engine::open(engine).await?;
     let mut ids = ids;
@@ -169,6 +180,7 @@ pub async fn start(config: &Config, commit_runtime: Handle) -> Result<Member, St
         ids.member_id = engine.status().member.0;
         directory::save_ids(config, ids)?;
     }
+    let rotation = encrypted.rotation(config, &engine, &metrics).await;
     let peers = shared_dir.as_ref().map(|_| cluster::peer_service(config, &engine, &metrics.peers));
     let services = Services::of(rpc::Parts {
         engine: engine.clone(),
@@ -183,7 +195,8 @@ pub async fn start(config: &Config, commit_runtime: Handle) -> Result<Member, St
     let gateway = config.enable_grpc_gateway;
     let parts =
         Parts { services, peers, settings: settings(config), access, gateway, drain: DRAIN };
-    Ok(Member { engine, tasks, parts, listeners, exporter, lock: shared_dir.map(|dir| dir.lock) })
+    let lock = shared_dir.map(|dir| dir.lock);
+    Ok(Member { engine, tasks, parts, listeners, exporter, rotation, lock })
 }
 
 /// Opens the journal of a stopped member for `meridian repair`. The returned lock file prevents the
@@ -199,12 +212,14 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     }
     let lock = directory::open_shared(config)?.lock;
     let store = Arc::clone(&Services::metrics(metrics_settings(config)).store);
-    let opened = journal::open(config, store, Handle::current()).await?;
+    let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
+    let mut opened = journal::open(config, store, Handle::current()).await?;
+    let encryption = Encrypted::wrap(&mut opened, &keys).encryption;
     let Some(objects) = opened.objects else {
         return Err(StartError("the journal has no checkpoint storage".to_owned()));
     };
     let folder = config.data_dir.join("checkpoints");
-    let repair = Repair::open(opened.journal, objects, &folder, config.level).await;
+    let repair = Repair::open(opened.journal, objects, &folder, config.level, &encryption).await;
     Ok((repair.map_err(|why| StartError(why.to_string()))?, lock))
 }
 

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use encryption::Encryption;
+use journal::JournalError;
 use state::State;
 
 use super::{Checkpoint, Finding, Progress, Report, Weight};
@@ -13,6 +15,7 @@ use crate::restore::Unusable;
 /// can tell whether it is damaged.
 pub(super) fn read(
     folder: &Path,
+    encryption: &Encryption,
     report: &mut Report,
     progress: Progress<'_>,
 ) -> Result<Option<State>, Unusable> {
@@ -23,12 +26,14 @@ pub(super) fn read(
     let mut done = 0;
     for (age, path) in listing.checkpoints.iter().rev().enumerate() {
         let bytes = path.metadata().map_err(|error| Unusable::io(path, &error))?.len();
-        match checkpoint::read_to_end(path) {
+        match checkpoint::read_to_end(path, encryption) {
             Ok((state, end)) => {
                 note(path, bytes, end, &state, report);
                 base.get_or_insert(state);
             }
-            Err(error @ OpenError::Newer(_)) => return Err(error.into()),
+            Err(error @ (OpenError::Newer(_) | OpenError::Journal(JournalError::Encrypted(_)))) => {
+                return Err(error.into());
+            }
             Err(error) => {
                 let newest = age == 0;
                 report.findings.push(damaged(path, newest, base.as_ref(), &error.to_string()));

@@ -77,7 +77,7 @@ impl fmt::Display for Finding {
 }
 
 /// What a data directory holds besides segments.
-const OURS: [&str; 4] = ["LOCK", "identity", "checkpoints", "lost+found"];
+const OURS: [&str; 5] = ["LOCK", "identity", "checkpoints", "archive", "lost+found"];
 /// What an interrupted write leaves, and the next start removes or writes again.
 const LEFT: [&str; 2] = ["spare.tmp", "identity.unfinished"];
 

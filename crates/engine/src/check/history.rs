@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
+use encryption::Encryption;
 use journal::file::{Readable, Survey};
-use journal::{Journal, Record, Slot};
+use journal::{Journal, JournalError, Record, Slot};
 use state::{Command, Digest, Entry, Epoch, Level, MemberId, Position, State};
 
 use super::{Finding, Progress, Reached, Report, Weight, log};
 use crate::checkpoint::Written;
 use crate::entries;
+use crate::error::OpenError;
 use crate::recover;
 use crate::restore::Unusable;
 
@@ -23,6 +26,7 @@ pub(super) async fn judge(
     dir: &Path,
     survey: &Survey,
     base: Option<State>,
+    encryption: &Encryption,
     report: &mut Report,
     progress: Progress<'_>,
 ) -> Result<(), Unusable> {
@@ -30,9 +34,11 @@ pub(super) async fn judge(
     let begin = Slot(base.position().0).next();
     for (first, next) in survey.stretches() {
         let Some(journal) = survey.readable(first) else { continue };
-        decode(survey, &journal, first, next.min(begin), report).await?;
+        let journal = encryption.for_other_store().journal(Arc::new(journal));
+        decode(survey, &*journal, first, next.min(begin), report).await?;
     }
     let Some(journal) = bridge(dir, survey, begin, report) else { return Ok(()) };
+    let journal = encryption.journal(Arc::new(journal));
     let from = base.position();
     let tail = log::tail(survey).0;
     let mut watched = Watched::new(&base);
@@ -41,13 +47,14 @@ pub(super) async fn judge(
         watched.applied(record, entry, state);
         progress("replaying the journal, slots", record.slot.0 - from.0, tail - begin.0);
     };
-    let replayed = recover::replay(&journal, base, written, Level::NEWEST, &mut applied).await;
+    let replayed = recover::replay(&*journal, base, written, Level::NEWEST, &mut applied).await;
     match replayed {
         Ok(recovered) => report.reached = Some(watched.reached(from, &recovered.state)),
-        Err(error) => {
-            let slot = watched.next;
-            report.findings.push(undecoded(survey, slot, &error.to_string()));
+        Err(OpenError::Journal(JournalError::Encrypted(why))) => return Err(Unusable(why)),
+        Err(OpenError::Journal(JournalError::Damaged(what))) => {
+            report.findings.push(altered(survey, watched.next, Weight::Damage, &what));
         }
+        Err(error) => report.findings.push(undecoded(survey, watched.next, &error.to_string())),
     }
     report.findings.extend(watched.wrong.into_iter().map(|(slot, what)| {
         let means = "the entries do not lead to the state that the writer had: a bug, or a file of \
@@ -94,7 +101,7 @@ fn bridge(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -> Opti
 /// Decodes entries that a checkpoint holds, and that no start would read.
 async fn decode(
     survey: &Survey,
-    journal: &Readable,
+    journal: &dyn Journal,
     from: Slot,
     to: Slot,
     report: &mut Report,
@@ -104,6 +111,10 @@ async fn decode(
         let records = match journal.read(next, READ_BYTES).await {
             Ok(records) if !records.is_empty() => records,
             Ok(_) => return Ok(()),
+            Err(JournalError::Damaged(what)) => {
+                report.findings.push(altered(survey, next, Weight::Spared, &what));
+                return Ok(());
+            }
             Err(error) => return Err(Unusable(error.to_string())),
         };
         for record in records.iter().take_while(|record| record.slot < to) {
@@ -114,6 +125,13 @@ async fn decode(
         next = records.last().map_or(to, |record| record.slot.next());
     }
     Ok(())
+}
+
+fn altered(survey: &Survey, slot: Slot, weight: Weight, what: &str) -> Finding {
+    let (file, offset) = survey.place(slot).unwrap_or_default();
+    Finding::new(weight, &file, format!("at byte {offset}: {what}"))
+        .means("its checksum is correct, so a program has altered the file")
+        .advice("keep the directory as it is, and check who can write to it")
 }
 
 fn undecoded(survey: &Survey, slot: Slot, what: &str) -> Finding {

@@ -8,6 +8,7 @@ mod log;
 
 use std::path::{Path, PathBuf};
 
+use encryption::Encryption;
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Position, Revision};
@@ -104,17 +105,21 @@ impl Report {
 ///
 /// # Errors
 /// [`Unusable`] if it is in use, is no data directory with a journal, or cannot be read.
-pub async fn check(dir: &Path, progress: Progress<'_>) -> Result<Report, Unusable> {
+pub async fn check(
+    dir: &Path,
+    encryption: &Encryption,
+    progress: Progress<'_>,
+) -> Result<Report, Unusable> {
     let _lock = enter(dir)?;
     let mut report = Report::default();
-    let base = checkpoints::read(&dir.join(CHECKPOINTS), &mut report, progress)?;
+    let base = checkpoints::read(&dir.join(CHECKPOINTS), encryption, &mut report, progress)?;
     let survey = Survey::of(&ReadOnlyDisk, dir, &mut |done, of| {
         progress("reading the journal", done, of);
     });
     let survey = survey.map_err(|error| Unusable(error.to_string()))?;
     let covered = base.as_ref().map_or(Slot(0), |state| Slot(state.position().0));
     log::judge(dir, &survey, covered, &mut report);
-    history::judge(dir, &survey, base, &mut report, progress).await?;
+    history::judge(dir, &survey, base, encryption, &mut report, progress).await?;
     finding::strangers(dir, &mut report)?;
     Ok(report)
 }

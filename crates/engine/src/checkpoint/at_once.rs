@@ -8,6 +8,8 @@ use std::sync::mpsc::{self, Receiver, SyncSender, TrySendError};
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
+use encryption::{CheckpointSealer, Encryption};
+use journal::Slot;
 use state::{Checkpoint, Digest, Position};
 
 use super::file::Unfinished;
@@ -23,8 +25,9 @@ pub(crate) fn write_at_once(
     folder: &Path,
     image: &Checkpoint,
     written: &mut dyn FnMut(u64),
+    encryption: &Encryption,
 ) -> io::Result<(u64, Digest)> {
-    let file = AtOnce::begin(folder, image.position())?;
+    let file = AtOnce::begin(folder, image.position(), encryption)?;
     thread::scope(|scope| {
         let computing = thread::Builder::new().name("digest".to_owned());
         let computing = computing.spawn_scoped(scope, || image.digest())?;
@@ -49,11 +52,16 @@ pub(crate) struct AtOnce {
 
 impl AtOnce {
     /// In `folder`, of the state at `position`.
-    pub(crate) fn begin(folder: &Path, position: Position) -> io::Result<Self> {
-        let file = Unfinished::begin(folder, position)?;
+    pub(crate) fn begin(
+        folder: &Path,
+        position: Position,
+        encryption: &Encryption,
+    ) -> io::Result<Self> {
+        let sealer = encryption.seal_checkpoint(Slot(position.0));
+        let file = Unfinished::begin(folder, position, sealer.header())?;
         let (blocks, made) = mpsc::sync_channel(AHEAD);
         let thread = thread::Builder::new().name("write".to_owned());
-        let writing = thread.spawn(move || write(file, made))?;
+        let writing = thread.spawn(move || write(file, sealer, made))?;
         Ok(Self { blocks: Some(blocks), writing: Some(writing) })
     }
 
@@ -83,14 +91,18 @@ impl Drop for AtOnce {
     }
 }
 
-fn write(mut file: Unfinished, blocks: Receiver<Bytes>) -> io::Result<u64> {
+fn write(
+    mut file: Unfinished,
+    mut sealer: CheckpointSealer,
+    blocks: Receiver<Bytes>,
+) -> io::Result<u64> {
     let mut sync = Syncing::begin(file.file().try_clone()?)?;
     for block in blocks {
         if block.is_empty() {
             sync.end()?;
             return file.finish().map(|(bytes, _)| bytes);
         }
-        file.write(&block)?;
+        file.write(sealer.seal(&block))?;
         if !sync.written(block.len()) {
             return sync.end().and_then(|()| Err(io::Error::other("syncing stopped")));
         }

@@ -3,36 +3,35 @@
 //! A file under its final name is whole: it got that name after it was synced.
 
 use std::fs::{self, File};
-use std::hash::{BuildHasher, RandomState};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, Receiver, SyncSender};
-use std::thread;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
-use state::{Checkpoint, CheckpointError, CheckpointLoader, DecodeError, KeyHash, Position, State};
-
-use crate::error::{NEWER, OpenError};
+use encryption::CheckpointSealer;
+use state::{Checkpoint, Position};
 
 /// The last byte is the version.
-const MAGIC: [u8; 8] = *b"MRDNCKP1";
+pub(super) const MAGIC: [u8; 8] = *b"MRDNCKP1";
+/// The first block is the encryption header, and the others are encrypted.
+pub(super) const ENCRYPTED_MAGIC: [u8; 8] = *b"MRDNCKP2";
+/// The length and checksum before each block.
+pub(super) const BLOCK_PREFIX: usize = 8;
 pub(super) const SUFFIX: &str = ".checkpoint";
 const UNFINISHED: &str = ".unfinished";
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
 const SYNC_EVERY: usize = 4 << 20;
-/// A block larger than this was not written by us.
-const MAX_BLOCK: u32 = 1 << 30;
-/// So many blocks are in memory while a checkpoint is read.
-const READ_AHEAD: usize = 4;
 
 /// Writes `image` to `folder`; on return it is durable under its final name. The size of the
 /// file, and what its last sync took.
-pub(crate) fn write(folder: &Path, image: &Checkpoint) -> io::Result<(u64, Duration)> {
-    let mut file = Unfinished::begin(folder, image.position())?;
+pub(crate) fn write(
+    folder: &Path,
+    image: &Checkpoint,
+    sealer: &mut CheckpointSealer,
+) -> io::Result<(u64, Duration)> {
+    let mut file = Unfinished::begin(folder, image.position(), sealer.header())?;
     let mut unsynced = 0;
     for chunk in image.chunks() {
-        file.write(&chunk)?;
+        file.write(sealer.seal(&chunk))?;
         unsynced += chunk.len();
         if unsynced >= SYNC_EVERY {
             file.sync()?;
@@ -61,13 +60,21 @@ impl Drop for Unfinished {
 }
 
 impl Unfinished {
-    pub(super) fn begin(folder: &Path, position: Position) -> io::Result<Self> {
+    /// Creates the file. An encrypted one has a `header`.
+    pub(super) fn begin(
+        folder: &Path,
+        position: Position,
+        header: Option<&[u8]>,
+    ) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let named = folder.join(format!("{:020}{SUFFIX}", position.0));
         let path = named.with_extension("unfinished");
         let file = File::create(&path)?;
         let mut unfinished = Self { file, path, named, finished: false };
-        unfinished.file.write_all(&MAGIC)?;
+        unfinished.file.write_all(if header.is_some() { &ENCRYPTED_MAGIC } else { &MAGIC })?;
+        if let Some(header) = header {
+            unfinished.write(header)?;
+        }
         Ok(unfinished)
     }
 
@@ -173,160 +180,6 @@ pub(crate) fn position_of(path: &Path) -> Option<Position> {
     number.parse().ok().filter(|_| is_ours).map(Position)
 }
 
-/// Reads a checkpoint. Damage is refused, with the file and the offset named.
-///
-/// A second thread reads and checks the blocks ahead of the one that loads them.
-pub(crate) fn read(path: &Path) -> Result<State, OpenError> {
-    read_to_end(path).map(|(state, _)| state)
-}
-
-/// [`read`], and the byte at which the checkpoint ends.
-pub(crate) fn read_to_end(path: &Path) -> Result<(State, u64), OpenError> {
-    let (file, bytes) = open(path)?;
-    let (filled, blocks) = mpsc::sync_channel(READ_AHEAD);
-    let (loaded, free) = mpsc::sync_channel(READ_AHEAD);
-    for _ in 0..READ_AHEAD {
-        loaded.send(BytesMut::new()).expect("there is room for all");
-    }
-    thread::scope(|scope| {
-        let ahead = || read_blocks((file, bytes), path, free, filled);
-        let reader = thread::Builder::new().name("read-ahead".to_owned());
-        let reading = reader.spawn_scoped(scope, ahead);
-        let reading = reading.map_err(|error| unreadable(path, 0, &error))?;
-        let read = load_blocks(path, blocks, loaded);
-        // The scope would wait until it is done, and not until its memory is back.
-        reading.join().unwrap_or_else(|panicked| std::panic::resume_unwind(panicked));
-        read
-    })
-}
-
-/// The file behind its magic, and how long it is.
-fn open(path: &Path) -> Result<(File, u64), OpenError> {
-    let mut file = File::open(path).map_err(|error| unreadable(path, 0, &error))?;
-    let bytes = file.metadata().map_err(|error| unreadable(path, 0, &error))?.len();
-    let mut magic = [0; 8];
-    file.read_exact(&mut magic).map_err(|error| unreadable(path, 0, &error))?;
-    if magic[..7] == MAGIC[..7] && (b'2'..=b'9').contains(&magic[7]) {
-        let version = format!("its format at byte 7 is {}", char::from(magic[7]));
-        return Err(newer(path, &version));
-    }
-    if magic != MAGIC {
-        return Err(damaged(path, 0, "it does not begin like a checkpoint"));
-    }
-    Ok((file, bytes))
-}
-
-/// Fills what is free until the end, an error, or nobody takes them any more.
-fn read_blocks(
-    (mut file, bytes): (File, u64),
-    path: &Path,
-    free: Receiver<BytesMut>,
-    filled: SyncSender<Result<BytesMut, OpenError>>,
-) {
-    let mut offset = MAGIC.len() as u64;
-    while let Ok(mut block) = free.recv() {
-        let read = read_block(&mut file, path, (offset, bytes), &mut block).map(|()| block);
-        let last = read.as_ref().map_or(true, BytesMut::is_empty);
-        offset += read.as_ref().map_or(0, |block| 8 + block.len() as u64);
-        if filled.send(read).is_err() || last {
-            return;
-        }
-    }
-}
-
-fn load_blocks(
-    path: &Path,
-    blocks: Receiver<Result<BytesMut, OpenError>>,
-    loaded: SyncSender<BytesMut>,
-) -> Result<(State, u64), OpenError> {
-    let mut loader = CheckpointLoader::with_hash(unforeseeable_hash());
-    let mut offset = MAGIC.len() as u64;
-    for block in blocks {
-        let block = block?;
-        offset += 8 + block.len() as u64;
-        if block.is_empty() {
-            let state = finish(loader).map_err(|error| unusable(path, offset, &error));
-            return state.map(|state| (state, offset));
-        }
-        let block = block.freeze();
-        let pushed = loader.push_owned(block.clone());
-        pushed.map_err(|error| unusable(path, offset, &error))?;
-        // The memory is used again, unless the state kept some of it. The reader may be at the end already.
-        loaded.send(block.try_into_mut().unwrap_or_default()).unwrap_or_default();
-    }
-    Err(damaged(path, offset, "its reader stopped"))
-}
-
-/// Sums the records up beside the making of the index.
-fn finish(loader: CheckpointLoader) -> Result<State, CheckpointError> {
-    let newer = loader.recent_records();
-    thread::scope(|scope| {
-        let summing = thread::Builder::new().name("digest".to_owned());
-        let summing = summing.spawn_scoped(scope, || newer.hash());
-        let joined = || summing.ok().and_then(|summing| summing.join().ok());
-        loader.finish_with(|| joined().unwrap_or_else(|| newer.hash()))
-    })
-}
-
-/// Clients choose the keys; what these hash to, they cannot know.
-pub(crate) fn unforeseeable_hash() -> KeyHash {
-    let hasher = RandomState::new();
-    Box::new(move |key| hasher.hash_one(key))
-}
-
-fn read_block(
-    reader: &mut impl Read,
-    path: &Path,
-    (offset, bytes): (u64, u64),
-    block: &mut BytesMut,
-) -> Result<(), OpenError> {
-    let mut head = [0; 8];
-    reader.read_exact(&mut head).map_err(|error| unreadable(path, offset, &error))?;
-    let [a, b, c, d, e, f, g, h] = head;
-    let length = u32::from_le_bytes([a, b, c, d]);
-    let checksum = u32::from_le_bytes([e, f, g, h]);
-    if length > MAX_BLOCK {
-        return Err(damaged(path, offset, "a block is longer than any that is written"));
-    }
-    // Before there is memory for it: a damaged length asks for a gigabyte.
-    if u64::from(length) > bytes.saturating_sub(offset + 8) {
-        return Err(damaged(path, offset, "a block is longer than the rest of the file"));
-    }
-    block.resize(length as usize, 0);
-    reader.read_exact(block).map_err(|error| unreadable(path, offset, &error))?;
-    if crc32c::crc32c(block) != checksum {
-        return Err(damaged(path, offset, "a block's checksum does not match"));
-    }
-    Ok(())
-}
-
-fn unreadable(path: &Path, offset: u64, error: &io::Error) -> OpenError {
-    OpenError::Checkpoint(format!("cannot read {} at byte {offset}: {error}", path.display()))
-}
-
-fn unusable(path: &Path, offset: u64, error: &CheckpointError) -> OpenError {
-    match error {
-        CheckpointError::Block(error @ DecodeError::Newer { .. }) => {
-            newer(path, &error.to_string())
-        }
-        error => damaged(path, offset, &error.to_string()),
-    }
-}
-
-fn newer(path: &Path, what: &str) -> OpenError {
-    OpenError::Newer(format!(
-        "{} was written by a newer version ({what}) and is left as it is: {NEWER}",
-        path.display()
-    ))
-}
-
-fn damaged(path: &Path, offset: u64, what: &str) -> OpenError {
-    OpenError::Checkpoint(format!(
-        "{} is damaged at byte {offset}: {what}; restore the data directory from a backup",
-        path.display()
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -334,7 +187,7 @@ mod tests {
     #[test]
     fn what_is_not_finished_takes_no_room() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut file = Unfinished::begin(dir.path(), Position(7)).expect("begun");
+        let mut file = Unfinished::begin(dir.path(), Position(7), None).expect("begun");
         file.write(b"block").expect("written");
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 1);
         drop(file);
@@ -342,8 +195,8 @@ mod tests {
 
         // It cannot have its name.
         fs::create_dir(dir.path().join(format!("{:020}{SUFFIX}", 8))).expect("made");
-        let image = State::new().checkpoint();
-        let mut file = Unfinished::begin(dir.path(), Position(8)).expect("begun");
+        let image = state::State::new().checkpoint();
+        let mut file = Unfinished::begin(dir.path(), Position(8), None).expect("begun");
         image.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
         assert!(file.finish().is_err());
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 0);

@@ -6,12 +6,15 @@
 mod applied;
 mod at_once;
 mod file;
+mod keys;
+mod reader;
 mod shared;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use encryption::{CheckpointSealer, Encryption};
 use journal::remote::Mark;
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, Position, State, Timestamp};
@@ -19,10 +22,13 @@ use tokio::sync::oneshot;
 
 pub(crate) use applied::read as read_applied;
 pub(crate) use at_once::{AtOnce, write_at_once};
-pub(crate) use file::{list, newest, position_of, read, read_to_end, unforeseeable_hash};
+pub(crate) use file::{list, newest, position_of};
+pub use keys::CheckpointKeys;
+pub(crate) use reader::{read, read_to_end, unforeseeable_hash};
 pub(crate) use shared::{fetch, replace, unreachable};
 
 use self::applied::AppliedFile;
+use crate::options::Options;
 use crate::spawner::Spawner;
 
 /// After a failure the next attempt waits so long.
@@ -53,6 +59,7 @@ pub(crate) struct Checkpointer {
     /// Where replicas share checkpoints; without, the journal is ours alone.
     objects: Option<Arc<dyn Objects>>,
     spawner: Arc<dyn Spawner>,
+    encryption: Encryption,
     /// Journal bytes after which a checkpoint is due, at the least.
     after: u64,
     /// Journal bytes since the newest checkpoint, or the one under way.
@@ -76,7 +83,7 @@ impl Checkpointer {
         journal: Arc<dyn Journal>,
         objects: Option<Arc<dyn Objects>>,
         spawner: Arc<dyn Spawner>,
-        after: u64,
+        options: &Options,
         last: Written,
         since_last: u64,
     ) -> Self {
@@ -88,7 +95,8 @@ impl Checkpointer {
             journal,
             objects,
             spawner,
-            after,
+            encryption: options.encryption.clone(),
+            after: options.checkpoint_after,
             since_last,
             before_job: 0,
             job: None,
@@ -131,7 +139,8 @@ impl Checkpointer {
         };
         let (position, revision, folder_name) =
             (state.position(), state.revision(), folder.display());
-        match file::write(&folder, &state.checkpoint()) {
+        let mut sealer = self.encryption.seal_checkpoint(Slot(position.0));
+        match file::write(&folder, &state.checkpoint(), &mut sealer) {
             Ok(_) => {
                 tracing::warn!(folder = %folder_name, %position, %revision, "kept this member's state")
             }
@@ -151,7 +160,8 @@ impl Checkpointer {
         if std::mem::take(&mut self.failed) {
             self.not_before = Some(now.saturating_add(RETRY));
         }
-        let due = self.since_last >= self.after.max(self.last.bytes);
+        let due = self.since_last >= self.after.max(self.last.bytes)
+            || self.encryption.wants_checkpoint();
         let patient = self.not_before.is_none_or(|moment| now >= moment);
         if due && patient && state.position() > self.last.position {
             self.begin(state, is_writer);
@@ -166,7 +176,9 @@ impl Checkpointer {
         self.before_job = std::mem::take(&mut self.since_last);
         self.job = Some(job);
         let keep = Keep::of(self.objects.clone(), is_writer);
-        let work = move || drop(done.send(checkpoint_and_trim(&folder, &image, &*journal, keep)));
+        let sealer = self.encryption.seal_checkpoint(Slot(image.position().0));
+        let work =
+            move || drop(done.send(checkpoint_and_trim(&folder, &image, sealer, &*journal, keep)));
         // If it cannot be begun, `done` goes with `work`, and the job has failed.
         if let Err(error) = self.spawner.run("checkpoint", Box::new(work)) {
             tracing::error!(%error, "nobody writes the checkpoint");
@@ -227,12 +239,14 @@ impl Keep {
 fn checkpoint_and_trim(
     folder: &Path,
     image: &Checkpoint,
+    mut sealer: CheckpointSealer,
     journal: &dyn Journal,
     keep: Keep,
 ) -> Result<Written, String> {
     let position = image.position();
     let begun = Instant::now();
-    let (bytes, sync) = file::write(folder, image).map_err(|error| error.to_string())?;
+    let (bytes, sync) =
+        file::write(folder, image, &mut sealer).map_err(|error| error.to_string())?;
     let took = begun.elapsed();
     // What cannot be removed now is removed after the next checkpoint.
     match keep {

@@ -6,6 +6,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use bytes::Bytes;
+use encryption::Encryption;
 use futures::{StreamExt, stream};
 use journal::{Journal, JournalError, Objects, Slot};
 use state::{Checkpoint, Position};
@@ -59,9 +60,11 @@ pub(crate) async fn replace(
     image: &Checkpoint,
     journal: &dyn Journal,
     objects: &dyn Objects,
+    encryption: &Encryption,
 ) -> Result<(), String> {
     let (position, failed) = (image.position(), |error: JournalError| error.to_string());
-    file::write(folder, image).map_err(|error| error.to_string())?;
+    let mut sealer = encryption.seal_checkpoint(Slot(position.0));
+    file::write(folder, image, &mut sealer).map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
     // Before the trim: whoever misses the entries takes the newest checkpoint that there is.
@@ -107,7 +110,7 @@ pub(crate) async fn fetch(
 }
 
 /// Where the checkpoints stand that are kept, oldest first.
-async fn positions(objects: &dyn Objects) -> Result<Vec<Position>, JournalError> {
+pub(super) async fn positions(objects: &dyn Objects) -> Result<Vec<Position>, JournalError> {
     let listed = objects.list().await?;
     let mut kept: Vec<_> =
         listed.iter().filter_map(|object| position_of(Path::new(&object.name))).collect();
@@ -115,7 +118,7 @@ async fn positions(objects: &dyn Objects) -> Result<Vec<Position>, JournalError>
     Ok(kept)
 }
 
-fn name(position: Position) -> String {
+pub(super) fn name(position: Position) -> String {
     format!("{:020}{SUFFIX}", position.0)
 }
 

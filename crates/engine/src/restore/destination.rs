@@ -5,6 +5,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use encryption::Encryption;
 use journal::{FileJournal, FileOptions};
 use state::{Digest, Position, State};
 
@@ -25,6 +26,7 @@ pub struct Destination {
     /// Whether it was not there before.
     new: bool,
     finished: bool,
+    encryption: Encryption,
 }
 
 impl Destination {
@@ -51,14 +53,16 @@ impl Destination {
     ///
     /// # Errors
     /// [`Unusable`] otherwise, or if it cannot be written.
-    pub fn claim(dir: &Path) -> Result<Self, Unusable> {
+    pub fn claim(dir: &Path, encryption: &Encryption) -> Result<Self, Unusable> {
         let failed = |error| Unusable::io(dir, &error);
         Self::check(dir)?;
         if dir.join(RESTORING).exists() {
             clear(dir).map_err(failed)?;
         }
         let new = make(dir).map_err(failed)?;
-        let mut made = Self { dir: dir.to_path_buf(), journal: None, new, finished: false };
+        let encryption = encryption.for_other_store();
+        let mut made =
+            Self { dir: dir.to_path_buf(), journal: None, new, finished: false, encryption };
         let journal = FileJournal::open(dir, FileOptions::default());
         made.journal = Some(journal.map_err(|error| Unusable(error.to_string()))?.0);
         Ok(made)
@@ -74,13 +78,18 @@ impl Destination {
         state: &State,
         written: &mut dyn FnMut(u64),
     ) -> Result<(u64, Digest), Unusable> {
-        let done = checkpoint::write_at_once(&self.checkpoints(), &state.checkpoint(), written);
+        let done = checkpoint::write_at_once(
+            &self.checkpoints(),
+            &state.checkpoint(),
+            written,
+            &self.encryption,
+        );
         done.map_err(|error| self.unwritten(&error))
     }
 
     /// Begins a checkpoint that is given block by block.
     pub(super) fn at_once(&self, position: Position) -> Result<AtOnce, Unusable> {
-        let begun = AtOnce::begin(&self.checkpoints(), position);
+        let begun = AtOnce::begin(&self.checkpoints(), position, &self.encryption);
         begun.map_err(|error| self.unwritten(&error))
     }
 

@@ -1,7 +1,9 @@
 //! What Meridian has written itself: a checkpoint, or a whole data directory that is not in use.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use encryption::Encryption;
 use journal::{FileJournal, FileOptions};
 use state::{Level, State};
 
@@ -15,8 +17,8 @@ const CHECKPOINTS: &str = "checkpoints";
 ///
 /// # Errors
 /// [`Unusable`] if it is damaged: where.
-pub fn checkpoint(path: &Path) -> Result<State, Unusable> {
-    let mut state = checkpoint::read(path)?;
+pub fn checkpoint(path: &Path, encryption: &Encryption) -> Result<State, Unusable> {
+    let mut state = checkpoint::read(path, &encryption.for_other_store())?;
     state.start_new_journal();
     Ok(state)
 }
@@ -33,11 +35,13 @@ pub fn is_directory_of_ours(dir: &Path) -> bool {
 ///
 /// # Errors
 /// [`Unusable`] if it is in use or damaged.
-pub async fn directory(dir: &Path) -> Result<State, Unusable> {
+pub async fn directory(dir: &Path, encryption: &Encryption) -> Result<State, Unusable> {
     let opened = FileJournal::open(dir, FileOptions::default());
     let (journal, _) = opened.map_err(|error| Unusable(error.to_string()))?;
+    let encryption = encryption.for_other_store();
+    let (journal, folder) = (encryption.journal(Arc::new(journal)), dir.join(CHECKPOINTS));
     let recovered =
-        recover::recover(&journal, Some(&dir.join(CHECKPOINTS)), None, Level::NEWEST).await?;
+        recover::recover(&*journal, Some(&folder), None, Level::NEWEST, &encryption).await?;
     let mut state = recovered.state;
     state.start_new_journal();
     Ok(state)

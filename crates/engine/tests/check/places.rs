@@ -142,7 +142,7 @@ async fn a_checkpoint_of_a_newer_version_is_not_judged() {
     let (_kept, dir) = left.copy();
     let newest = checkpoints(&dir).pop().expect("a checkpoint");
     let mut newer = fs::read(&newest).expect("read");
-    newer[7] = b'2';
+    newer[7] = b'3';
     fs::write(&newest, newer).expect("written");
     let why = look(&dir).await.expect_err("of another version").to_string();
     assert!(why.contains(name(&newest)) && why.contains("newer version"), "{why}");

@@ -223,7 +223,7 @@ pub(crate) async fn start(dir: &Path) -> Result<Served, String> {
 }
 
 pub(crate) async fn look(dir: &Path) -> Result<Report, Unusable> {
-    check(dir, &mut |_, _, _| {}).await
+    check(dir, &engine::Encryption::default(), &mut |_, _, _| {}).await
 }
 
 /// Numbers that are the same in every run.

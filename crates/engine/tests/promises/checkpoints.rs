@@ -169,7 +169,7 @@ async fn a_checkpoint_of_a_newer_version_is_refused_and_left_alone() {
     let (dir, journal, file) = checkpointed().await;
     let whole = std::fs::read(&file).unwrap();
     let mut newer_file = whole.clone();
-    newer_file[7] = b'2';
+    newer_file[7] = b'3';
     let (mut newer_content, length) =
         (whole.clone(), u32::from_le_bytes(whole[8..12].try_into().unwrap()));
     let block = &mut newer_content[16..16 + length as usize];
@@ -180,7 +180,7 @@ async fn a_checkpoint_of_a_newer_version_is_refused_and_left_alone() {
     let sum = crc32c::crc32c(block);
     newer_content[12..16].copy_from_slice(&sum.to_le_bytes());
     for (newer, words) in
-        [(newer_file, "its format at byte 7 is 2"), (newer_content, "checkpoint format 9")]
+        [(newer_file, "its format at byte 7 is 3"), (newer_content, "checkpoint format 9")]
     {
         std::fs::write(&file, &newer).unwrap();
         let shared: Arc<dyn Journal> = Arc::<MemoryJournal>::clone(&journal);

@@ -9,6 +9,7 @@ mod archive;
 mod auth;
 mod compaction;
 mod duration;
+pub(crate) mod encryption;
 mod environment;
 mod file;
 mod flags;
@@ -117,6 +118,8 @@ pub struct Config {
     pub initial_cluster_token: String,
     /// Interval at which members compare state digests.
     pub digest_every: Duration,
+    /// The file with the keys for encryption at rest.
+    pub encryption_config: Option<PathBuf>,
     /// The highest journal feature level that this member announces. `--hold-level` lowers it.
     pub level: Level,
     /// Time without a message from the leader before an election starts.

@@ -91,6 +91,7 @@ fn build(
         identity: member.identity,
         initial_members: member.initial_members,
         initial_cluster_token: member.token,
+        encryption_config: flags.path("encryption-config"),
         digest_every: digest_every(flags),
         level: level(flags)?,
         election_timeout: Duration::from_millis(flags.uint("election-timeout")),

@@ -86,6 +86,7 @@ const MERIDIAN: &[Flag] = &[
         "Journal backend: 'file' (in --data-dir), postgres://USER@HOST/DATABASE or \
          cosmos://ACCOUNT/DATABASE/CONTAINER.",
     ),
+    used("encryption-config", Path, "", "Encrypt stored data with this EncryptionConfiguration."),
     used(
         "hold-level",
         Uint,

@@ -99,6 +99,7 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
     }
     if checks.kind == "readyz" && !checks.single {
         report.push_str(&cluster_info(services));
+        report.push_str(&services.metrics.encryption.lines());
     }
     let body = if query.has("verbose") { format!("{report}ok\n") } else { "ok\n".to_owned() };
     let mut response = page(StatusCode::OK, PLAIN, body);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 
+use super::encryption::EncryptionStatus;
 use super::exposition::{Exposition, Type};
 use super::histogram::{Histogram, Unit};
 pub use super::method::MethodName;
@@ -65,6 +66,8 @@ pub struct Metrics {
     pub started: Started,
     /// The tracer, if tracing is enabled.
     pub spans: Option<Arc<Spans>>,
+    /// The state of encryption at rest.
+    pub encryption: Arc<EncryptionStatus>,
 }
 
 /// See [`Metrics::leases`].
@@ -133,6 +136,7 @@ impl Metrics {
             health: Health::default(),
             started: Started::now(),
             spans: None,
+            encryption: Arc::default(),
         }
     }
 
@@ -188,6 +192,7 @@ impl Metrics {
         self.expose_clients(out);
         self.expose_checks(out);
         self.expose_spans(out);
+        self.encryption.expose(out);
     }
 
     fn expose_spans(&self, out: &mut Exposition) {

@@ -1,5 +1,6 @@
 //! Observability: metrics, logs, traces, CPU profiles and systemd notification.
 
+pub mod encryption;
 pub mod exposition;
 pub mod histogram;
 pub mod journal;

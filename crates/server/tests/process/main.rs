@@ -1,6 +1,7 @@
 //! Tests of the `meridian` binary: startup, shutdown, flags and memory use.
 
 mod checking;
+mod encryption;
 mod ending;
 mod failover;
 mod files;

@@ -71,7 +71,8 @@ fn pages_that_are_damaged_are_told_as_they_are_loaded() {
     for at in (0..length).step_by(199) {
         flip(&store, at);
         if let Ok(database) = Database::open(&store.source) {
-            let destination = Destination::claim(&store.target()).expect("claimed");
+            let destination =
+                Destination::claim(&store.target(), &Default::default()).expect("claimed");
             let loaded = database.load(&mut |_, _| {});
             match database.transcribe(&destination, &mut |_, _| {}) {
                 Ok(Some(made)) => {

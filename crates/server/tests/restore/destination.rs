@@ -40,7 +40,7 @@ fn it_is_its_owner_s_alone() {
 async fn a_server_does_not_start_on_what_was_interrupted() {
     let store = Store::of("snapshot.db");
     let target = store.target();
-    let claimed = Destination::claim(&target).expect("claimed");
+    let claimed = Destination::claim(&target, &Default::default()).expect("claimed");
     let why = refusal(&target).await;
     assert!(why.contains("is incomplete") && why.contains("meridian restore"), "{why}");
     let why = store.restore(&[]).expect_err("two at once");
@@ -49,7 +49,7 @@ async fn a_server_does_not_start_on_what_was_interrupted() {
     drop(claimed);
     assert!(!target.exists(), "it was not there before");
     fs::create_dir(&target).expect("a folder");
-    drop(Destination::claim(&target).expect("claimed"));
+    drop(Destination::claim(&target, &Default::default()).expect("claimed"));
     assert_eq!(fs::read_dir(&target).expect("a folder").count(), 0, "it is cleared");
 }
 
@@ -62,7 +62,7 @@ async fn refusal(target: &Path) -> String {
     let line: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
     let read = |_: &Path| Err(std::io::ErrorKind::NotFound.into());
     let Invocation::Serve(config, _) = from_process(line, [], read) else { panic!("no server") };
-    match start(&config, tokio::runtime::Handle::current()).await {
+    match start(&config, &Default::default(), tokio::runtime::Handle::current()).await {
         Ok(_) => panic!("it starts"),
         Err(error) => error.to_string(),
     }

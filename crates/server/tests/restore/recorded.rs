@@ -36,7 +36,9 @@ fn a_checkpoint_is_the_same_by_both_ways() {
     for (name, compacted) in [("snapshot.db", 13), ("rights.db", 28)] {
         let folder = tempfile::tempdir().expect("a folder");
         let database = Database::open(&recorded(name)).expect("a database");
-        let claim = |to: &str| Destination::claim(&folder.path().join(to)).expect("claimed");
+        let claim = |to: &str| {
+            Destination::claim(&folder.path().join(to), &Default::default()).expect("claimed")
+        };
         let (told, loaded) = (claim("told"), claim("loaded"));
         let transcribed = database.transcribe(&told, &mut |_, _| {}).expect("sound");
         let transcribed = transcribed.expect("nothing is left to be compacted");

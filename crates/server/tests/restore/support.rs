@@ -62,7 +62,10 @@ impl Store {
 /// The state of a data directory.
 pub(crate) fn state_in(dir: &Path) -> State {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-    runtime.expect("a runtime").block_on(engine::restore::directory(dir)).expect("a state")
+    runtime
+        .expect("a runtime")
+        .block_on(engine::restore::directory(dir, &Default::default()))
+        .expect("a state")
 }
 
 /// Where a recording is.

@@ -5,7 +5,7 @@ use std::fs;
 use crate::{is_test, production, root, sources};
 
 /// Crate, and the crates of ours it may import.
-const ALLOWED: [(&str, &[&str]); 10] = [
+const ALLOWED: [(&str, &[&str]); 11] = [
     ("bolt", &[]),
     ("state", &[]),
     ("journal", &[]),
@@ -14,10 +14,22 @@ const ALLOWED: [(&str, &[&str]); 10] = [
     ("postgres", &["journal", "text", "tls"]),
     ("cosmos", &["journal", "text"]),
     ("object", &["journal", "text"]),
-    ("engine", &["state", "journal", "bolt"]),
+    ("encryption", &["journal"]),
+    ("engine", &["state", "journal", "bolt", "encryption"]),
     (
         "server",
-        &["state", "journal", "postgres", "cosmos", "object", "engine", "bolt", "text", "tls"],
+        &[
+            "state",
+            "journal",
+            "postgres",
+            "cosmos",
+            "object",
+            "engine",
+            "encryption",
+            "bolt",
+            "text",
+            "tls",
+        ],
     ),
 ];
 

@@ -47,7 +47,9 @@ async fn repaired(keep: Keep) -> (Comparison, Repaired, Vec<TestMember>, Revisio
     let (cluster, journal, newest) = diverged(dir.path()).await;
     let objects = Arc::new(cluster.objects.clone());
     let client = Arc::new(journal.clone());
-    let repair = Repair::open(client, objects, &dir.path().join("1"), Level::NEWEST).await;
+    let repair =
+        Repair::open(client, objects, &dir.path().join("1"), Level::NEWEST, &Default::default())
+            .await;
     let repair = repair.expect("both sides are read");
     let found = repair.compare();
     let done = repair.keep(keep).await.expect("repaired");

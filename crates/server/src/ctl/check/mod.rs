@@ -6,13 +6,13 @@ mod report;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use engine::check::{Finding, Report, Weight};
 use engine::restore::Unusable;
 
-use crate::start;
+use crate::{keys, start};
 
 /// Exit code: all is well. Torn tails and foreign files are.
 pub const WELL: u8 = 0;
@@ -27,7 +27,7 @@ const EVERY: Duration = Duration::from_secs(1);
 /// What `meridian check --help` says.
 pub const HELP: &str = "Usage:
 
-  meridian check DATA-DIR
+  meridian check DATA-DIR [--encryption-config FILE]
 
 Reads all of a stopped server's data directory as a start would, and writes nothing: every checkpoint
 and its digest, every file of the journal frame by frame, every entry, and the state they come to.
@@ -43,27 +43,51 @@ Exit code:
      journal
 ";
 
-/// Reads the arguments behind `check`; none, if the help was asked for.
-///
-/// # Errors
-/// What is wrong with them.
-pub fn directory(arguments: &[OsString]) -> Result<Option<PathBuf>, String> {
-    match arguments {
-        [flag] if flag == "--help" || flag == "-h" => Ok(None),
-        [flag, dir] if flag == "--data-dir" || flag == "--" => Ok(Some(dir.into())),
-        [one] => match one.as_bytes().strip_prefix(b"--data-dir=") {
-            Some(dir) => Ok(Some(OsStr::from_bytes(dir).into())),
-            None if one.as_bytes().starts_with(b"-") => {
-                Err(format!("unknown flag: {} (run 'meridian check --help')", one.display()))
+/// The arguments of `meridian check`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Arguments {
+    dir: PathBuf,
+    encryption_config: Option<PathBuf>,
+}
+
+impl Arguments {
+    /// Parses the arguments after `check`. Returns `None` for `--help`.
+    ///
+    /// # Errors
+    /// A message about the wrong argument.
+    pub fn parse(arguments: &[OsString]) -> Result<Option<Self>, String> {
+        let (mut dirs, mut encryption_config) = (Vec::new(), None);
+        let mut rest = arguments.iter().map(OsString::as_os_str);
+        while let Some(argument) = rest.next() {
+            let mut parts = argument.as_bytes().splitn(2, |byte| *byte == b'=');
+            let (name, shown) = (parts.next().unwrap_or_default(), argument.display());
+            let mut value = || {
+                let value = parts.next().map(OsStr::from_bytes).or_else(|| rest.next());
+                value.map(PathBuf::from).ok_or_else(|| format!("flag needs an argument: {shown}"))
+            };
+            match name {
+                b"--help" | b"-h" => return Ok(None),
+                b"--data-dir" | b"--" => dirs.push(value()?),
+                b"--encryption-config" => encryption_config = Some(value()?),
+                [b'-', ..] => {
+                    return Err(format!("unknown flag: {shown} (run 'meridian check --help')"));
+                }
+                _ => dirs.push(argument.into()),
             }
-            None => Ok(Some(one.into())),
-        },
-        _ => Err("check requires exactly one argument: the data directory".to_owned()),
+        }
+        let Ok([dir]) = <[PathBuf; 1]>::try_from(dirs) else {
+            return Err("check requires exactly one argument: the data directory".to_owned());
+        };
+        Ok(Some(Self { dir, encryption_config }))
     }
 }
 
-/// Checks `dir`, says on `out` what was found and on `err` how far it is; the exit code.
-pub fn check(dir: &Path, out: &mut dyn io::Write, err: &mut (dyn io::Write + Send)) -> u8 {
+/// Writes the report to `out` and progress to `err`. Returns the exit code.
+pub fn check(
+    arguments: &Arguments,
+    out: &mut dyn io::Write,
+    err: &mut (dyn io::Write + Send),
+) -> u8 {
     let mut last = Instant::now();
     let mut progress = |what: &'static str, done: u64, of: u64| {
         if last.elapsed() >= EVERY {
@@ -73,9 +97,9 @@ pub fn check(dir: &Path, out: &mut dyn io::Write, err: &mut (dyn io::Write + Sen
             drop(writeln!(err, "{what}: {percent:.0} %"));
         }
     };
-    match look(dir, &mut progress) {
+    match examine(arguments, &mut progress) {
         Ok(found) => {
-            drop(out.write_all(report::text(dir, &found).as_bytes()));
+            drop(out.write_all(report::text(&arguments.dir, &found).as_bytes()));
             if found.is_damaged() { DAMAGED } else { WELL }
         }
         Err(why) => {
@@ -85,7 +109,12 @@ pub fn check(dir: &Path, out: &mut dyn io::Write, err: &mut (dyn io::Write + Sen
     }
 }
 
-fn look(dir: &Path, progress: engine::check::Progress<'_>) -> Result<Report, Unusable> {
+fn examine(
+    arguments: &Arguments,
+    progress: engine::check::Progress<'_>,
+) -> Result<Report, Unusable> {
+    let dir = &arguments.dir;
+    let encryption = keys::load(arguments.encryption_config.as_deref()).map_err(Unusable)?;
     let file = dir.join(start::IDENTITY);
     let identity = std::fs::read(&file);
     let text = identity.as_ref().map(|bytes| String::from_utf8_lossy(bytes));
@@ -99,7 +128,7 @@ fn look(dir: &Path, progress: engine::check::Progress<'_>) -> Result<Report, Unu
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let runtime = runtime.map_err(|error| Unusable(error.to_string()))?;
-    let mut report = runtime.block_on(engine::check::check(dir, progress))?;
+    let mut report = runtime.block_on(engine::check::check(dir, &encryption, progress))?;
     let (weight, what) = match text.as_ref().map(|text| start::parse_identity(text)) {
         Ok(Some(_)) => return Ok(report),
         Ok(None) => {
@@ -125,12 +154,13 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<Option<PathBuf>, String> {
-        directory(&line.split_whitespace().map(OsString::from).collect::<Vec<_>>())
+        let words: Vec<_> = line.split_whitespace().map(OsString::from).collect();
+        Ok(Arguments::parse(&words)?.map(|arguments| arguments.dir))
     }
 
     #[test]
     fn one_directory_is_wanted() {
-        for line in ["d", "--data-dir d", "--data-dir=d", "-- d"] {
+        for line in ["d", "--data-dir d", "--data-dir=d", "-- d", "--encryption-config f d"] {
             assert_eq!(parse(line), Ok(Some(PathBuf::from("d"))), "{line}");
         }
         assert_eq!(parse("--help"), Ok(None));

@@ -16,6 +16,8 @@ pub struct Order {
     pub data_dir: PathBuf,
     /// Where an etcd's directory has its log.
     pub wal_dir: Option<PathBuf>,
+    /// The keys that decrypt the source and encrypt the result.
+    pub encryption_config: Option<PathBuf>,
     /// Do without the checksum of a snapshot.
     pub skip_hash_check: bool,
     /// Go so many revisions forward, and compact.
@@ -40,7 +42,8 @@ const IDENTITY: [&str; 4] =
     ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 /// Flags without a value.
 const SWITCHES: [&str; 3] = ["skip-hash-check", "mark-compacted", "help"];
-const VALUES: [&str; 4] = ["data-dir", "wal-dir", "bump-revision", "initial-memory-map-size"];
+const VALUES: [&str; 5] =
+    ["data-dir", "encryption-config", "wal-dir", "bump-revision", "initial-memory-map-size"];
 
 /// As typed.
 #[derive(Default)]
@@ -50,6 +53,7 @@ struct Typed {
     name: Option<String>,
     data_dir: Option<OsString>,
     wal_dir: Option<OsString>,
+    encryption_config: Option<OsString>,
     bump: u64,
     mark_compacted: bool,
     skip_hash_check: bool,
@@ -78,6 +82,7 @@ impl Order {
             source: source.into(),
             data_dir: data_dir.unwrap_or_else(|| format!("{name}.etcd").into()).into(),
             wal_dir: typed.wal_dir.filter(|dir| !dir.is_empty()).map(PathBuf::from),
+            encryption_config: typed.encryption_config.map(PathBuf::from),
             skip_hash_check: typed.skip_hash_check,
             bump: Some(typed.bump).filter(|by| *by > 0),
             identity: Some(identity).filter(|_| !typed.identity.is_empty()),
@@ -150,6 +155,7 @@ impl Typed {
         match name {
             "data-dir" => self.data_dir = Some(value.to_owned()),
             "wal-dir" => self.wal_dir = Some(value.to_owned()),
+            "encryption-config" => self.encryption_config = Some(value.to_owned()),
             "bump-revision" => self.bump = number()?,
             // Nothing is mapped into memory here.
             "initial-memory-map-size" => drop(number()?),

@@ -20,6 +20,7 @@ become those of a new data directory. SOURCE is not changed. DIR must be empty o
 Flags:
   --data-dir DIR                        the directory to make [NAME.etcd]
   --wal-dir DIR                         where the stopped etcd has its log, if it ran with --wal-dir
+  --encryption-config FILE              the keys that decrypt SOURCE; the first one encrypts DIR
   --skip-hash-check                     take a file that has no checksum, as a copy of member/snap/db
   --bump-revision N                     go N revisions forward, so that clients that saw more of the
                                         lost history than is restored see no revision twice

@@ -12,6 +12,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
+use encryption::Encryption;
 use engine::restore::{
     Database, Destination, Loaded, Member, Transcribed, Unusable, checkpoint, directory,
     is_directory_of_ours,
@@ -22,7 +23,7 @@ pub use arguments::{Order, Refused};
 pub use help::help;
 
 use crate::config::Identity;
-use crate::start;
+use crate::{keys, start};
 use checksum::Checksum;
 use progress::Lines;
 
@@ -36,24 +37,32 @@ const CHECKPOINT: &[u8] = b"MRDNCKP";
 pub fn restore(order: &Order, out: &mut dyn io::Write) -> Result<(), Unusable> {
     let mut lines = Lines::new(out);
     Destination::check(&order.data_dir)?;
+    let encryption = &keys::load(order.encryption_config.as_deref()).map_err(Unusable)?;
     let Some(unpacked) = packed::unpack(&order.source, &order.data_dir, &mut lines)? else {
-        return carry_out(order, &mut lines);
+        return carry_out(order, encryption, &mut lines);
     };
     let order = Order { source: unpacked.path(), ..order.clone() };
-    carry_out(&order, &mut lines).map_err(|error| unpacked.explain(&error))
+    carry_out(&order, encryption, &mut lines).map_err(|error| unpacked.explain(&error))
 }
 
-fn carry_out(order: &Order, lines: &mut Lines<'_>) -> Result<(), Unusable> {
-    let made = match transcribe(order, lines)? {
+fn carry_out(
+    order: &Order,
+    encryption: &Encryption,
+    lines: &mut Lines<'_>,
+) -> Result<(), Unusable> {
+    let made = match transcribe(order, encryption, lines)? {
         Some(made) => made,
-        None => make(order, lines)?,
+        None => make(order, encryption, lines)?,
     };
     let identity = order.identity.or(made.found).unwrap_or(order.default_identity);
     let failed = |error| Unusable(format!("cannot write {}: {error}", order.data_dir.display()));
     start::write_identity(&order.data_dir.join(start::IDENTITY), identity).map_err(failed)?;
     lines.say(&summary(&made, identity));
     made.destination.finish()?;
-    lines.say(&format!("ready: meridian --data-dir {}", order.data_dir.display()));
+    let keys = order.encryption_config.iter();
+    let keys: String =
+        keys.map(|file| format!(" --encryption-config {}", file.display())).collect();
+    lines.say(&format!("ready: meridian --data-dir {}{keys}", order.data_dir.display()));
     Ok(())
 }
 
@@ -69,7 +78,11 @@ struct Made {
 }
 
 /// Makes it of an etcd's snapshot without its keys in memory; none, if that cannot be.
-fn transcribe(order: &Order, lines: &mut Lines<'_>) -> Result<Option<Made>, Unusable> {
+fn transcribe(
+    order: &Order,
+    encryption: &Encryption,
+    lines: &mut Lines<'_>,
+) -> Result<Option<Made>, Unusable> {
     let source = &order.source;
     if source.is_dir() || order.bump.is_some() || is_checkpoint(source)? {
         return Ok(None);
@@ -78,7 +91,7 @@ fn transcribe(order: &Order, lines: &mut Lines<'_>) -> Result<Option<Made>, Unus
     let checksum = Checksum::begin(source, order.skip_hash_check)?;
     let done: Result<_, Unusable> = lines.phase("restoring the snapshot", |step| {
         let database = Database::open(source)?;
-        let destination = Destination::claim(&order.data_dir)?;
+        let destination = Destination::claim(&order.data_dir, encryption)?;
         Ok((database.transcribe(&destination, step)?, destination))
     });
     // Why a page is damaged is better known by who has the checksum of all.
@@ -90,8 +103,8 @@ fn transcribe(order: &Order, lines: &mut Lines<'_>) -> Result<Option<Made>, Unus
 }
 
 /// Makes it of a state in memory.
-fn make(order: &Order, lines: &mut Lines<'_>) -> Result<Made, Unusable> {
-    let (Loaded { mut state, notes }, found) = read(order, lines)?;
+fn make(order: &Order, encryption: &Encryption, lines: &mut Lines<'_>) -> Result<Made, Unusable> {
+    let (Loaded { mut state, notes }, found) = read(order, encryption, lines)?;
     notes.iter().for_each(|note| lines.say(note));
     if let Some(by) = order.bump {
         let before = state.revision();
@@ -101,7 +114,7 @@ fn make(order: &Order, lines: &mut Lines<'_>) -> Result<Made, Unusable> {
         let after = state.revision();
         lines.say(&format!("revision {before} became {after}, and everything before it compacted"));
     }
-    let destination = Destination::claim(&order.data_dir)?;
+    let destination = Destination::claim(&order.data_dir, encryption)?;
     let expected = state.sizes().in_use;
     let (bytes, digest) = lines.phase("writing", |step| {
         destination.write(&state, &mut |bytes| step(bytes, expected.max(bytes)))
@@ -138,10 +151,14 @@ fn warn_of_wal_dir(order: &Order, lines: &mut Lines<'_>) {
 }
 
 /// The state, and who it belonged to if the source says so.
-fn read(order: &Order, lines: &mut Lines<'_>) -> Result<(Loaded, Option<Identity>), Unusable> {
+fn read(
+    order: &Order,
+    encryption: &Encryption,
+    lines: &mut Lines<'_>,
+) -> Result<(Loaded, Option<Identity>), Unusable> {
     let source = &order.source;
     if !source.is_dir() {
-        return Ok((read_file(order, lines)?, None));
+        return Ok((read_file(order, encryption, lines)?, None));
     }
     if Member::is_at(source) {
         return read_member(order, lines);
@@ -149,7 +166,7 @@ fn read(order: &Order, lines: &mut Lines<'_>) -> Result<(Loaded, Option<Identity
     if is_directory_of_ours(source) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let runtime = runtime.map_err(|error| Unusable(error.to_string()))?;
-        let state = runtime.block_on(directory(source))?;
+        let state = runtime.block_on(directory(source, encryption))?;
         let identity = fs::read_to_string(source.join(start::IDENTITY));
         let identity = identity.ok().and_then(|text| start::parse_identity(&text));
         return Ok((Loaded { state, notes: Vec::new() }, identity));
@@ -174,11 +191,15 @@ fn read_member(
     Ok((loaded, Some(identity).filter(|identity| identity.member_id != 0)))
 }
 
-fn read_file(order: &Order, lines: &mut Lines<'_>) -> Result<Loaded, Unusable> {
+fn read_file(
+    order: &Order,
+    encryption: &Encryption,
+    lines: &mut Lines<'_>,
+) -> Result<Loaded, Unusable> {
     let source = &order.source;
     if is_checkpoint(source)? {
         warn_of_wal_dir(order, lines);
-        let state = lines.phase("reading the checkpoint", |_| checkpoint(source))?;
+        let state = lines.phase("reading the checkpoint", |_| checkpoint(source, encryption))?;
         return Ok(Loaded { state, notes: Vec::new() });
     }
     if order.bump.is_some() {

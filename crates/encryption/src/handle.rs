@@ -1,0 +1,161 @@
+//! The handle through which the engine, the archive and the commands encrypt and decrypt.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use bytes::Bytes;
+use journal::{Journal, Slot};
+
+use crate::blocks::{BlockCipher, Header};
+use crate::data_key::Envelope;
+use crate::error::Error;
+use crate::provider::Provider;
+use crate::wrapper::{EncryptedJournal, StoreKeys};
+use crate::write_key::{OBJECT_MAGIC, WriteKey, open_object};
+
+/// The encryption of one store; clones share it. The default has no providers: it writes clear
+/// text, and names the missing key when it meets encrypted data.
+#[derive(Clone, Default)]
+pub struct Encryption {
+    pub(crate) keys: Arc<StoreKeys>,
+    pub(crate) checkpoint: Arc<CheckpointProgress>,
+}
+
+/// The link between a rotation and the engine's checkpoints.
+#[derive(Default)]
+pub(crate) struct CheckpointProgress {
+    pub(crate) requested: AtomicBool,
+    pub(crate) running: AtomicBool,
+    pub(crate) bytes: AtomicU64,
+}
+
+impl fmt::Debug for Encryption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Encryption").field(&self.write_key().name()).finish()
+    }
+}
+
+impl Encryption {
+    /// Writes with the first of `providers` and reads with all. Blocks on the first one's KMS.
+    ///
+    /// # Errors
+    /// [`Error::Key`] if that KMS fails.
+    pub fn new(providers: Vec<Provider>) -> Result<Self, Error> {
+        let keys = StoreKeys { enabled: true, ..StoreKeys::default() };
+        keys.keyring.set_providers(providers);
+        keys.keyring.propose()?;
+        keys.keyring.set_write_key(keys.keyring.proposal().0);
+        Ok(Self { keys: Arc::new(keys), checkpoint: Arc::default() })
+    }
+
+    /// The same keys for a store with another history, such as the source of a restore.
+    #[must_use]
+    pub fn for_other_store(&self) -> Self {
+        let (enabled, keyring) = (self.keys.enabled, Arc::clone(&self.keys.keyring));
+        let keys = StoreKeys { enabled, keyring, ..StoreKeys::default() };
+        Self { keys: Arc::new(keys), checkpoint: Arc::default() }
+    }
+
+    /// Continues with the key of the newest data that recovery reads, which the other members of
+    /// a cluster can read too. A [`Rotation`](crate::rotation::Rotation) changes it later.
+    pub fn adopt_stored_key(&self) {
+        self.keys.adopting.store(self.keys.enabled, Relaxed);
+    }
+
+    /// Wraps the store's journal.
+    #[must_use]
+    pub fn journal(&self, inner: Arc<dyn Journal>) -> Arc<dyn Journal> {
+        Arc::new(EncryptedJournal::new(inner, Arc::clone(&self.keys)))
+    }
+
+    /// The key for new data.
+    #[must_use]
+    pub fn write_key(&self) -> Arc<WriteKey> {
+        self.keys.keyring.write_key()
+    }
+
+    /// Reverses [`WriteKey::seal`]. Blocks on the KMS once per data key.
+    ///
+    /// # Errors
+    /// If the key is not available, or the object was changed or has another `context`.
+    pub fn open(&self, context: &[u8], stored: Bytes) -> Result<Bytes, Error> {
+        let Some(rest) = stored.strip_prefix(OBJECT_MAGIC) else {
+            return self.keys.keyring.check_clear_text().map(|()| stored);
+        };
+        let (envelope, rest) = Envelope::split(rest)?;
+        open_object(&*self.keys.keyring.data_key(envelope)?, context, rest)
+    }
+
+    /// True if a rotation waits for a checkpoint, until the next one begins.
+    #[must_use]
+    pub fn wants_checkpoint(&self) -> bool {
+        self.checkpoint.requested.load(Relaxed)
+    }
+
+    /// Begins the checkpoint at `slot`. Keep the result until every copy of it is stored.
+    #[must_use]
+    pub fn seal_checkpoint(&self, slot: Slot) -> CheckpointSealer {
+        let (key, progress) = (self.write_key(), Arc::clone(&self.checkpoint));
+        progress.bytes.store(0, Relaxed);
+        progress.running.store(true, Relaxed);
+        progress.requested.store(false, Relaxed);
+        let cipher = key.0.as_ref().map(|key| {
+            let header = Header::encode(key, slot, self.keys.history.lock().get(slot));
+            (BlockCipher::new(key, &header), header)
+        });
+        CheckpointSealer { cipher, buffer: Vec::new(), progress, _key: key }
+    }
+
+    /// The cipher of the checkpoint with this header; `None` for one in clear text, which has no
+    /// header. Blocks on the KMS once per data key.
+    ///
+    /// # Errors
+    /// If the key is not available, or the header is damaged.
+    pub fn open_checkpoint(&self, header: Option<&[u8]>) -> Result<Option<BlockCipher>, Error> {
+        let Some(encoded) = header else {
+            self.keys.keyring.check_clear_text()?;
+            self.keys.note_read(None);
+            return Ok(None);
+        };
+        let header = Header::parse(encoded)?;
+        let key = self.keys.keyring.data_key(header.envelope)?;
+        let cipher = BlockCipher::new(&key, encoded);
+        self.keys.history.lock().insert(header.slot, header.link);
+        self.keys.note_read(Some(key));
+        Ok(Some(cipher))
+    }
+}
+
+/// Encrypts the blocks of one checkpoint in order, or passes them through for clear text.
+pub struct CheckpointSealer {
+    /// The cipher and the header.
+    cipher: Option<(BlockCipher, Vec<u8>)>,
+    buffer: Vec<u8>,
+    progress: Arc<CheckpointProgress>,
+    _key: Arc<WriteKey>,
+}
+
+impl CheckpointSealer {
+    /// The bytes to store before the first block; `None` for clear text.
+    #[must_use]
+    pub fn header(&self) -> Option<&[u8]> {
+        self.cipher.as_ref().map(|(_, header)| header.as_slice())
+    }
+
+    /// The bytes to store for the next block.
+    pub fn seal<'a>(&'a mut self, block: &'a [u8]) -> &'a [u8] {
+        self.progress.bytes.fetch_add(block.len() as u64, Relaxed);
+        let Some((cipher, _)) = &mut self.cipher else { return block };
+        self.buffer.clear();
+        cipher.seal(block, &mut self.buffer);
+        &self.buffer
+    }
+}
+
+impl Drop for CheckpointSealer {
+    fn drop(&mut self) {
+        self.progress.running.store(false, Relaxed);
+    }
+}

@@ -1,0 +1,30 @@
+//! Encryption at rest. `docs/encryption.md` is the manual; `docs/format.md` has the bytes.
+//!
+//! A [`Provider`] (a key from the configuration file, or a KMS) wraps a random *data key*. Entries,
+//! checkpoints and archive objects are encrypted with AES-256-GCM under keys derived from it, and
+//! each carries the wrapped data key, its *envelope*. So each can be read with the provider alone,
+//! and the provider is called once per data key, never for a request.
+
+mod blocking;
+mod blocks;
+mod data_key;
+mod entry;
+mod error;
+mod handle;
+mod history;
+mod keyring;
+mod provider;
+pub mod rotation;
+mod wrapper;
+mod write_key;
+
+pub use blocking::unblock;
+pub use blocks::{BlockCipher, key_of_header};
+pub use error::Error;
+pub use handle::{CheckpointSealer, Encryption};
+pub use provider::{FileKey, IDENTITY, Kms, Provider};
+pub use rotation::ArchiveKeys;
+pub use write_key::WriteKey;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,93 @@
+//! Stores and reads the members' reports: objects named `keys.MEMBER.VERSION` beside the journal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use journal::{JournalError, Objects};
+
+use super::report::{Peer, Report};
+use super::store::Membership;
+
+const MAX_REPORT_BYTES: usize = 1 << 20;
+
+/// One member's access to the reports. Objects cannot be replaced, so a member writes a new version
+/// and then deletes its older ones. Without objects, the member is alone.
+pub(super) struct Exchange {
+    objects: Option<Arc<dyn Objects>>,
+    /// The newest known version and report of each member.
+    known: BTreeMap<u64, (u64, Report)>,
+    /// The highest version that this member has listed or tried to write.
+    version: u64,
+}
+
+impl Exchange {
+    pub(super) const fn new(objects: Option<Arc<dyn Objects>>) -> Self {
+        Self { objects, known: BTreeMap::new(), version: 0 }
+    }
+
+    /// The other members with their reports. Takes one request if none has changed.
+    pub(super) async fn read(&mut self, membership: &Membership) -> Result<Vec<Peer>, String> {
+        let refreshed = self.refresh(membership).await;
+        refreshed.map_err(|error| format!("cannot read the members' key reports: {error}"))?;
+        let others = membership.started.iter().filter(|(id, _)| **id != membership.local);
+        let report = |id| self.known.get(id).map(|(_, report)| report.clone());
+        Ok(others.map(|(id, name)| Peer { name: name.clone(), report: report(id) }).collect())
+    }
+
+    async fn refresh(&mut self, membership: &Membership) -> Result<(), JournalError> {
+        let Some(objects) = &self.objects else { return Ok(()) };
+        let listed = objects.list().await?;
+        let mut listed: Vec<_> = listed.iter().filter_map(|o| parse_name(&o.name)).collect();
+        listed.sort_unstable();
+        let newest: BTreeMap<u64, u64> = listed.iter().copied().collect();
+        self.known.retain(|member, (version, _)| newest.get(member) == Some(version));
+        self.version = self.version.max(newest.get(&membership.local).copied().unwrap_or(0));
+        for (member, version) in listed {
+            let (name, outdated) = (name(member, version), version < newest[&member]);
+            if membership.removed.contains(&member) || (outdated && member == membership.local) {
+                objects.delete(&name).await?;
+            } else if !outdated && !self.known.contains_key(&member) {
+                let report = fetch(&**objects, &name).await?;
+                self.known.extend(report.map(|report| (member, (version, report))));
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores this member's report, if it has changed.
+    pub(super) async fn publish(&mut self, member: u64, report: &Report) -> Result<(), String> {
+        let Some(objects) = &self.objects else { return Ok(()) };
+        if self.known.get(&member).is_some_and(|(_, known)| known == report) {
+            return Ok(());
+        }
+        self.version += 1;
+        let body = stream::iter([Ok(Bytes::from(report.encode()))]).boxed();
+        let stored = objects.put(&name(member, self.version), body).await;
+        stored.map_err(|error| format!("cannot store this member's key report: {error}"))?;
+        self.known.insert(member, (self.version, report.clone()));
+        Ok(())
+    }
+}
+
+/// Returns `None` if the object is gone or is not a report.
+async fn fetch(objects: &dyn Objects, name: &str) -> Result<Option<Report>, JournalError> {
+    let Some(mut pieces) = objects.get(name).await? else { return Ok(None) };
+    let mut bytes = Vec::new();
+    while bytes.len() < MAX_REPORT_BYTES
+        && let Some(piece) = pieces.try_next().await?
+    {
+        bytes.extend_from_slice(&piece);
+    }
+    Ok(Report::decode(&bytes))
+}
+
+fn name(member: u64, version: u64) -> String {
+    format!("keys.{member:016x}.{version}")
+}
+
+fn parse_name(name: &str) -> Option<(u64, u64)> {
+    let (member, version) = name.strip_prefix("keys.")?.split_once('.')?;
+    Some((u64::from_str_radix(member, 16).ok()?, version.parse().ok()?))
+}

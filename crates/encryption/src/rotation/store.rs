@@ -1,0 +1,52 @@
+//! The interfaces through which a rotation sees its member and the archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use futures::future::BoxFuture;
+
+/// The cluster as one member sees it.
+#[derive(Clone, Debug, Default)]
+pub struct Membership {
+    /// This member's id.
+    pub local: u64,
+    /// The names of the members that have ever started, by id.
+    pub started: BTreeMap<u64, String>,
+    /// The ids of the members that were removed.
+    pub removed: BTreeSet<u64>,
+    /// True if this member shares checkpoints and trims the journal.
+    pub is_leader: bool,
+    /// The approximate size of a checkpoint.
+    pub state_bytes: u64,
+}
+
+impl Membership {
+    pub(super) fn name_of(&self, member: u64) -> String {
+        self.started.get(&member).cloned().unwrap_or_else(|| format!("{member:x}"))
+    }
+}
+
+/// A running member. Keys are given by name; errors are complete messages.
+pub trait Store: Send + Sync {
+    /// The current membership.
+    fn membership(&self) -> Membership;
+
+    /// The keys of the member's own checkpoints.
+    fn local_keys(&self) -> Result<BTreeSet<String>, String>;
+
+    /// The keys of the states that the member has kept for `meridian repair`.
+    fn preserved_keys(&self) -> Result<BTreeSet<String>, String>;
+
+    /// The keys of the checkpoints that the members share.
+    fn shared_keys(&mut self) -> BoxFuture<'_, Result<BTreeSet<String>, String>>;
+
+    /// Commits and applies an entry that changes nothing.
+    fn append_empty(&self) -> BoxFuture<'_, Result<(), String>>;
+}
+
+/// The continuous archive. Its objects are not rewritten: they need their key until they expire.
+pub trait ArchiveKeys: Send + Sync {
+    /// The keys of all retained objects, each with the time at which its last object expires, if
+    /// that is known.
+    fn keys(&self) -> BoxFuture<'_, Result<BTreeMap<String, Option<SystemTime>>, String>>;
+}

@@ -1,0 +1,89 @@
+//! Finds the encryption keys that stored checkpoints need, by reading their headers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use journal::{JournalError, Objects};
+use state::Position;
+
+use super::file::{self, BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
+use super::{PRESERVED, shared};
+
+/// The bytes that contain the longest possible header.
+const HEADER_BYTES: usize = 132 << 10;
+
+/// The checkpoints of one member and its cluster. Each method returns names of keys, or a message
+/// about the checkpoint that cannot be read.
+pub struct CheckpointKeys {
+    folder: PathBuf,
+    objects: Option<Arc<dyn Objects>>,
+    /// The keys of the shared checkpoints, which never change.
+    shared: BTreeMap<Position, String>,
+}
+
+impl CheckpointKeys {
+    /// `folder` and `objects` are those of the engine.
+    #[must_use]
+    pub const fn new(folder: PathBuf, objects: Option<Arc<dyn Objects>>) -> Self {
+        Self { folder, objects, shared: BTreeMap::new() }
+    }
+
+    /// The keys of the member's own checkpoints.
+    pub fn local(&self) -> Result<BTreeSet<String>, String> {
+        keys_in(&self.folder)
+    }
+
+    /// The keys of the states that were kept for `meridian repair`.
+    pub fn preserved(&self) -> Result<BTreeSet<String>, String> {
+        keys_in(&self.folder.join(PRESERVED))
+    }
+
+    /// The keys of the shared checkpoints.
+    pub async fn shared(&mut self) -> Result<BTreeSet<String>, String> {
+        let Some(objects) = &self.objects else { return Ok(BTreeSet::new()) };
+        let failed = |error: JournalError| format!("cannot read the shared checkpoints: {error}");
+        let mut positions = shared::positions(&**objects).await.map_err(failed)?;
+        self.shared.retain(|position, _| positions.contains(position));
+        positions.retain(|position| !self.shared.contains_key(position));
+        for position in positions {
+            let name = shared::name(position);
+            let Some(mut pieces) = objects.get(&name).await.map_err(failed)? else { continue };
+            let mut start = Vec::new();
+            while start.len() < HEADER_BYTES
+                && let Some(piece) = pieces.try_next().await.map_err(failed)?
+            {
+                start.extend_from_slice(&piece);
+            }
+            self.shared.insert(position, key_of(Path::new(&name), &start)?);
+        }
+        Ok(self.shared.values().cloned().collect())
+    }
+}
+
+fn keys_in(folder: &Path) -> Result<BTreeSet<String>, String> {
+    let failed = |path: &Path, error| format!("cannot read {}: {error}", path.display());
+    let mut keys = BTreeSet::new();
+    for path in file::list(folder).map_err(|error| failed(folder, error))?.checkpoints {
+        let mut start = Vec::new();
+        match File::open(&path).and_then(|f| f.take(HEADER_BYTES as u64).read_to_end(&mut start)) {
+            Ok(_) => keys.extend([key_of(&path, &start)?]),
+            // A newer checkpoint has replaced it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(failed(&path, error)),
+        }
+    }
+    Ok(keys)
+}
+
+fn key_of(path: &Path, start: &[u8]) -> Result<String, String> {
+    if start.starts_with(&MAGIC) {
+        return Ok(encryption::IDENTITY.to_owned());
+    }
+    let header = start.strip_prefix(&ENCRYPTED_MAGIC).and_then(|rest| rest.get(BLOCK_PREFIX..));
+    let key = encryption::key_of_header(header.unwrap_or_default());
+    key.map(str::to_owned).map_err(|error| format!("{} is damaged: {error}", path.display()))
+}

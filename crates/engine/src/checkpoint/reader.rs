@@ -1,0 +1,198 @@
+//! Loads a checkpoint file. A second thread reads, verifies and decrypts blocks ahead of the loader.
+
+use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::thread;
+
+use bytes::BytesMut;
+use encryption::{BlockCipher, Encryption};
+use journal::JournalError;
+use state::{CheckpointError, CheckpointLoader, DecodeError, KeyHash, State};
+
+use super::file::{BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
+use crate::error::{NEWER, OpenError};
+
+/// A longer block is damage.
+const MAX_BLOCK: u32 = 1 << 30;
+/// The blocks in memory at a time.
+const READ_AHEAD: usize = 4;
+
+/// Reads a checkpoint. An error names the file, and the offset of damage or the missing key.
+pub(crate) fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
+    read_to_end(path, encryption).map(|(state, _)| state)
+}
+
+/// Like [`read`]; also returns the offset at which the checkpoint ends.
+pub(crate) fn read_to_end(path: &Path, encryption: &Encryption) -> Result<(State, u64), OpenError> {
+    let file = BlockReader::open(path, encryption)?;
+    let (filled, blocks) = mpsc::sync_channel(READ_AHEAD);
+    let (loaded, free) = mpsc::sync_channel(READ_AHEAD);
+    for _ in 0..READ_AHEAD {
+        loaded.send(BytesMut::new()).expect("the channel holds all buffers");
+    }
+    thread::scope(|scope| {
+        let reader = thread::Builder::new().name("read-ahead".to_owned());
+        let reading = reader.spawn_scoped(scope, || file.read_ahead(free, filled));
+        let reading = reading.map_err(|error| unreadable(path, 0, &error))?;
+        let read = load_blocks(path, blocks, loaded);
+        // The scope waits for the closure only, not until the thread has freed its memory.
+        reading.join().unwrap_or_else(|panicked| std::panic::resume_unwind(panicked));
+        read
+    })
+}
+
+/// A verified block in clear text. An empty one ends the file.
+struct Block {
+    bytes: BytesMut,
+    /// The offset after it.
+    end: u64,
+}
+
+/// An open checkpoint file, positioned at a block.
+struct BlockReader<'a> {
+    path: &'a Path,
+    file: File,
+    size: u64,
+    offset: u64,
+    cipher: Option<BlockCipher>,
+}
+
+impl<'a> BlockReader<'a> {
+    fn open(path: &'a Path, encryption: &Encryption) -> Result<Self, OpenError> {
+        let failed = |error| unreadable(path, 0, &error);
+        let mut file = File::open(path).map_err(failed)?;
+        let size = file.metadata().map_err(failed)?.len();
+        let mut magic = [0; 8];
+        file.read_exact(&mut magic).map_err(failed)?;
+        let offset = MAGIC.len() as u64;
+        let mut reader = Self { path, file, size, offset, cipher: None };
+        let header = match magic {
+            MAGIC => None,
+            ENCRYPTED_MAGIC => Some(reader.next_block(BytesMut::new())?.bytes),
+            [.., version @ b'3'..=b'9'] if magic[..7] == MAGIC[..7] => {
+                let version = format!("its format at byte 7 is {}", char::from(version));
+                return Err(newer(path, &version));
+            }
+            _ => return Err(damaged(path, 0, "it does not begin like a checkpoint")),
+        };
+        let cipher = encryption.open_checkpoint(header.as_deref());
+        reader.cipher = cipher.map_err(|error| not_decrypted(path, offset, error))?;
+        Ok(reader)
+    }
+
+    /// Fills the free buffers until the file ends, a read fails or the loader stops.
+    fn read_ahead(
+        mut self,
+        free: Receiver<BytesMut>,
+        filled: SyncSender<Result<Block, OpenError>>,
+    ) {
+        for buffer in free {
+            let block = self.next_block(buffer);
+            let last = block.as_ref().map_or(true, |block| block.bytes.is_empty());
+            if filled.send(block).is_err() || last {
+                return;
+            }
+        }
+    }
+
+    fn next_block(&mut self, mut bytes: BytesMut) -> Result<Block, OpenError> {
+        let (path, offset) = (self.path, self.offset);
+        let mut prefix = [0; BLOCK_PREFIX];
+        self.file.read_exact(&mut prefix).map_err(|error| unreadable(path, offset, &error))?;
+        let [a, b, c, d, checksum @ ..] = prefix;
+        let length = u32::from_le_bytes([a, b, c, d]);
+        if length > MAX_BLOCK {
+            return Err(damaged(path, offset, "a block is longer than any that is written"));
+        }
+        // Checked before the allocation: a damaged length can ask for a gigabyte.
+        self.offset += BLOCK_PREFIX as u64 + u64::from(length);
+        if self.offset > self.size {
+            return Err(damaged(path, offset, "a block is longer than the rest of the file"));
+        }
+        bytes.resize(length as usize, 0);
+        self.file.read_exact(&mut bytes).map_err(|error| unreadable(path, offset, &error))?;
+        if crc32c::crc32c(&bytes) != u32::from_le_bytes(checksum) {
+            return Err(damaged(path, offset, "a block's checksum does not match"));
+        }
+        if let Some(cipher) = self.cipher.as_mut().filter(|_| length > 0) {
+            cipher.open(&mut bytes).map_err(|error| not_decrypted(path, offset, error))?;
+        }
+        Ok(Block { bytes, end: self.offset })
+    }
+}
+
+fn load_blocks(
+    path: &Path,
+    blocks: Receiver<Result<Block, OpenError>>,
+    loaded: SyncSender<BytesMut>,
+) -> Result<(State, u64), OpenError> {
+    let mut loader = CheckpointLoader::with_hash(unforeseeable_hash());
+    for block in blocks {
+        let Block { bytes, end } = block?;
+        if bytes.is_empty() {
+            let state = finish(loader).map_err(|error| unusable(path, end, &error))?;
+            return Ok((state, end));
+        }
+        let bytes = bytes.freeze();
+        loader.push_owned(bytes.clone()).map_err(|error| unusable(path, end, &error))?;
+        // The buffer is reused unless the state refers to it. The reader may have ended already.
+        loaded.send(bytes.try_into_mut().unwrap_or_default()).unwrap_or_default();
+    }
+    Err(OpenError::Io(format!("the thread that reads {} has stopped", path.display())))
+}
+
+/// Sums the records up beside the making of the index.
+fn finish(loader: CheckpointLoader) -> Result<State, CheckpointError> {
+    let newer = loader.recent_records();
+    thread::scope(|scope| {
+        let summing = thread::Builder::new().name("digest".to_owned());
+        let summing = summing.spawn_scoped(scope, || newer.hash());
+        let joined = || summing.ok().and_then(|summing| summing.join().ok());
+        loader.finish_with(|| joined().unwrap_or_else(|| newer.hash()))
+    })
+}
+
+/// Clients choose the keys; what these hash to, they cannot know.
+pub(crate) fn unforeseeable_hash() -> KeyHash {
+    let hasher = RandomState::new();
+    Box::new(move |key| hasher.hash_one(key))
+}
+
+fn not_decrypted(path: &Path, offset: u64, error: encryption::Error) -> OpenError {
+    match error {
+        encryption::Error::Damaged(what) => damaged(path, offset, &what),
+        encryption::Error::Key(why) => {
+            JournalError::Encrypted(format!("cannot read {}: {why}", path.display())).into()
+        }
+    }
+}
+
+fn unreadable(path: &Path, offset: u64, error: &io::Error) -> OpenError {
+    OpenError::Checkpoint(format!("cannot read {} at byte {offset}: {error}", path.display()))
+}
+
+fn unusable(path: &Path, offset: u64, error: &CheckpointError) -> OpenError {
+    match error {
+        CheckpointError::Block(error @ DecodeError::Newer { .. }) => {
+            newer(path, &error.to_string())
+        }
+        error => damaged(path, offset, &error.to_string()),
+    }
+}
+
+fn newer(path: &Path, what: &str) -> OpenError {
+    OpenError::Newer(format!(
+        "{} was written by a newer version ({what}) and is left as it is: {NEWER}",
+        path.display()
+    ))
+}
+
+fn damaged(path: &Path, offset: u64, what: &str) -> OpenError {
+    OpenError::Checkpoint(format!(
+        "{} is damaged at byte {offset}: {what}; restore the data directory from a backup",
+        path.display()
+    ))
+}

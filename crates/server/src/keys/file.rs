@@ -1,0 +1,34 @@
+//! Turns the file of `--encryption-config` into providers.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use encryption::{Encryption, Provider};
+
+use super::kms::Plugin;
+use crate::config::encryption::{ProviderConfig, parse};
+
+/// Reads the file and generates a data key. Blocks while a KMS plugin answers. Without a file,
+/// nothing is encrypted.
+///
+/// # Errors
+/// A message that names the file, and the line or the plugin.
+pub fn load(path: Option<&Path>) -> Result<Encryption, String> {
+    let Some(path) = path else { return Ok(Encryption::default()) };
+    Encryption::new(providers(&read(path)?))
+        .map_err(|why| format!("--encryption-config {}: {why}", path.display()))
+}
+
+pub(super) fn read(path: &Path) -> Result<Vec<ProviderConfig>, String> {
+    let text = text::read(path).map_err(|why| format!("--encryption-config: {why}"))?;
+    parse(&text).map_err(|why| format!("--encryption-config {}: {why}", path.display()))
+}
+
+pub(super) fn providers(configs: &[ProviderConfig]) -> Vec<Provider> {
+    let provider = |config: &ProviderConfig| match config {
+        ProviderConfig::Identity => Provider::Identity,
+        ProviderConfig::Key { kind, name, secret } => Provider::file(kind, name, secret),
+        ProviderConfig::Kms(kms) => Provider::Kms(Arc::new(Plugin(kms.clone()))),
+    };
+    configs.iter().map(provider).collect()
+}

@@ -1,0 +1,165 @@
+//! A client of Kubernetes' KMS v2 protocol: gRPC on a Unix socket. The messages are those of
+//! `k8s.io/kms/apis/v2/api.proto`.
+
+use std::collections::BTreeMap;
+use std::thread;
+
+use bytes::Bytes;
+use encryption::Kms;
+use http::{Request, Response, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use percent_encoding::percent_decode;
+use prost::Message;
+use tokio::net::UnixStream;
+
+use crate::config::encryption::KmsConfig;
+
+/// The protocol allows 1 KiB of ciphertext, 1 KiB of key id and 32 KiB of annotations.
+const MAX_RESPONSE: usize = 64 << 10;
+/// The compression flag and the length before a gRPC message.
+const PREFIX: usize = 5;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+#[derive(Message)]
+struct StatusResponse {
+    #[prost(string, tag = "1")]
+    version: String,
+    #[prost(string, tag = "2")]
+    healthz: String,
+    #[prost(string, tag = "3")]
+    key_id: String,
+}
+
+#[derive(Message)]
+struct EncryptRequest {
+    #[prost(bytes, tag = "1")]
+    plaintext: Vec<u8>,
+    #[prost(string, tag = "2")]
+    uid: String,
+}
+
+#[derive(Message)]
+struct EncryptResponse {
+    #[prost(bytes, tag = "1")]
+    ciphertext: Vec<u8>,
+    #[prost(string, tag = "2")]
+    key_id: String,
+    #[prost(btree_map = "string, bytes", tag = "3")]
+    annotations: BTreeMap<String, Vec<u8>>,
+}
+
+#[derive(Message)]
+struct DecryptRequest {
+    #[prost(bytes, tag = "1")]
+    ciphertext: Vec<u8>,
+    #[prost(string, tag = "2")]
+    uid: String,
+    #[prost(string, tag = "3")]
+    key_id: String,
+    #[prost(btree_map = "string, bytes", tag = "4")]
+    annotations: BTreeMap<String, Vec<u8>>,
+}
+
+#[derive(Message)]
+struct DecryptResponse {
+    #[prost(bytes, tag = "1")]
+    plaintext: Vec<u8>,
+}
+
+/// A KMS plugin. Calls are rare, so each has its own connection. Each also has its own thread and
+/// runtime, because a caller may itself run on one.
+pub(super) struct Plugin(pub(super) KmsConfig);
+
+impl Kms for Plugin {
+    fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    fn key_id(&self) -> Result<String, String> {
+        let StatusResponse { version, healthz, key_id } = self.call("Status", &())?;
+        let problem = if !matches!(version.as_str(), "v2" | "v2beta1") {
+            format!("version {version:?} instead of v2")
+        } else if healthz != "ok" {
+            format!("health {healthz:?}")
+        } else if key_id.is_empty() {
+            "no key id".to_owned()
+        } else {
+            return Ok(key_id);
+        };
+        Err(format!("the KMS plugin at {} reports {problem}", self.0.socket))
+    }
+
+    fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String> {
+        let request = EncryptRequest { plaintext: secret.to_vec(), uid: request_id() };
+        let mut response: EncryptResponse = self.call("Encrypt", &request)?;
+        Ok((std::mem::take(&mut response.key_id), response.encode_to_vec()))
+    }
+
+    fn decrypt(&self, key_id: &str, wrapped: &[u8]) -> Result<Vec<u8>, String> {
+        let EncryptResponse { ciphertext, annotations, .. } = EncryptResponse::decode(wrapped)
+            .map_err(|error| format!("the stored data key is damaged: {error}"))?;
+        let (key_id, uid) = (key_id.to_owned(), request_id());
+        let request = DecryptRequest { ciphertext, uid, key_id, annotations };
+        self.call("Decrypt", &request).map(|DecryptResponse { plaintext }| plaintext)
+    }
+}
+
+impl Plugin {
+    fn call<R: Message + Default>(
+        &self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<R, String> {
+        let KmsConfig { socket, timeout, .. } = &self.0;
+        let request = request.encode_to_vec();
+        let call = async {
+            let response = tokio::time::timeout(*timeout, send(socket, method, &request)).await;
+            response.map_err(|_| format!("no response within {timeout:?}"))?
+        };
+        let run = || -> Result<Bytes, Failure> {
+            tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(call)
+        };
+        let response = thread::scope(|scope| -> Result<R, Failure> {
+            let thread = thread::Builder::new().name("kms".to_owned()).spawn_scoped(scope, run)?;
+            Ok(R::decode(thread.join().map_err(|_| "its thread panicked")??)?)
+        });
+        response.map_err(|why| format!("{method} of the KMS plugin at {socket} failed: {why}"))
+    }
+}
+
+async fn send(socket: &str, method: &str, message: &[u8]) -> Result<Bytes, Failure> {
+    let address = socket.strip_prefix('@').map_or_else(|| socket.to_owned(), |s| format!("\0{s}"));
+    let io = TokioIo::new(UnixStream::connect(address).await?);
+    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
+    // A broken connection also fails the request.
+    tokio::spawn(async move { drop(connection.await) });
+    let frame = [&[0][..], &u32::try_from(message.len())?.to_be_bytes(), message].concat();
+    let request = Request::post(format!("http://localhost/v2.KeyManagementService/{method}"))
+        .header(header::CONTENT_TYPE, "application/grpc")
+        .header(header::TE, "trailers")
+        .body(Full::new(Bytes::from(frame)))?;
+    message_of(sender.send_request(request).await?).await
+}
+
+async fn message_of(response: Response<Incoming>) -> Result<Bytes, Failure> {
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, MAX_RESPONSE).collect().await?;
+    let trailers = body.trailers().unwrap_or(&head.headers);
+    let code = trailers.get("grpc-status").ok_or("the response is not gRPC")?.to_str()?;
+    if code != "0" {
+        let text = trailers.get("grpc-message").map_or(&[][..], |text| text.as_bytes());
+        let text = percent_decode(text).decode_utf8_lossy();
+        return Err(format!("{text} (gRPC code {code})").into());
+    }
+    let frame = body.to_bytes();
+    Ok(frame.slice(PREFIX.min(frame.len())..))
+}
+
+/// Identifies a call in the plugin's log.
+fn request_id() -> String {
+    format!("meridian-{:016x}", rand::random::<u64>())
+}

@@ -1,0 +1,10 @@
+//! Connects the `encryption` crate to `--encryption-config`, KMS plugins and the running member.
+
+mod file;
+mod kms;
+mod member;
+mod task;
+
+pub use file::load;
+pub(crate) use member::EngineStore;
+pub use task::RotationTask;
