@@ -1,4 +1,4 @@
-//! Every checkpoint read as a start reads one, newest first; the first that is whole is gone on from.
+//! Verifies all checkpoints, newest first.
 
 use std::path::Path;
 
@@ -6,13 +6,13 @@ use encryption::Encryption;
 use journal::JournalError;
 use state::State;
 
-use super::{Checkpoint, Finding, Progress, Report, Weight};
+use super::{Checkpoint, Finding, Progress, Report, Severity};
 use crate::checkpoint;
 use crate::error::OpenError;
 use crate::restore::Unusable;
 
-/// Reads all; the state of the newest that is whole. One of a newer version is not judged: only that version
-/// can tell whether it is damaged.
+/// Returns the state of the newest intact checkpoint. Fails for one that cannot be verified,
+/// because a newer version wrote it or its key is missing.
 pub(super) fn read(
     folder: &Path,
     encryption: &Encryption,
@@ -50,34 +50,33 @@ fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
     let (position, revision) = (state.position(), state.revision());
     report.checkpoints.push(Checkpoint { file: path.to_path_buf(), bytes, position, revision });
     if let Some(named) = checkpoint::position_of(path).filter(|named| *named != position) {
-        let what = format!("the name says slot {named}, the content stands at slot {position}");
-        let found = Finding::new(Weight::Damage, path, what);
+        let what = format!("the name says slot {named}, but the content is of slot {position}");
+        let found = Finding::new(Severity::Damage, path, what);
         report.findings.push(
             found
-                .means("the file was renamed, or is another one's")
-                .advice("give it the name it had; a start reads the one with the greatest name"),
+                .means("the file was renamed or replaced")
+                .advice("restore its name; recovery reads the file with the highest number"),
         );
     }
     if bytes != end {
-        let what = format!("{} bytes behind its end at byte {end}", bytes.saturating_sub(end));
-        let found = Finding::new(Weight::Spared, path, what);
-        report.findings.push(found.means("nothing: what is before them is whole"));
+        let what = format!("{} bytes after its end at byte {end}", bytes.saturating_sub(end));
+        let found = Finding::new(Severity::Harmless, path, what);
+        report.findings.push(found.means("nothing: the checkpoint itself is intact"));
     }
 }
 
 fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Finding {
     if let Some(base) = base {
-        return Finding::new(Weight::Spared, path, what)
-            .means(format!("nothing: a newer checkpoint, of slot {}, is whole", base.position()))
+        return Finding::new(Severity::Harmless, path, what)
+            .means(format!("nothing: a newer checkpoint, of slot {}, is intact", base.position()))
             .advice("remove it, and check the disk");
     }
     let means = if newest {
-        "a server does not start: this is the checkpoint it begins from"
+        "the server does not start: recovery needs this checkpoint"
     } else {
-        "it is of no help in place of the newer one"
+        "it cannot replace the newer checkpoint"
     };
-    let advice = "keep the directory as it is, check the disk, and bring the files back from a backup; \
-                  if the line about a start below reaches the newest slot without it, moving it away \
-                  is enough";
-    Finding::new(Weight::Damage, path, what).means(means).advice(advice)
+    let advice = "keep the directory, check the disk, and restore from a backup; if the replay \
+     reached the newest slot without this file, moving it away is enough";
+    Finding::new(Severity::Damage, path, what).means(means).advice(advice)
 }

@@ -1,4 +1,4 @@
-//! Every entry decoded, and those behind the checkpoint applied, as at a start.
+//! Decodes all entries, and replays those after the checkpoint as recovery does.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,7 +9,7 @@ use journal::file::{Readable, Survey};
 use journal::{Journal, JournalError, Record, Slot};
 use state::{Command, Digest, Entry, Epoch, Level, MemberId, Position, State};
 
-use super::{Finding, Progress, Reached, Report, Weight, log};
+use super::{Finding, Progress, Reached, Report, Severity, log};
 use crate::checkpoint::Written;
 use crate::entries;
 use crate::error::OpenError;
@@ -18,11 +18,11 @@ use crate::restore::Unusable;
 
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 8 << 20;
-/// So many digests wait for what the writer says of them.
+/// The computed digests that are kept for comparison with the leader's.
 const DIGESTS: usize = 8;
 
 /// Decodes and replays. `base` is the state to begin from.
-pub(super) async fn judge(
+pub(super) async fn verify(
     dir: &Path,
     survey: &Survey,
     base: Option<State>,
@@ -37,49 +37,48 @@ pub(super) async fn judge(
         let journal = encryption.for_other_store().journal(Arc::new(journal));
         decode(survey, &*journal, first, next.min(begin), report).await?;
     }
-    let Some(journal) = bridge(dir, survey, begin, report) else { return Ok(()) };
+    let Some(journal) = entries_from(dir, survey, begin, report) else { return Ok(()) };
     let journal = encryption.journal(Arc::new(journal));
     let from = base.position();
     let tail = log::tail(survey).0;
-    let mut watched = Watched::new(&base);
+    let mut replay = ReplayCheck::new(&base);
     let written = Written { position: from, ..Written::default() };
     let mut applied = |record: &Record, entry: &Entry, state: &State| {
-        watched.applied(record, entry, state);
+        replay.applied(record, entry, state);
         progress("replaying the journal, slots", record.slot.0 - from.0, tail - begin.0);
     };
     let replayed = recover::replay(&*journal, base, written, Level::NEWEST, &mut applied).await;
     match replayed {
-        Ok(recovered) => report.reached = Some(watched.reached(from, &recovered.state)),
+        Ok(recovered) => report.reached = Some(replay.reached(from, &recovered.state)),
         Err(OpenError::Journal(JournalError::Encrypted(why))) => return Err(Unusable(why)),
         Err(OpenError::Journal(JournalError::Damaged(what))) => {
-            report.findings.push(altered(survey, watched.next, Weight::Damage, &what));
+            report.findings.push(altered(survey, replay.next, Severity::Damage, &what));
         }
-        Err(error) => report.findings.push(undecoded(survey, watched.next, &error.to_string())),
+        Err(error) => report.findings.push(undecoded(survey, replay.next, &error.to_string())),
     }
-    report.findings.extend(watched.wrong.into_iter().map(|(slot, what)| {
-        let means = "the entries do not lead to the state that the writer had: a bug, or a file of \
-                     another time";
+    report.findings.extend(replay.wrong.into_iter().map(|(slot, what)| {
+        let means = "the replay differs from the leader's state: a bug, or files of different \
+         ages";
         let place = survey.place(slot);
         let file = place.as_ref().map_or(dir, |(file, _)| file.as_path());
-        Finding::new(Weight::Damage, file, what).means(means).advice(
-            "keep the directory as it is, report this, and bring the files back from a backup",
-        )
+        Finding::new(Severity::Damage, file, what)
+            .means(means)
+            .advice("keep the directory, report this, and restore from a backup")
     }));
     Ok(())
 }
 
-/// The entries from `begin` on, or why there is nothing to go on with.
-fn bridge(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -> Option<Readable> {
+/// The entries from `begin` on. Reports a gap between checkpoint and journal.
+fn entries_from(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -> Option<Readable> {
     let (first, tail) = survey.slots()?;
     let gap = |what: String, means: String| {
-        Finding::new(Weight::Damage, dir, what).means(means).advice(
-            "bring back the files that are missing from a backup; a server does not start without them",
-        )
+        Finding::new(Severity::Damage, dir, what)
+            .means(means)
+            .advice("restore the missing files from a backup; the server needs them to start")
     };
     if first > begin {
-        let what = format!(
-            "the journal begins at slot {first}, and no checkpoint that is whole holds what is before"
-        );
+        let what =
+            format!("the journal begins at slot {first}, and no intact checkpoint reaches it");
         let means = format!("slots {begin} to {} are missing", first.0 - 1);
         report.findings.push(gap(what, means));
         return None;
@@ -89,16 +88,15 @@ fn bridge(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -> Opti
             "the newest checkpoint stands at slot {}, and the journal ends before slot {tail}",
             begin.0 - 1
         );
-        let means = "the journal's files are not those that belong to this checkpoint, or the newest of \
-                     them are missing";
+        let means = "the newest segments are missing, or the journal is of another store";
         report.findings.push(gap(what, means.to_owned()));
         return None;
     }
-    // What stands in the way was named with its file.
+    // Damaged segments have been reported already.
     survey.readable(begin)
 }
 
-/// Decodes entries that a checkpoint holds, and that no start would read.
+/// Decodes the entries that a checkpoint covers, which recovery would skip.
 async fn decode(
     survey: &Survey,
     journal: &dyn Journal,
@@ -112,7 +110,7 @@ async fn decode(
             Ok(records) if !records.is_empty() => records,
             Ok(_) => return Ok(()),
             Err(JournalError::Damaged(what)) => {
-                report.findings.push(altered(survey, next, Weight::Spared, &what));
+                report.findings.push(altered(survey, next, Severity::Harmless, &what));
                 return Ok(());
             }
             Err(error) => return Err(Unusable(error.to_string())),
@@ -127,22 +125,22 @@ async fn decode(
     Ok(())
 }
 
-fn altered(survey: &Survey, slot: Slot, weight: Weight, what: &str) -> Finding {
+fn altered(survey: &Survey, slot: Slot, severity: Severity, what: &str) -> Finding {
     let (file, offset) = survey.place(slot).unwrap_or_default();
-    Finding::new(weight, &file, format!("at byte {offset}: {what}"))
+    Finding::new(severity, &file, format!("at byte {offset}: {what}"))
         .means("its checksum is correct, so a program has altered the file")
         .advice("keep the directory as it is, and check who can write to it")
 }
 
 fn undecoded(survey: &Survey, slot: Slot, what: &str) -> Finding {
     let (file, offset) = survey.place(slot).unwrap_or_default();
-    Finding::new(Weight::Damage, &file, format!("at byte {offset}: {what}"))
-        .means("its checksum holds, so it was written so: by a newer version, or by a bug")
+    Finding::new(Severity::Damage, &file, format!("at byte {offset}: {what}"))
+        .means("its checksum is correct, so a newer version or a bug wrote it")
         .advice("use the version that wrote it; if that is this one, report it")
 }
 
-/// What is noted while entries are applied.
-struct Watched {
+/// Verifies epochs and digests during the replay.
+struct ReplayCheck {
     next: Slot,
     epoch: Epoch,
     member: Option<MemberId>,
@@ -152,7 +150,7 @@ struct Watched {
     wrong: Vec<(Slot, String)>,
 }
 
-impl Watched {
+impl ReplayCheck {
     fn new(base: &State) -> Self {
         Self {
             next: Slot(base.position().0).next(),
@@ -169,7 +167,7 @@ impl Watched {
         self.next = record.slot.next();
         if entry.epoch > self.epoch {
             let what = format!(
-                "slot {}: the entry is of epoch {}, and nobody had claimed one after {}",
+                "slot {}: the entry is of epoch {}, but the last claimed epoch is {}",
                 record.slot, entry.epoch.0, self.epoch.0
             );
             self.wrong.push((record.slot, what));
@@ -200,13 +198,13 @@ impl Watched {
         }
     }
 
-    fn compare(&mut self, slot: Slot, position: Position, said: Digest) {
+    fn compare(&mut self, slot: Slot, position: Position, recorded: Digest) {
         let Some(computed) = self.computed.remove(&position) else { return };
         self.digests += 1;
-        if computed != said {
+        if computed != recorded {
             let what = format!(
-                "slot {slot}: the state at slot {position} has the digest {computed}, and the writer \
-                 said {said}"
+                "slot {slot}: the state at slot {position} has the digest {computed}, but the \
+                 leader recorded {recorded}"
             );
             self.wrong.push((slot, what));
         }

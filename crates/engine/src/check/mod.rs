@@ -1,5 +1,5 @@
-//! A data directory looked at while nobody serves from it: every checkpoint, every frame, and what
-//! they come to. Nothing is ever written; the readers are those of a start.
+//! Verifies the data directory of a stopped member: all checkpoints, all journal frames and the
+//! resulting state. It uses the readers of recovery and writes nothing.
 
 mod checkpoints;
 mod finding;
@@ -13,24 +13,24 @@ use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Position, Revision};
 
-pub use finding::{Finding, Weight};
+pub use finding::{Finding, Severity};
 
 use crate::restore::{RESTORING, Unusable};
 
-/// Where a data directory has its checkpoints.
+/// The subfolder for checkpoints.
 const CHECKPOINTS: &str = "checkpoints";
 
-/// Hears what is being done, and how many bytes of how many.
+/// Receives the name of the current phase, the amount done and the total.
 pub type Progress<'a> = &'a mut (dyn FnMut(&'static str, u64, u64) + Send);
 
-/// A checkpoint that is whole.
+/// An intact checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
     /// The file.
     pub file: PathBuf,
     /// Its size.
     pub bytes: u64,
-    /// The slot it stands at.
+    /// The last slot that it includes.
     pub position: Position,
     /// The newest revision in it.
     pub revision: Revision,
@@ -43,65 +43,65 @@ pub struct Segment {
     pub file: PathBuf,
     /// Its size.
     pub bytes: u64,
-    /// Where its frames end.
+    /// The offset after its last frame.
     pub end: u64,
     /// Its first slot, and the one after the last that could be read.
     pub slots: (Slot, Slot),
 }
 
-/// What a start would come to, or how far it would get.
+/// The state that recovery would reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reached {
-    /// The checkpoint it begins from.
+    /// The checkpoint from which the replay began.
     pub from: Position,
     /// The newest entry.
     pub position: Position,
     /// The newest revision.
     pub revision: Revision,
-    /// Compacted up to here.
+    /// The compacted revision.
     pub compacted: Revision,
-    /// Of the newest writer.
+    /// The last leader's epoch.
     pub epoch: Epoch,
-    /// Who claimed it, if an entry behind the checkpoint says so.
+    /// The last leader, if its claim comes after the checkpoint.
     pub member: Option<MemberId>,
-    /// Of the state.
+    /// The state's digest.
     pub digest: Digest,
-    /// Keys there are.
+    /// The number of keys.
     pub keys: u64,
-    /// Leases there are.
+    /// The number of leases.
     pub leases: usize,
     /// Digests in the journal that were computed again and compared.
     pub digests: u64,
-    /// Entries of writers that had been replaced, which have no effect.
+    /// The entries of deposed leaders, which have no effect.
     pub void: u64,
 }
 
-/// What was found.
+/// The result of a check.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Checkpoints that are whole, oldest first.
+    /// The intact checkpoints, oldest first.
     pub checkpoints: Vec<Checkpoint>,
     /// The journal's files, oldest first.
     pub segments: Vec<Segment>,
-    /// The log's own number.
+    /// The journal's random id.
     pub log: Option<u128>,
-    /// Where the log goes on, if it was ended.
+    /// The successor, if the journal is sealed.
     pub sealed: Option<Successor>,
-    /// How far the entries lead; `None` if there is nothing to begin from.
+    /// The result of the replay; `None` if it failed or had no starting point.
     pub reached: Option<Reached>,
-    /// What is wrong, or worth knowing.
+    /// Damage and notes.
     pub findings: Vec<Finding>,
 }
 
 impl Report {
-    /// Whether anything is damaged, needed or not.
+    /// True if any file is damaged, even one that recovery does not need.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
-        self.findings.iter().any(|finding| finding.weight != Weight::Note)
+        self.findings.iter().any(|finding| finding.severity != Severity::Note)
     }
 }
 
-/// Looks at `dir`, and keeps servers out meanwhile.
+/// Checks `dir`, holding its lock meanwhile.
 ///
 /// # Errors
 /// [`Unusable`] if it is in use, is no data directory with a journal, or cannot be read.
@@ -110,7 +110,7 @@ pub async fn check(
     encryption: &Encryption,
     progress: Progress<'_>,
 ) -> Result<Report, Unusable> {
-    let _lock = enter(dir)?;
+    let _lock = lock_directory(dir)?;
     let mut report = Report::default();
     let base = checkpoints::read(&dir.join(CHECKPOINTS), encryption, &mut report, progress)?;
     let survey = Survey::of(&ReadOnlyDisk, dir, &mut |done, of| {
@@ -118,14 +118,14 @@ pub async fn check(
     });
     let survey = survey.map_err(|error| Unusable(error.to_string()))?;
     let covered = base.as_ref().map_or(Slot(0), |state| Slot(state.position().0));
-    log::judge(dir, &survey, covered, &mut report);
-    history::judge(dir, &survey, base, encryption, &mut report, progress).await?;
-    finding::strangers(dir, &mut report)?;
+    log::verify(dir, &survey, covered, &mut report);
+    history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
+    finding::unexpected_files(dir, &mut report)?;
     Ok(report)
 }
 
-/// Takes the lock; refuses what is not ours to look at.
-fn enter(dir: &Path) -> Result<Box<dyn Send + Sync>, Unusable> {
+/// Locks `dir`, and fails unless it is a complete data directory of Meridian.
+fn lock_directory(dir: &Path) -> Result<Box<dyn Send + Sync>, Unusable> {
     let failed = |error| Unusable::io(dir, &error);
     std::fs::read_dir(dir).map_err(failed)?;
     refuse_etcd(&ReadOnlyDisk, dir).map_err(|error| Unusable(error.to_string()))?;
@@ -140,8 +140,8 @@ fn enter(dir: &Path) -> Result<Box<dyn Send + Sync>, Unusable> {
     };
     if dir.join(RESTORING).exists() {
         return Err(Unusable(format!(
-            "{} is not whole: a restore into it was interrupted. Run `meridian restore` again; it \
-             begins anew",
+            "{} is incomplete: a restore into it was interrupted; run `meridian restore` \
+             again",
             dir.display()
         )));
     }

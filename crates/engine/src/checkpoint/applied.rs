@@ -1,5 +1,5 @@
-//! The newest entry that a member has applied, kept beside its checkpoints: a start compares it with the journal, so
-//! that a restart does not make a member forget what its database has lost.
+//! Records the last applied entry beside the checkpoints. Recovery compares it with the journal, so
+//! a database that lost entries is detected across a restart.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 const NAME: &str = "applied";
 
-/// The file, and the newest entry in it.
+/// The file `applied`. The mutex serializes writes and holds the recorded slot.
 pub(crate) struct AppliedFile {
     folder: PathBuf,
     written: Mutex<Slot>,
@@ -22,7 +22,7 @@ impl AppliedFile {
         Self { folder, written: Mutex::default() }
     }
 
-    /// Makes an entry durable as the newest one that was applied. An older one than the last changes nothing.
+    /// Records `mark` durably, unless a later entry is already recorded.
     pub(crate) fn write(&self, mark: Mark) {
         let mut written = self.written.lock();
         if mark.slot <= *written {
@@ -32,7 +32,7 @@ impl AppliedFile {
             Ok(()) => *written = mark.slot,
             Err(error) => {
                 let folder = self.folder.display();
-                tracing::warn!(%folder, %error, "cannot keep which entry was applied last");
+                tracing::warn!(%folder, %error, "cannot record the last applied entry");
             }
         }
     }
@@ -48,8 +48,7 @@ fn write(folder: &Path, mark: Mark) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// The entry that [`AppliedFile::write`] kept last. A file that is damaged counts as none: it is a safeguard, and
-/// no data is in it.
+/// The recorded entry. A damaged file is ignored with a warning, because it holds no user data.
 pub(crate) fn read(folder: &Path) -> Option<Mark> {
     let path = folder.join(NAME);
     let found = match fs::read_to_string(&path) {
@@ -58,7 +57,7 @@ pub(crate) fn read(folder: &Path) -> Option<Mark> {
         Err(_) => None,
     };
     if found.is_none() {
-        tracing::warn!(file = %path.display(), "damaged, and not compared with the journal");
+        tracing::warn!(file = %path.display(), "ignoring a damaged record of the applied slot");
     }
     found
 }

@@ -1,5 +1,5 @@
-//! A checkpoint written where no journal is to be spared: by a thread of its own while the next blocks
-//! are made, and on its way to the disk from the beginning, which a third sees to.
+//! Writes a checkpoint at full speed, for a restore. Encoding, writing and syncing run on separate
+//! threads, with no regard for the latency of a journal on the same disk.
 
 use std::fs::File;
 use std::io;
@@ -14,44 +14,44 @@ use state::{Checkpoint, Digest, Position};
 
 use super::file::Unfinished;
 
-/// So many blocks wait to be written.
+/// The capacity of the write queue, in blocks.
 const AHEAD: usize = 4;
-/// Written between two syncs: often enough that the disk is never without work.
+/// The bytes between two syncs; few enough to keep the disk busy.
 const SYNC_EVERY: usize = 16 << 20;
 
-/// Writes `image` to `folder`; on return it is durable. `written` hears of bytes. Returns how many
-/// there are in the file, and the digest.
+/// Writes `checkpoint` durably to `folder` and reports progress in bytes to `written`. Returns the
+/// file's size and the state's digest.
 pub(crate) fn write_at_once(
     folder: &Path,
-    image: &Checkpoint,
+    checkpoint: &Checkpoint,
     written: &mut dyn FnMut(u64),
     encryption: &Encryption,
 ) -> io::Result<(u64, Digest)> {
-    let file = AtOnce::begin(folder, image.position(), encryption)?;
+    let file = AtOnce::begin(folder, checkpoint.position(), encryption)?;
     thread::scope(|scope| {
         let computing = thread::Builder::new().name("digest".to_owned());
-        let computing = computing.spawn_scoped(scope, || image.digest())?;
+        let computing = computing.spawn_scoped(scope, || checkpoint.digest())?;
         let (mut all, mut digest) = (0, None);
-        let joined = || *digest.insert(computing.join().unwrap_or_else(|_| image.digest()));
-        for chunk in image.chunks_with(joined) {
+        let joined = || *digest.insert(computing.join().unwrap_or_else(|_| checkpoint.digest()));
+        for chunk in checkpoint.chunks_with(joined) {
             all += chunk.len() as u64;
             if !file.write(chunk) {
                 break;
             }
             written(all);
         }
-        Ok((file.finish()?, digest.unwrap_or_else(|| image.digest())))
+        Ok((file.finish()?, digest.unwrap_or_else(|| checkpoint.digest())))
     })
 }
 
-/// A checkpoint on its way to the disk. Dropped before it is finished, it gets no name.
+/// A checkpoint that a background thread writes. Dropping it unfinished deletes the file.
 pub(crate) struct AtOnce {
     blocks: Option<SyncSender<Bytes>>,
     writing: Option<JoinHandle<io::Result<u64>>>,
 }
 
 impl AtOnce {
-    /// In `folder`, of the state at `position`.
+    /// Creates the file for `position` in `folder`.
     pub(crate) fn begin(
         folder: &Path,
         position: Position,
@@ -65,12 +65,12 @@ impl AtOnce {
         Ok(Self { blocks: Some(blocks), writing: Some(writing) })
     }
 
-    /// Has the next block written. If not, [`AtOnce::finish`] says why.
+    /// Queues a block. Returns false after a failure, which [`AtOnce::finish`] reports.
     pub(crate) fn write(&self, block: Bytes) -> bool {
         self.blocks.as_ref().is_some_and(|blocks| blocks.send(block).is_ok())
     }
 
-    /// Waits until it is durable under its name. How many bytes it has.
+    /// Waits until the file is durable under its final name. Returns its size.
     pub(crate) fn finish(mut self) -> io::Result<u64> {
         // An empty block is the end.
         self.write(Bytes::new());
@@ -80,13 +80,15 @@ impl AtOnce {
     fn join(&mut self) -> io::Result<u64> {
         self.blocks = None;
         let written = self.writing.take().map(JoinHandle::join);
-        written.and_then(Result::ok).unwrap_or_else(|| Err(io::Error::other("its thread died")))
+        written
+            .and_then(Result::ok)
+            .unwrap_or_else(|| Err(io::Error::other("the write thread panicked")))
     }
 }
 
 impl Drop for AtOnce {
     fn drop(&mut self) {
-        // Nobody writes to the folder after this, and what went wrong is known or does not matter.
+        // The thread must not outlive this value. `finish` has reported any relevant error.
         drop(self.join());
     }
 }
@@ -96,7 +98,7 @@ fn write(
     mut sealer: CheckpointSealer,
     blocks: Receiver<Bytes>,
 ) -> io::Result<u64> {
-    let mut sync = Syncing::begin(file.file().try_clone()?)?;
+    let mut sync = SyncThread::begin(file.file().try_clone()?)?;
     for block in blocks {
         if block.is_empty() {
             sync.end()?;
@@ -107,17 +109,17 @@ fn write(
             return sync.end().and_then(|()| Err(io::Error::other("syncing stopped")));
         }
     }
-    Err(io::Error::other("it was not finished"))
+    Err(io::Error::other("the checkpoint was abandoned"))
 }
 
-/// Syncs a file again and again while it is written.
-struct Syncing {
+/// A thread that syncs a file repeatedly while it is written.
+struct SyncThread {
     unsynced: usize,
     due: SyncSender<()>,
     syncing: JoinHandle<io::Result<()>>,
 }
 
-impl Syncing {
+impl SyncThread {
     fn begin(file: File) -> io::Result<Self> {
         let (due, dues) = mpsc::sync_channel::<()>(1);
         let thread = thread::Builder::new().name("sync".to_owned());
@@ -125,7 +127,7 @@ impl Syncing {
         Ok(Self { unsynced: 0, due, syncing })
     }
 
-    /// Whether all is well so far.
+    /// Counts written bytes. Returns false if a sync has failed.
     fn written(&mut self, bytes: usize) -> bool {
         self.unsynced += bytes;
         if self.unsynced < SYNC_EVERY {
@@ -135,9 +137,9 @@ impl Syncing {
         !matches!(self.due.try_send(()), Err(TrySendError::Disconnected(())))
     }
 
-    /// Waits for the sync under way. A failed one is an error, since a later one may not say so again.
+    /// Waits for the running sync and returns its error, which a later sync may not repeat.
     fn end(self) -> io::Result<()> {
         drop(self.due);
-        self.syncing.join().unwrap_or_else(|_| Err(io::Error::other("its thread died")))
+        self.syncing.join().unwrap_or_else(|_| Err(io::Error::other("the sync thread panicked")))
     }
 }

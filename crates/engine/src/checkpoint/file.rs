@@ -1,6 +1,6 @@
-//! The checkpoint file: an image in checksummed blocks. `docs/format.md` draws the bytes.
+//! Writes and lists checkpoint files. `docs/format.md` describes the format.
 //!
-//! A file under its final name is whole: it got that name after it was synced.
+//! A file with its final name is complete: it is renamed only after it was synced.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -21,16 +21,15 @@ const UNFINISHED: &str = ".unfinished";
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
 const SYNC_EVERY: usize = 4 << 20;
 
-/// Writes `image` to `folder`; on return it is durable under its final name. The size of the
-/// file, and what its last sync took.
+/// Writes `checkpoint` durably to `folder`. Returns the file's size and the time of the final sync.
 pub(crate) fn write(
     folder: &Path,
-    image: &Checkpoint,
+    checkpoint: &Checkpoint,
     sealer: &mut CheckpointSealer,
 ) -> io::Result<(u64, Duration)> {
-    let mut file = Unfinished::begin(folder, image.position(), sealer.header())?;
+    let mut file = Unfinished::begin(folder, checkpoint.position(), sealer.header())?;
     let mut unsynced = 0;
-    for chunk in image.chunks() {
+    for chunk in checkpoint.chunks() {
         file.write(sealer.seal(&chunk))?;
         unsynced += chunk.len();
         if unsynced >= SYNC_EVERY {
@@ -41,8 +40,8 @@ pub(crate) fn write(
     file.finish()
 }
 
-/// A checkpoint that has not its name yet. Dropped before that, it is removed: on a full disk what it took
-/// is what the journal waits for.
+/// A checkpoint file under its temporary name. Dropping it deletes the file, because on a full disk
+/// the journal needs the space.
 pub(super) struct Unfinished {
     file: File,
     path: PathBuf,
@@ -92,7 +91,7 @@ impl Unfinished {
         self.file.sync_data()
     }
 
-    /// Makes it durable under its name. Its size, and what its last sync took.
+    /// Syncs and renames the file. Returns its size and the time of the sync.
     pub(super) fn finish(mut self) -> io::Result<(u64, Duration)> {
         write_block(&mut self.file, &[])?;
         let begun = Instant::now();
@@ -123,13 +122,13 @@ fn write_block(file: &mut File, block: &[u8]) -> io::Result<()> {
 pub(crate) struct Listing {
     /// Oldest first.
     pub(crate) checkpoints: Vec<PathBuf>,
-    /// What an interrupted write has left.
+    /// Temporary files of interrupted writes.
     pub(crate) unfinished: Vec<PathBuf>,
-    /// What is not ours.
+    /// All other files.
     pub(crate) foreign: Vec<PathBuf>,
 }
 
-/// Lists `folder`, which need not be there.
+/// Lists `folder`, which need not exist.
 pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
     let mut listing = Listing::default();
     if !folder.exists() {
@@ -151,7 +150,7 @@ pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
     Ok(listing)
 }
 
-/// The newest checkpoint of `folder`. Removes what an interrupted write has left.
+/// Returns the newest checkpoint in `folder`, and deletes temporary files.
 pub(crate) fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
     let listing = list(folder)?;
     for path in listing.unfinished {
@@ -162,7 +161,7 @@ pub(crate) fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
 }
 
 /// Removes the checkpoints older than the one at `position`.
-pub(crate) fn forget_before(folder: &Path, position: Position) -> io::Result<()> {
+pub(crate) fn remove_before(folder: &Path, position: Position) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if position_of(&path).is_some_and(|older| older < position) {
@@ -172,12 +171,12 @@ pub(crate) fn forget_before(folder: &Path, position: Position) -> io::Result<()>
     Ok(())
 }
 
-/// The position that a checkpoint's name gives; none, if it is not a checkpoint.
+/// The position in a checkpoint's name; `None` for another file.
 pub(crate) fn position_of(path: &Path) -> Option<Position> {
     let number = path.file_name()?.to_str()?.strip_suffix(SUFFIX)?;
-    // Names in order are positions in order.
-    let is_ours = number.len() == 20 && number.bytes().all(|byte| byte.is_ascii_digit());
-    number.parse().ok().filter(|_| is_ours).map(Position)
+    // The fixed width makes names sort by position.
+    let well_formed = number.len() == 20 && number.bytes().all(|byte| byte.is_ascii_digit());
+    number.parse().ok().filter(|_| well_formed).map(Position)
 }
 
 #[cfg(test)]
@@ -185,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_finished_takes_no_room() {
+    fn an_unfinished_file_is_deleted() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut file = Unfinished::begin(dir.path(), Position(7), None).expect("begun");
         file.write(b"block").expect("written");
@@ -193,11 +192,11 @@ mod tests {
         drop(file);
         assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 0);
 
-        // It cannot have its name.
+        // A directory blocks the rename.
         fs::create_dir(dir.path().join(format!("{:020}{SUFFIX}", 8))).expect("made");
-        let image = state::State::new().checkpoint();
+        let checkpoint = state::State::new().checkpoint();
         let mut file = Unfinished::begin(dir.path(), Position(8), None).expect("begun");
-        image.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
+        checkpoint.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
         assert!(file.finish().is_err());
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 0);
     }

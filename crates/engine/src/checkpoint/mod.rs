@@ -1,7 +1,7 @@
-//! Checkpoints: the machine's state at a position, written while serving and never stopping it.
+//! Checkpoints: the state at a slot, written while the member serves.
 //!
-//! One job at a time, beside the loop: write a pinned image to a temporary file, sync it, give
-//! it its name, and only then trim the journal behind it.
+//! One job runs at a time, outside the commit loop. It writes a temporary file, syncs and renames
+//! it, and only then trims the journal.
 
 mod applied;
 mod at_once;
@@ -31,49 +31,50 @@ use self::applied::AppliedFile;
 use crate::options::Options;
 use crate::spawner::Spawner;
 
-/// After a failure the next attempt waits so long.
+/// The pause after a failed checkpoint.
 const RETRY: Duration = Duration::from_secs(30);
-/// Beside the checkpoints: the state of a member that had applied what the journal has lost.
+/// The subfolder for the state of a member whose journal has lost entries.
 pub(crate) const PRESERVED: &str = "lost";
-/// How often it is kept which entry was applied last.
-const KEEP_APPLIED: Duration = Duration::from_secs(5);
+/// The interval at which the last applied entry is recorded.
+const APPLIED_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A checkpoint that is durable. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Written {
     pub(crate) position: Position,
-    /// Of the file.
+    /// The size of the file.
     pub(crate) bytes: u64,
-    /// When, if it was there at start.
+    /// The modification time, for a checkpoint found at startup.
     pub(crate) at: Option<Timestamp>,
-    /// What writing it took, if that was done since the start.
+    /// The time to write it; zero for a checkpoint found at startup.
     pub(crate) took: Duration,
-    /// And of that, the last sync of the file.
+    /// The part of `took` spent in the final sync.
     pub(crate) sync: Duration,
 }
 
-/// See the module.
+/// Decides when a checkpoint is due and runs the job. The commit loop owns it. It never trims the
+/// journal past the newest durable checkpoint.
 pub(crate) struct Checkpointer {
     folder: Option<PathBuf>,
     journal: Arc<dyn Journal>,
-    /// Where replicas share checkpoints; without, the journal is ours alone.
+    /// The storage of shared checkpoints; `None` for a single member.
     objects: Option<Arc<dyn Objects>>,
     spawner: Arc<dyn Spawner>,
     encryption: Encryption,
-    /// Journal bytes after which a checkpoint is due, at the least.
+    /// The minimum of journal bytes between two checkpoints.
     after: u64,
     /// Journal bytes since the newest checkpoint, or the one under way.
     since_last: u64,
-    /// What `since_last` was when the job under way began.
+    /// The value of `since_last` when the running job began.
     before_job: u64,
     job: Option<oneshot::Receiver<Result<Written, String>>>,
     last: Written,
-    /// When the last attempt failed: not before this.
+    /// The earliest time for a retry after a failure.
     not_before: Option<Duration>,
     failed: bool,
-    /// There if the journal is shared: a database can lose entries.
+    /// Present for a shared journal, whose database can lose entries.
     applied: Option<Arc<AppliedFile>>,
-    /// When it was written last.
+    /// The time of the last write to `applied`.
     kept: Duration,
 }
 
@@ -106,33 +107,33 @@ impl Checkpointer {
         }
     }
 
-    /// The journal has grown.
+    /// Counts bytes that were appended to the journal.
     pub(crate) fn appended(&mut self, bytes: u64) {
         self.since_last = self.since_last.saturating_add(bytes);
     }
 
-    /// Keeps from time to time which entry was applied last.
+    /// Records the last applied entry, at most once per interval.
     pub(crate) fn follow(&mut self, last: Mark, now: Duration) {
         let Some(applied) = &self.applied else { return };
-        if last.slot == Slot(0) || now.saturating_sub(self.kept) < KEEP_APPLIED {
+        if last.slot == Slot(0) || now.saturating_sub(self.kept) < APPLIED_INTERVAL {
             return;
         }
         self.kept = now;
         let applied = Arc::clone(applied);
         if let Err(error) = self.spawner.run("applied", Box::new(move || applied.write(last))) {
-            tracing::warn!(%error, "cannot start a thread to keep which entry was applied last");
+            tracing::warn!(%error, "cannot start the thread that records the applied slot");
         }
     }
 
-    /// Keeps which entry was applied last, before the member ends.
+    /// Records the last applied entry at shutdown.
     pub(crate) fn remember(&self, last: Mark) {
         if let Some(applied) = &self.applied {
             applied.write(last);
         }
     }
 
-    /// Keeps the state of a member whose journal has lost entries, so that somebody can bring them back. Not among the
-    /// checkpoints that a start reads.
+    /// Saves the state for `meridian repair` after the journal has lost entries. Recovery ignores
+    /// this copy.
     pub(crate) fn preserve(&self, state: &State) {
         let Some(folder) = self.folder.as_ref().map(|folder| folder.join(PRESERVED)) else {
             return;
@@ -150,10 +151,10 @@ impl Checkpointer {
         }
     }
 
-    /// Starts a checkpoint if one is due: when the journal has grown by as much as the last one took, so
-    /// that writing checkpoints costs no more than writing the journal, nor replaying the tail more than
-    /// reading the checkpoint. Of replicas the writer shares it and trims the journal.
-    pub(crate) fn consider(&mut self, state: &State, now: Duration, is_writer: bool) {
+    /// Starts a checkpoint if a key rotation needs one, or the journal has grown by the size of the
+    /// last one. That bounds both the write amplification and the time to replay. In a cluster,
+    /// only the leader shares it and trims the journal.
+    pub(crate) fn consider(&mut self, state: &State, now: Duration, is_leader: bool) {
         if self.job.is_some() || self.folder.is_none() {
             return;
         }
@@ -162,33 +163,34 @@ impl Checkpointer {
         }
         let due = self.since_last >= self.after.max(self.last.bytes)
             || self.encryption.wants_checkpoint();
-        let patient = self.not_before.is_none_or(|moment| now >= moment);
-        if due && patient && state.position() > self.last.position {
-            self.begin(state, is_writer);
+        let may_retry = self.not_before.is_none_or(|moment| now >= moment);
+        if due && may_retry && state.position() > self.last.position {
+            self.begin(state, is_leader);
         }
     }
 
-    fn begin(&mut self, state: &State, is_writer: bool) {
+    fn begin(&mut self, state: &State, is_leader: bool) {
         let Some(folder) = self.folder.clone() else { return };
         let (done, job) = oneshot::channel();
-        let image = state.checkpoint();
+        let checkpoint = state.checkpoint();
         let journal = Arc::clone(&self.journal);
         self.before_job = std::mem::take(&mut self.since_last);
         self.job = Some(job);
-        let keep = Keep::of(self.objects.clone(), is_writer);
-        let sealer = self.encryption.seal_checkpoint(Slot(image.position().0));
-        let work =
-            move || drop(done.send(checkpoint_and_trim(&folder, &image, sealer, &*journal, keep)));
-        // If it cannot be begun, `done` goes with `work`, and the job has failed.
+        let scope = Scope::of(self.objects.clone(), is_leader);
+        let sealer = self.encryption.seal_checkpoint(Slot(checkpoint.position().0));
+        let work = move || {
+            drop(done.send(checkpoint_and_trim(&folder, &checkpoint, sealer, &*journal, scope)))
+        };
+        // A failed spawn drops `done`, which fails the job.
         if let Err(error) = self.spawner.run("checkpoint", Box::new(work)) {
-            tracing::error!(%error, "nobody writes the checkpoint");
+            tracing::error!(%error, "cannot start the checkpoint thread");
         }
     }
 
-    /// The end of the job under way; never, if there is none.
+    /// Waits for the running job. Never completes if there is none.
     pub(crate) async fn finished(&mut self) -> Result<Written, String> {
         let Some(job) = &mut self.job else { return std::future::pending().await };
-        let done = job.await.unwrap_or_else(|_| Err("the checkpoint's thread died".to_owned()));
+        let done = job.await.unwrap_or_else(|_| Err("the checkpoint thread panicked".to_owned()));
         self.job = None;
         let began_with = std::mem::take(&mut self.before_job);
         match &done {
@@ -197,7 +199,7 @@ impl Checkpointer {
                 self.last = *written;
                 self.not_before = None;
             }
-            // What was to be covered still is.
+            // These bytes still need a checkpoint.
             Err(_) => {
                 self.appended(began_with);
                 self.failed = true;
@@ -206,7 +208,7 @@ impl Checkpointer {
         done
     }
 
-    /// Waits for a job under way, so that no thread writes to the folder after we are gone.
+    /// Waits for the running job, so that no thread writes to the folder after shutdown.
     pub(crate) async fn abandon(&mut self) {
         if self.job.is_some()
             && let Err(error) = self.finished().await
@@ -216,21 +218,21 @@ impl Checkpointer {
     }
 }
 
-/// Who a checkpoint is for.
-enum Keep {
-    /// Us: the journal is trimmed behind it.
+/// The users of a checkpoint.
+enum Scope {
+    /// A single member, which trims its journal.
     Alone,
-    /// All replicas: kept where they find it, and the journal trimmed.
+    /// All members: the leader uploads it and trims the journal.
     Shared(Arc<dyn Objects>),
-    /// Our next start; another one trims.
+    /// A follower's own restart.
     Local,
 }
 
-impl Keep {
-    fn of(objects: Option<Arc<dyn Objects>>, is_writer: bool) -> Self {
+impl Scope {
+    fn of(objects: Option<Arc<dyn Objects>>, is_leader: bool) -> Self {
         match objects {
             None => Self::Alone,
-            Some(objects) if is_writer => Self::Shared(objects),
+            Some(objects) if is_leader => Self::Shared(objects),
             Some(_) => Self::Local,
         }
     }
@@ -238,39 +240,39 @@ impl Keep {
 
 fn checkpoint_and_trim(
     folder: &Path,
-    image: &Checkpoint,
+    checkpoint: &Checkpoint,
     mut sealer: CheckpointSealer,
     journal: &dyn Journal,
-    keep: Keep,
+    scope: Scope,
 ) -> Result<Written, String> {
-    let position = image.position();
+    let position = checkpoint.position();
     let begun = Instant::now();
     let (bytes, sync) =
-        file::write(folder, image, &mut sealer).map_err(|error| error.to_string())?;
+        file::write(folder, checkpoint, &mut sealer).map_err(|error| error.to_string())?;
     let took = begun.elapsed();
-    // What cannot be removed now is removed after the next checkpoint.
-    match keep {
-        Keep::Alone => trim_behind(folder, position, journal)?,
-        Keep::Shared(objects) => {
+    // A failed removal is repeated after the next checkpoint.
+    match scope {
+        Scope::Alone => trim_behind(folder, position, journal)?,
+        Scope::Shared(objects) => {
             let path = newest(folder).map_err(|error| error.to_string())?;
             let path = path.filter(|path| position_of(path) == Some(position));
-            let path = path.ok_or("the checkpoint is not there")?;
+            let path = path.ok_or("the new checkpoint file has disappeared")?;
             if let Err(error) = shared::share(&path, position, journal, &*objects) {
-                tracing::warn!(error, "the checkpoint could not be shared; the next one will be");
+                tracing::warn!(error, "cannot share the checkpoint");
             }
         }
-        Keep::Local => {}
+        Scope::Local => {}
     }
-    if let Err(error) = file::forget_before(folder, position) {
+    if let Err(error) = file::remove_before(folder, position) {
         tracing::warn!(%error, "cannot remove older checkpoints");
     }
     Ok(Written { position, bytes, took, sync, at: None })
 }
 
-/// Forgets the slots that the checkpoint at `position` covers; the journal keeps every slot after it.
+/// Trims the slots up to and including `position`.
 fn trim_behind(folder: &Path, position: Position, journal: &dyn Journal) -> Result<(), String> {
     let newest = newest(folder).map_err(|error| error.to_string())?;
-    // What the folder says, not what we believe to have written: a restart has nothing else.
+    // Check the folder itself, because recovery relies on nothing else.
     let durable = newest.and_then(|path| position_of(&path)).unwrap_or_default();
     assert!(position <= durable, "trim never passes the newest durable checkpoint");
     if let Err(error) = futures::executor::block_on(journal.trim(Slot(position.0).next())) {

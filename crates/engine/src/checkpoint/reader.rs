@@ -144,7 +144,7 @@ fn load_blocks(
     Err(OpenError::Io(format!("the thread that reads {} has stopped", path.display())))
 }
 
-/// Sums the records up beside the making of the index.
+/// Hashes the records on a second thread while the index is built.
 fn finish(loader: CheckpointLoader) -> Result<State, CheckpointError> {
     let newer = loader.recent_records();
     thread::scope(|scope| {
@@ -155,7 +155,7 @@ fn finish(loader: CheckpointLoader) -> Result<State, CheckpointError> {
     })
 }
 
-/// Clients choose the keys; what these hash to, they cannot know.
+/// A randomly seeded hash, so that clients cannot choose keys that collide.
 pub(crate) fn unforeseeable_hash() -> KeyHash {
     let hasher = RandomState::new();
     Box::new(move |key| hasher.hash_one(key))

@@ -1,5 +1,5 @@
-//! Checkpoints that replicas share: the writer keeps them where the journal is, and whoever has none, or one
-//! that the journal no longer reaches back to, begins with the newest.
+//! Shared checkpoints. The leader stores them beside the journal. A member downloads the newest if
+//! the journal no longer reaches back to its own.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -11,16 +11,16 @@ use futures::{StreamExt, stream};
 use journal::{Journal, JournalError, Objects, Slot};
 use state::{Checkpoint, Position};
 
-use super::file::{self, SUFFIX, forget_before, position_of};
+use super::file::{self, SUFFIX, position_of, remove_before};
 use crate::error::OpenError;
 
-/// What is kept: the newest, and one before it for whoever is reading that.
+/// The newest checkpoint and its predecessor, which a member may still be downloading.
 const KEPT: usize = 2;
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
 
-/// Keeps the checkpoint at `path` for everybody, and trims the journal behind the one before it, so that
-/// a replica that was away for a while still finds what it lacks.
+/// Uploads the checkpoint at `path`. Trims the journal only up to the previous checkpoint, so that
+/// a member can catch up after a short absence.
 pub(super) fn share(
     path: &Path,
     position: Position,
@@ -29,20 +29,20 @@ pub(super) fn share(
 ) -> Result<(), String> {
     let failed = |error: JournalError| error.to_string();
     futures::executor::block_on(async {
-        // Of a history that the database has lost, nothing is shared.
+        // Fails if the database has lost entries that this checkpoint includes.
         journal.tail().await.map_err(failed)?;
         let file = File::open(path).map_err(|error| error.to_string())?;
         match objects.put(&name(position), pieces(file).boxed()).await {
-            // It was kept at an earlier try.
+            // `Occupied` means that an earlier attempt succeeded.
             Ok(()) | Err(JournalError::Occupied(_)) => {}
             Err(error) => return Err(failed(error)),
         }
         let mut kept = positions(objects).await.map_err(failed)?;
-        // A list may lag behind what was just kept.
+        // The list may not show the new object yet.
         if let Err(at) = kept.binary_search(&position) {
             kept.insert(at, position);
         }
-        // One that stands further on may be of a journal that was put back: nothing is trimmed for it.
+        // A later checkpoint may predate a restore of the database, so it justifies no trim.
         let covered = kept.iter().rev().filter(|kept| **kept <= position);
         let Some(&oldest) = covered.take(KEPT).last() else { return Ok(()) };
         journal.trim(Slot(oldest.0).next()).await.map_err(failed)?;
@@ -53,21 +53,21 @@ pub(super) fn share(
     })
 }
 
-/// Makes `image` the one checkpoint that is shared, and trims the journal up to it: every start begins with it. The file
-/// is made in `folder`.
+/// Makes `checkpoint` the only shared one and trims the journal up to it, so that every member
+/// recovers from it. `folder` holds the temporary file.
 pub(crate) async fn replace(
     folder: &Path,
-    image: &Checkpoint,
+    checkpoint: &Checkpoint,
     journal: &dyn Journal,
     objects: &dyn Objects,
     encryption: &Encryption,
 ) -> Result<(), String> {
-    let (position, failed) = (image.position(), |error: JournalError| error.to_string());
+    let (position, failed) = (checkpoint.position(), |error: JournalError| error.to_string());
     let mut sealer = encryption.seal_checkpoint(Slot(position.0));
-    file::write(folder, image, &mut sealer).map_err(|error| error.to_string())?;
+    file::write(folder, checkpoint, &mut sealer).map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
-    // Before the trim: whoever misses the entries takes the newest checkpoint that there is.
+    // Delete first: after the trim, members download the newest checkpoint that they find.
     for other in positions(objects).await.map_err(failed)? {
         if other != position {
             objects.delete(&name(other)).await.map_err(failed)?;
@@ -76,15 +76,16 @@ pub(crate) async fn replace(
     journal.trim(Slot(position.0).next()).await.map_err(failed)
 }
 
-/// Why recovery ends where the journal begins after all that is known.
-pub(crate) fn unreachable(first: Slot, stood: Position) -> OpenError {
+/// The error for a gap between all known checkpoints and the journal's first slot.
+pub(crate) fn unreachable(first: Slot, local: Position) -> OpenError {
     OpenError::Checkpoint(format!(
-        "the journal begins at slot {first}, this replica's own checkpoint ends at {stood}, and no checkpoint \
-         that the replicas share lies between: all replicas must name the same --archive"
+        "the journal begins at slot {first}, this member's checkpoint ends at \
+         {local}, and no shared checkpoint lies between: all members must name the \
+         same --archive"
     ))
 }
 
-/// Fetches the newest checkpoint into `folder`, if there is one behind `after`.
+/// Downloads the newest checkpoint into `folder`. Returns false if none is later than `after`.
 pub(crate) async fn fetch(
     objects: &dyn Objects,
     folder: &Path,
@@ -93,8 +94,8 @@ pub(crate) async fn fetch(
     let newest = positions(objects).await?.into_iter().next_back();
     let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
     let Some(mut pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
-    tracing::info!(position = %newest, "fetching a checkpoint that the replicas share");
-    let failed = |error: io::Error| OpenError::Io(format!("cannot keep a checkpoint: {error}"));
+    tracing::info!(position = %newest, "fetching a shared checkpoint");
+    let failed = |error: io::Error| OpenError::Io(format!("cannot save a checkpoint: {error}"));
     std::fs::create_dir_all(folder).map_err(failed)?;
     let target = folder.join(name(newest));
     let unfinished = target.with_extension("unfinished");
@@ -105,11 +106,11 @@ pub(crate) async fn fetch(
     file.sync_all().map_err(failed)?;
     std::fs::rename(&unfinished, &target).map_err(failed)?;
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
-    forget_before(folder, newest).map_err(failed)?;
+    remove_before(folder, newest).map_err(failed)?;
     Ok(true)
 }
 
-/// Where the checkpoints stand that are kept, oldest first.
+/// The positions of the shared checkpoints, oldest first.
 pub(super) async fn positions(objects: &dyn Objects) -> Result<Vec<Position>, JournalError> {
     let listed = objects.list().await?;
     let mut kept: Vec<_> =

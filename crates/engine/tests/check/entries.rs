@@ -1,12 +1,12 @@
-//! Entries whose checksums hold and that are wrong all the same.
+//! Entries that are invalid although their checksums are correct.
 
-use engine::check::{Report, Weight};
+use engine::check::{Report, Severity};
 use journal::{Append, Body, Journal, Nonce, Slot};
 use state::{Command, Digest, Entry, Epoch, MemberId, Position, Put, State, Timestamp};
 
-use crate::support::{files, look};
+use crate::support::{check_dir, files};
 
-async fn looked(bodies: Vec<Body>) -> Report {
+async fn check_entries(bodies: Vec<Body>) -> Report {
     let kept = tempfile::tempdir().expect("a directory");
     let journal = files(kept.path());
     for (slot, body) in (1..).zip(bodies) {
@@ -14,7 +14,7 @@ async fn looked(bodies: Vec<Body>) -> Report {
         assert!(matches!(append, Append::Committed));
     }
     drop(journal);
-    look(kept.path()).await.expect("looked at")
+    check_dir(kept.path()).await.expect("checked")
 }
 
 fn entry(epoch: u64, commands: Vec<Command>) -> Entry {
@@ -43,35 +43,36 @@ async fn digests_are_computed_again() {
     let position = state.position();
     let said = |digest| entry(1, vec![Command::DigestIs { position, digest }]);
     entries.push(said(state.digest()));
-    let report = looked(bodies(&entries)).await;
+    let report = check_entries(bodies(&entries)).await;
     assert!(!report.is_damaged(), "{:?}", report.findings);
     assert_eq!(report.reached.map(|reached| reached.digests), Some(1));
     entries[2] = said(Digest { keys: 1, rest: 2 });
-    let report = looked(bodies(&entries)).await;
+    let report = check_entries(bodies(&entries)).await;
     assert!(report.is_damaged());
     let said = report.findings[0].to_string();
     assert!(said.contains("slot 3") && said.contains(".journal"), "{said}");
 }
 
 #[tokio::test]
-async fn an_entry_of_nobodys_epoch_is_told() {
-    let report = looked(bodies(&[claim(1), entry(1, vec![put()]), entry(4, vec![put()])])).await;
-    assert_eq!(report.findings[0].weight, Weight::Damage);
+async fn an_unclaimed_epoch_is_reported() {
+    let report =
+        check_entries(bodies(&[claim(1), entry(1, vec![put()]), entry(4, vec![put()])])).await;
+    assert_eq!(report.findings[0].severity, Severity::Damage);
     assert!(report.findings[0].what.contains("slot 3"), "{}", report.findings[0]);
-    let report = looked(bodies(&[claim(1), claim(2), entry(1, vec![put()])])).await;
+    let report = check_entries(bodies(&[claim(1), claim(2), entry(1, vec![put()])])).await;
     assert!(!report.is_damaged(), "a replaced writer's: {:?}", report.findings);
     assert_eq!(report.reached.map(|reached| reached.void), Some(1));
 }
 
 #[tokio::test]
-async fn an_entry_that_cannot_be_understood_is_told_with_its_place() {
+async fn an_undecodable_entry_is_reported_with_its_offset() {
     let mut bodies = bodies(&[claim(1), entry(1, vec![put()])]);
     bodies.push(Body::from_static(b"no entry"));
-    let report = looked(bodies).await;
+    let report = check_entries(bodies).await;
     let said = report.findings[0].to_string();
     for word in ["slot 3", "at byte", "00000000000000000001.journal", "newer version"] {
         assert!(said.contains(word), "no {word:?} in {said}");
     }
-    assert_eq!(report.findings[0].weight, Weight::Damage);
+    assert_eq!(report.findings[0].severity, Severity::Damage);
     assert_eq!(report.reached, None);
 }

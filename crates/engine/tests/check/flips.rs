@@ -1,36 +1,42 @@
-//! Bits flipped anywhere, files cut anywhere: `check` names the file, and a start refuses it by name or
-//! serves what was there.
+//! Random bit flips and truncations: `check` names the file, and recovery either names it too or
+//! restores the original state.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use engine::check::Weight;
+use engine::check::Severity;
 
-use crate::support::{Left, Random, Served, all_files, look, start};
+use crate::support::{Fixture, Random, Served, all_files, check_dir, start};
 
 const FLIPS: u64 = 300;
 const CUTS: u64 = 60;
 
-/// How bad `check` found it; it must have named `file`, and come to the right state if to any.
-async fn judged(dir: &Path, file: &Path, expected: &Served, what: &str) -> Weight {
-    let report = look(dir).await.unwrap_or_else(|why| panic!("{what}: {why}"));
+/// The severity that `check` reports. Asserts that it names `file` and reaches no wrong state.
+async fn checked_severity(dir: &Path, file: &Path, expected: &Served, what: &str) -> Severity {
+    let report = check_dir(dir).await.unwrap_or_else(|why| panic!("{what}: {why}"));
     let about = report.findings.iter().filter(|found| found.file == file);
-    let weight = about.map(|found| found.weight).max();
-    let weight = weight.unwrap_or_else(|| panic!("{what}: not named: {:?}", report.findings));
-    let others = report.findings.iter().filter(|found| found.weight == Weight::Damage);
+    let severity = about.map(|found| found.severity).max();
+    let severity = severity.unwrap_or_else(|| panic!("{what}: not named: {:?}", report.findings));
+    let others = report.findings.iter().filter(|found| found.severity == Severity::Damage);
     let others = others.filter(|found| found.file != file && found.file != dir).count();
     assert_eq!(others, 0, "{what}: others are blamed: {:?}", report.findings);
-    if weight < Weight::Damage {
+    if severity < Severity::Damage {
         let reached = report.reached.unwrap_or_else(|| panic!("{what}: nothing replayed"));
         assert_eq!(reached.digest, expected.digest, "{what}");
         assert_eq!(reached.position, expected.position, "{what}");
     }
-    weight
+    severity
 }
 
-/// Starts, and compares: a start on damage refuses it by name; one that serves, serves what was there.
-async fn started(dir: &Path, file: &Path, weight: Weight, expected: &Served, what: &str) -> bool {
+/// Asserts that recovery either names the damaged file or restores the expected state.
+async fn started(
+    dir: &Path,
+    file: &Path,
+    severity: Severity,
+    expected: &Served,
+    what: &str,
+) -> bool {
     match start(dir).await {
         Ok(served) => {
             assert_eq!(
@@ -39,8 +45,8 @@ async fn started(dir: &Path, file: &Path, weight: Weight, expected: &Served, wha
             );
             assert_eq!(served.revision, expected.revision, "{what}: something wrong is served");
             assert_ne!(
-                weight,
-                Weight::Damage,
+                severity,
+                Severity::Damage,
                 "{what}: check calls it damage, and a server starts"
             );
             true
@@ -49,8 +55,8 @@ async fn started(dir: &Path, file: &Path, weight: Weight, expected: &Served, wha
             let name = file.file_name().and_then(|name| name.to_str()).expect("a name");
             assert!(why.contains(name), "{what}: not named: {why}");
             assert_ne!(
-                weight,
-                Weight::Note,
+                severity,
+                Severity::Note,
                 "{what}: check sees nothing, and a server refuses: {why}"
             );
             false
@@ -60,17 +66,17 @@ async fn started(dir: &Path, file: &Path, weight: Weight, expected: &Served, wha
 
 #[tokio::test]
 async fn a_flip_anywhere_is_named_and_nothing_wrong_is_served() {
-    let left = Left::make(true).await;
+    let fixture = Fixture::make(true).await;
     let mut random = Random(77);
-    let mut outcomes: BTreeMap<(Weight, bool), u32> = BTreeMap::new();
+    let mut outcomes: BTreeMap<(Severity, bool), u32> = BTreeMap::new();
     for flip in 0..FLIPS {
-        let (_kept, dir) = left.copy();
+        let (_kept, dir) = fixture.copy();
         let mut files = all_files(&dir);
-        // What stands in it is for people, and means nothing.
+        // The content of the lock file is only informational.
         files.retain(|path| !path.ends_with("LOCK"));
         let file = &files[(flip % files.len() as u64) as usize];
         let mut contents = fs::read(file).expect("read");
-        // Where something stands, anywhere, and in the zeros behind it.
+        // Flip bits both in the frames and in the zeros after them.
         let end = contents.iter().rposition(|byte| *byte != 0).map_or(1, |at| at + 1);
         let within = match random.below(3) {
             0 if end < contents.len() => end..contents.len(),
@@ -81,23 +87,23 @@ async fn a_flip_anywhere_is_named_and_nothing_wrong_is_served() {
         contents[at as usize] ^= 1 << bit;
         fs::write(file, contents).expect("written");
         let what = format!("flip {flip}: bit {bit} of byte {at} of {}", file.display());
-        let weight = judged(&dir, file, &left.served, &what).await;
-        let serves = started(&dir, file, weight, &left.served, &what).await;
-        *outcomes.entry((weight, serves)).or_default() += 1;
+        let severity = checked_severity(&dir, file, &fixture.served, &what).await;
+        let serves = started(&dir, file, severity, &fixture.served, &what).await;
+        *outcomes.entry((severity, serves)).or_default() += 1;
     }
-    let of = |weight, serves| outcomes.get(&(weight, serves)).copied().unwrap_or_default();
-    assert!(of(Weight::Damage, false) > 80, "{outcomes:?}");
-    assert!(of(Weight::Spared, false) > 20, "covered by the checkpoint: {outcomes:?}");
-    assert!(of(Weight::Spared, true) > 0, "behind the frames of an older file: {outcomes:?}");
-    assert!(of(Weight::Note, true) > 0, "behind the tail: {outcomes:?}");
+    let of = |severity, serves| outcomes.get(&(severity, serves)).copied().unwrap_or_default();
+    assert!(of(Severity::Damage, false) > 80, "{outcomes:?}");
+    assert!(of(Severity::Harmless, false) > 20, "covered by the checkpoint: {outcomes:?}");
+    assert!(of(Severity::Harmless, true) > 0, "behind the frames of an older file: {outcomes:?}");
+    assert!(of(Severity::Note, true) > 0, "behind the tail: {outcomes:?}");
 }
 
 #[tokio::test]
 async fn a_file_cut_anywhere_is_named_and_refused() {
-    let left = Left::make(true).await;
+    let fixture = Fixture::make(true).await;
     let mut random = Random(78);
     for cut in 0..CUTS {
-        let (_kept, dir) = left.copy();
+        let (_kept, dir) = fixture.copy();
         let mut files = all_files(&dir);
         files.retain(|path| !path.ends_with("LOCK"));
         let file = &files[(cut % files.len() as u64) as usize];
@@ -109,10 +115,10 @@ async fn a_file_cut_anywhere_is_named_and_refused() {
         };
         fs::write(file, &contents[..length]).expect("written");
         let what = format!("{} cut to {length} bytes", file.display());
-        let weight = judged(&dir, file, &left.served, &what).await;
-        assert_ne!(weight, Weight::Note, "{what}");
+        let severity = checked_severity(&dir, file, &fixture.served, &what).await;
+        assert_ne!(severity, Severity::Note, "{what}");
         assert!(
-            !started(&dir, file, weight, &left.served, &what).await,
+            !started(&dir, file, severity, &fixture.served, &what).await,
             "{what}: it is served from"
         );
     }

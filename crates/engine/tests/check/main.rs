@@ -1,4 +1,4 @@
-//! `check` against directories of a real engine: what is whole, and what was spoiled in every way.
+//! Tests of `check` on intact and damaged directories of a real engine.
 
 mod entries;
 mod flips;

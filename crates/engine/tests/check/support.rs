@@ -71,7 +71,7 @@ fn parts(journal: Arc<dyn Journal>, dir: &Path, checkpoint_after: u64) -> Parts 
     }
 }
 
-/// What a state comes to, for a comparison after a further start.
+/// A summary of a state, to compare across a restart.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Served {
     pub(crate) revision: Revision,
@@ -80,12 +80,12 @@ pub(crate) struct Served {
 }
 
 /// A directory that an engine has left in good order, and what it served in the end.
-pub(crate) struct Left {
+pub(crate) struct Fixture {
     kept: tempfile::TempDir,
     pub(crate) served: Served,
 }
 
-impl Left {
+impl Fixture {
     /// `checkpoint` is whether there is one, about half-way.
     pub(crate) async fn make(checkpoint: bool) -> Self {
         let kept = tempfile::tempdir().expect("a directory");
@@ -94,7 +94,7 @@ impl Left {
         let after = if checkpoint { 60 << 10 } else { u64::MAX };
         run(&dir, after, 0..150, checkpoint).await;
         let served = run(&dir, u64::MAX, 150..300, checkpoint).await;
-        // Is there or not, as it comes.
+        // This file exists or not, depending on timing.
         drop(fs::remove_file(dir.join("spare.tmp")));
         Self { kept, served }
     }
@@ -103,7 +103,7 @@ impl Left {
         self.kept.path().join("data")
     }
 
-    /// A copy to be spoiled.
+    /// A copy that the test may damage.
     pub(crate) fn copy(&self) -> (tempfile::TempDir, PathBuf) {
         let to = tempfile::tempdir().expect("a directory");
         let dir = to.path().join("data");
@@ -208,7 +208,7 @@ fn commands(n: u64) -> Vec<Command> {
     commands
 }
 
-/// Starts on a directory as a server does. What it serves, or why it does not.
+/// Recovers as a server does. Returns the state or the error.
 pub(crate) async fn start(dir: &Path) -> Result<Served, String> {
     let journal: Arc<dyn Journal> = Arc::new(try_files(dir).map_err(|error| error.to_string())?);
     let opened = Engine::open(parts(Arc::clone(&journal), dir, u64::MAX)).await;
@@ -222,7 +222,7 @@ pub(crate) async fn start(dir: &Path) -> Result<Served, String> {
     Ok(served)
 }
 
-pub(crate) async fn look(dir: &Path) -> Result<Report, Unusable> {
+pub(crate) async fn check_dir(dir: &Path) -> Result<Report, Unusable> {
     check(dir, &engine::Encryption::default(), &mut |_, _, _| {}).await
 }
 

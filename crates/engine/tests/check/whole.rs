@@ -1,19 +1,19 @@
-//! A directory with nothing wrong, and those that are not to be looked at.
+//! Intact directories, and directories that `check` refuses.
 
 use std::fs;
 use std::time::SystemTime;
 
-use engine::check::Weight;
+use engine::check::Severity;
 use state::Epoch;
 
-use crate::support::{Left, all_files, checkpoints, files, look, segments};
+use crate::support::{Fixture, all_files, check_dir, checkpoints, files, segments};
 
 #[tokio::test]
-async fn a_whole_directory_is_told_as_it_is() {
+async fn an_intact_directory_is_described() {
     for checkpoint in [true, false] {
-        let left = Left::make(checkpoint).await;
-        let report = look(&left.dir()).await.expect("looked at");
-        let worse = report.findings.iter().filter(|found| found.weight != Weight::Note);
+        let fixture = Fixture::make(checkpoint).await;
+        let report = check_dir(&fixture.dir()).await.expect("checked");
+        let worse = report.findings.iter().filter(|found| found.severity != Severity::Note);
         assert_eq!(worse.count(), 0, "{:?}", report.findings);
         assert!(!report.is_damaged());
         assert_eq!(report.checkpoints.len(), usize::from(checkpoint));
@@ -21,9 +21,9 @@ async fn a_whole_directory_is_told_as_it_is() {
         let reached = report.reached.expect("replayed");
         assert_eq!(
             (reached.position, reached.revision),
-            (left.served.position, left.served.revision)
+            (fixture.served.position, fixture.served.revision)
         );
-        assert_eq!(reached.digest, left.served.digest);
+        assert_eq!(reached.digest, fixture.served.digest);
         assert_eq!((reached.epoch, reached.void), (Epoch(2), 0), "two starts");
         assert_eq!(reached.member, Some(state::MemberId(7)));
         assert_eq!(reached.from.0 > 0, checkpoint);
@@ -33,8 +33,8 @@ async fn a_whole_directory_is_told_as_it_is() {
 /// Also where there is no lock file: that would be made otherwise.
 #[tokio::test]
 async fn nothing_is_written() {
-    let left = Left::make(true).await;
-    let (_kept, dir) = left.copy();
+    let fixture = Fixture::make(true).await;
+    let (_kept, dir) = fixture.copy();
     let last = segments(&dir).pop().expect("a segment");
     let mut torn = fs::read(&last).expect("read");
     let end = torn.len() - 9;
@@ -52,7 +52,7 @@ async fn nothing_is_written() {
         seen.collect::<Vec<_>>()
     };
     let before = seen();
-    let report = look(&dir).await.expect("looked at");
+    let report = check_dir(&dir).await.expect("checked");
     assert!(report.findings.iter().any(|found| found.file == last), "the torn tail is told");
     assert!(!report.is_damaged(), "{:?}", report.findings);
     assert_eq!(report.findings.len(), 3, "{:?}", report.findings);
@@ -60,27 +60,27 @@ async fn nothing_is_written() {
 }
 
 #[tokio::test]
-async fn what_is_in_use_is_left_alone() {
-    let left = Left::make(false).await;
-    let open = files(&left.dir());
-    let why = look(&left.dir()).await.expect_err("in use").0;
+async fn a_directory_in_use_is_refused() {
+    let fixture = Fixture::make(false).await;
+    let open = files(&fixture.dir());
+    let why = check_dir(&fixture.dir()).await.expect_err("in use").0;
     assert!(why.contains("in use") && why.contains(&std::process::id().to_string()), "{why}");
     drop(open);
-    look(&left.dir()).await.expect("free again");
+    check_dir(&fixture.dir()).await.expect("free again");
 }
 
 #[tokio::test]
-async fn what_is_no_directory_of_ours_is_said_so() {
+async fn other_directories_are_refused() {
     let kept = tempfile::tempdir().expect("a directory");
-    let why = look(kept.path()).await.expect_err("empty").0;
+    let why = check_dir(kept.path()).await.expect_err("empty").0;
     assert!(why.contains("no data directory"), "{why}");
-    look(&kept.path().join("absent")).await.expect_err("absent");
+    check_dir(&kept.path().join("absent")).await.expect_err("absent");
     fs::create_dir_all(kept.path().join("member/wal")).expect("made");
-    let why = look(kept.path()).await.expect_err("an etcd's").0;
+    let why = check_dir(kept.path()).await.expect_err("an etcd's").0;
     assert!(why.contains("of an etcd"), "{why}");
-    let left = Left::make(true).await;
-    fs::write(left.dir().join("RESTORING"), "").expect("written");
-    let why = look(&left.dir()).await.expect_err("not whole").0;
-    assert!(why.contains("not whole"), "{why}");
-    assert_eq!(checkpoints(&left.dir()).len(), 1);
+    let fixture = Fixture::make(true).await;
+    fs::write(fixture.dir().join("RESTORING"), "").expect("written");
+    let why = check_dir(&fixture.dir()).await.expect_err("incomplete").0;
+    assert!(why.contains("incomplete"), "{why}");
+    assert_eq!(checkpoints(&fixture.dir()).len(), 1);
 }

@@ -1,29 +1,28 @@
-//! `meridian status`: a running server in a few lines, out of the pages that it serves anyway.
+//! `meridian status`: summarizes a running server's `/readyz` and `/metrics`.
 
 use std::collections::BTreeMap;
 
 use crate::probe::probe;
 
-/// What `meridian status --help` says.
+/// The text of `meridian status --help`.
 pub const HELP: &str = "Usage:
 
   meridian status [http://HOST:PORT | https://HOST:PORT]
 
-Asks a running server's /readyz and /metrics (default http://127.0.0.1:2379) and says in a few lines whether
-it is ready, who writes, what it holds, how fast it appends, and, of a journal in Azure Cosmos DB, what its
-requests cost. Over https:// it reads the files that etcdctl's variables name: ETCDCTL_CACERT (the system's CAs
-without it), ETCDCTL_CERT and ETCDCTL_KEY.
+Summarizes /readyz and /metrics of a running server (default http://127.0.0.1:2379): readiness, leader, size,
+append latency, encryption keys and their rotation, and request charges of Azure Cosmos DB. For https:// it
+reads ETCDCTL_CACERT (default: the system's CAs), ETCDCTL_CERT and ETCDCTL_KEY.
 
-Exit code: 0 if it is ready, 1 if not, or if it cannot be asked.
+Exit code: 0 if it is ready, 1 if not, or if it is unreachable.
 ";
 
-/// Where a server is if nothing is said.
+/// The default address.
 const DEFAULT: &str = "http://127.0.0.1:2379";
 
-/// Reads the arguments behind `status`; none, if the help was asked for.
+/// Parses the arguments after `status`. Returns `None` for `--help`.
 ///
 /// # Errors
-/// What is wrong with them.
+/// A message about the wrong argument.
 pub fn address(arguments: &[String]) -> Result<Option<String>, String> {
     match arguments {
         [] => Ok(Some(DEFAULT.to_owned())),
@@ -36,14 +35,14 @@ pub fn address(arguments: &[String]) -> Result<Option<String>, String> {
     }
 }
 
-/// The lines.
+/// Returns the summary of the server at `url`.
 ///
 /// # Errors
-/// Why there are none, or that the server is not ready.
+/// If the server is unreachable or not ready.
 pub fn status(url: &str) -> Result<String, String> {
     let ready = probe(&format!("{url}/readyz?verbose"))?;
     let metrics = probe(&format!("{url}/metrics"))?;
-    Ok(told(&ready, &Series::read(&metrics)))
+    Ok(summary(&ready, &Series::read(&metrics)))
 }
 
 /// The metrics' values, by name and labels as they are written.
@@ -63,7 +62,7 @@ impl Series {
         self.0.get(name).copied()
     }
 
-    /// Each label's value with the metric's, of a metric with one label.
+    /// The label values and samples of a metric with one label.
     fn labelled(&self, name: &str) -> impl Iterator<Item = (&str, f64)> {
         let begins = format!("{name}{{");
         self.0.iter().filter_map(move |(full, value)| {
@@ -72,17 +71,17 @@ impl Series {
         })
     }
 
-    /// Seconds on the average, of a histogram that has counted any.
+    /// The mean of a histogram; `None` if it is empty.
     fn average(&self, name: &str) -> Option<f64> {
         let count = self.get(&format!("{name}_count")).filter(|count| *count > 0.0)?;
         Some(self.get(&format!("{name}_sum"))? / count)
     }
 }
 
-fn told(ready: &str, series: &Series) -> String {
+fn summary(ready: &str, series: &Series) -> String {
     let mut text = String::from("ready\n");
     for line in ready.lines().filter_map(|line| line.strip_prefix("[i]")) {
-        line_of(&mut text, line.split_once(": ").unwrap_or((line, "")));
+        push_line(&mut text, line.split_once(": ").unwrap_or((line, "")));
     }
     let number = |name: &str| series.get(name).map(|value| format!("{value}"));
     let size = series
@@ -96,7 +95,7 @@ fn told(ready: &str, series: &Series) -> String {
         ("append", milliseconds(series, "meridian_journal_append_duration_seconds")),
     ] {
         if let Some(value) = value {
-            line_of(&mut text, (what, &value));
+            push_line(&mut text, (what, &value));
         }
     }
     cosmos(&mut text, series);
@@ -107,29 +106,29 @@ fn milliseconds(series: &Series, name: &str) -> Option<String> {
     Some(format!("{:.2} ms on the average since the start", series.average(name)? * 1e3))
 }
 
-/// What requests to Azure Cosmos DB cost.
+/// Adds the request charges of Azure Cosmos DB.
 fn cosmos(text: &mut String, series: &Series) {
     let Some(spent) = series.get("meridian_cosmos_spent_request_units") else { return };
     let most = series.labelled("meridian_cosmos_throughput_request_units").next();
     let of = most.map_or_else(String::new, |(kind, most)| {
         format!(" of {most} ({kind}), {:.0} %", spent * 100.0 / most.max(1.0))
     });
-    line_of(text, ("spending", &format!("{spent:.1} RU/s{of}, by this replica")));
+    push_line(text, ("spending", &format!("{spent:.1} RU/s{of}, by this member")));
     let charges: BTreeMap<_, _> = series.labelled("meridian_cosmos_request_units_total").collect();
     for (purpose, requests) in series.labelled("meridian_cosmos_requests_total") {
         if requests > 0.0 {
             let charge = charges.get(purpose).copied().unwrap_or_default();
             let each = charge / requests;
             let what = format!("{requests} requests, {charge:.1} RU, {each:.2} each");
-            line_of(text, (purpose, &what));
+            push_line(text, (purpose, &what));
         }
     }
     let throttled = series.get("meridian_cosmos_throttled_total").unwrap_or_default();
     let waited = series.get("meridian_cosmos_throttled_seconds_total").unwrap_or_default();
-    line_of(text, ("throttled", &format!("{throttled} times, for {waited:.1} s in all")));
+    push_line(text, ("throttled", &format!("{throttled} times, for {waited:.1} s in all")));
 }
 
-fn line_of(text: &mut String, (what, value): (&str, &str)) {
+fn push_line(text: &mut String, (what, value): (&str, &str)) {
     *text += &format!("{what:>10}  {value}\n");
 }
 
@@ -151,21 +150,21 @@ mod tests {
             meridian_cosmos_requests_total{for=\"trim\"} 0\n\
             meridian_cosmos_request_units_total{for=\"append\"} 57.1\n\
             meridian_cosmos_throttled_total 1\nmeridian_cosmos_throttled_seconds_total 0.25\n";
-        let text = told(ready, &Series::read(page));
+        let text = summary(ready, &Series::read(page));
         for line in [
             "   journal  strong",
             "    writer  8e9e since epoch 3",
             "      size  2.5 MB",
             "  commands  12",
             "    append  5.00 ms on the average since the start",
-            "  spending  42.0 RU/s of 4000 (autoscale), 1 %, by this replica",
+            "  spending  42.0 RU/s of 4000 (autoscale), 1 %, by this member",
             "    append  10 requests, 57.1 RU, 5.71 each",
             " throttled  1 times, for 0.2 s in all",
         ] {
             assert!(text.lines().any(|found| found == line), "{line:?} in\n{text}");
         }
         assert!(!text.contains("trim"), "{text}");
-        let plain = told("ok\n", &Series::read("meridian_commands_total 1\n"));
+        let plain = summary("ok\n", &Series::read("meridian_commands_total 1\n"));
         assert_eq!(plain, "ready\n  commands  1\n");
     }
 

@@ -78,5 +78,5 @@ async fn damaged_identity_file_is_reported() {
     fs::write(&file, two.concat()).expect("written");
     assert_check(dir.path(), 0, &["no damage"]);
     fs::write(&file, text + "journal shared\n").expect("written");
-    assert_check(dir.path(), 2, &["that of a replica"]);
+    assert_check(dir.path(), 2, &["with a shared journal"]);
 }

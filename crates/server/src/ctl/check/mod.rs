@@ -1,5 +1,5 @@
-//! `meridian check`: looks at the data directory of a stopped server, and changes nothing.
-//! `docs/file-journal.md` describes it for operators.
+//! `meridian check`: verifies the data directory of a stopped server without changing it. See
+//! `docs/file-journal.md`.
 
 mod report;
 
@@ -9,38 +9,36 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use engine::check::{Finding, Report, Weight};
+use engine::check::{Finding, Report, Severity};
 use engine::restore::Unusable;
 
 use crate::{keys, start};
 
-/// Exit code: all is well. Torn tails and foreign files are.
-pub const WELL: u8 = 0;
-/// Exit code: something is damaged, also where nothing is lost by it.
+/// Exit code: no damage. Torn tails and unknown files do not count.
+pub const INTACT: u8 = 0;
+/// Exit code: a file is damaged, even if no data is lost.
 pub const DAMAGED: u8 = 1;
-/// Exit code: the directory cannot be looked at.
+/// Exit code: the directory cannot be checked.
 pub const UNREADABLE: u8 = 2;
 
-/// A line of progress at most so often.
-const EVERY: Duration = Duration::from_secs(1);
+/// The minimum interval between progress lines.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What `meridian check --help` says.
+/// The text of `meridian check --help`.
 pub const HELP: &str = "Usage:
 
   meridian check DATA-DIR [--encryption-config FILE]
 
-Reads all of a stopped server's data directory as a start would, and writes nothing: every checkpoint
-and its digest, every file of the journal frame by frame, every entry, and the state they come to.
-Says what is there, and for each damage the file, the place, what it means and what to do.
+Verifies the checkpoints, the journal and the resulting state of a stopped server, and writes nothing.
+Reports each damage with its file, offset, consequence and remedy.
 
-The directory must not be in use; a server that is started meanwhile is turned away. The memory that
-is needed is that of the server. A replica's directory has no journal: the database has it.
+It locks the directory and needs as much memory as the server. It cannot check a member whose journal
+is shared.
 
 Exit code:
-  0  no damage (the tail that a crash tore, or files that are not Meridian's, are none)
-  1  damage, also where nothing is lost by it
-  2  the directory cannot be read, is in use, is of a newer version, or is none of Meridian's with a
-     journal
+  0  no damage (a write torn by a crash and unknown files do not count)
+  1  damage, even if no data is lost
+  2  the directory is unreadable, in use, of a newer version or without a journal, or a key is missing
 ";
 
 /// The arguments of `meridian check`.
@@ -90,17 +88,17 @@ pub fn check(
 ) -> u8 {
     let mut last = Instant::now();
     let mut progress = |what: &'static str, done: u64, of: u64| {
-        if last.elapsed() >= EVERY {
+        if last.elapsed() >= PROGRESS_INTERVAL {
             last = Instant::now();
             let percent = done.min(of) as f64 * 100.0 / of.max(1) as f64;
-            // The reader may be gone: the check goes on.
+            // A closed stderr does not stop the check.
             drop(writeln!(err, "{what}: {percent:.0} %"));
         }
     };
     match examine(arguments, &mut progress) {
         Ok(found) => {
             drop(out.write_all(report::text(&arguments.dir, &found).as_bytes()));
-            if found.is_damaged() { DAMAGED } else { WELL }
+            if found.is_damaged() { DAMAGED } else { INTACT }
         }
         Err(why) => {
             drop(writeln!(err, "Error: {why}"));
@@ -120,30 +118,30 @@ fn examine(
     let text = identity.as_ref().map(|bytes| String::from_utf8_lossy(bytes));
     if text.as_ref().is_ok_and(|text| start::is_shared(text)) {
         return Err(Unusable(format!(
-            "{} is that of a replica, whose journal is in a database: there is none to check here. Its \
-             checkpoints are copies of what the database has; a start reads them again, and if one is \
-             damaged the directory may be removed",
+            "{} belongs to a member with a shared journal and holds only copies of \
+             checkpoints; if the server reports damage in one, remove the directory",
             dir.display()
         )));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let runtime = runtime.map_err(|error| Unusable(error.to_string()))?;
     let mut report = runtime.block_on(engine::check::check(dir, &encryption, progress))?;
-    let (weight, what) = match text.as_ref().map(|text| start::parse_identity(text)) {
+    let (severity, what) = match text.as_ref().map(|text| start::parse_identity(text)) {
         Ok(Some(_)) => return Ok(report),
-        Ok(None) => {
-            (Weight::Damage, "not two lines 'member HEX' and 'cluster HEX', or not their checksum")
-        }
+        Ok(None) => (
+            Severity::Damage,
+            "not two lines 'member HEX' and 'cluster HEX', or not their checksum",
+        ),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            (Weight::Note, "there is none: the next start makes one of its flags")
+            (Severity::Note, "missing: the next start derives it from the flags")
         }
         Err(error) => return Err(Unusable(format!("cannot read {}: {error}", file.display()))),
     };
     report.findings.push(Finding {
-        weight,
+        severity,
         file,
         what: what.to_owned(),
-        means: "who this member is; keys are not concerned".to_owned(),
+        means: "the file holds the member and cluster ids, and no user data".to_owned(),
         advice: "take the ids from the log of an earlier start, or from a backup".to_owned(),
     });
     Ok(report)

@@ -1,9 +1,9 @@
-//! What a check found, in lines for a person.
+//! Formats the report of `meridian check`.
 
 use std::fmt::Write;
 use std::path::Path;
 
-use engine::check::{Report, Weight};
+use engine::check::{Report, Severity};
 
 /// The report.
 pub(super) fn text(dir: &Path, report: &Report) -> String {
@@ -28,8 +28,9 @@ fn write(out: &mut String, dir: &Path, report: &Report) -> std::fmt::Result {
     for finding in &report.findings {
         writeln!(out, "{finding}")?;
     }
-    let count = |weight| report.findings.iter().filter(|found| found.weight == weight).count();
-    let (lost, spared) = (count(Weight::Damage), count(Weight::Spared));
+    let count =
+        |severity| report.findings.iter().filter(|found| found.severity == severity).count();
+    let (lost, spared) = (count(Severity::Damage), count(Severity::Harmless));
     match (lost, spared) {
         (0, 0) => writeln!(out, "no damage"),
         (0, spared) => writeln!(out, "damaged in {spared} places; no data is lost"),
@@ -54,7 +55,7 @@ fn journal(out: &mut String, report: &Report) -> std::fmt::Result {
         oldest.slots.0,
     )?;
     match &report.sealed {
-        Some(successor) => writeln!(out, "the log was ended, and goes on at {}", successor.0),
+        Some(successor) => writeln!(out, "the journal is sealed and continues at {}", successor.0),
         None => Ok(()),
     }
 }
@@ -82,7 +83,7 @@ fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
         writeln!(out, "{} digests in the journal were computed again", reached.digests)?;
     }
     if reached.void > 0 {
-        writeln!(out, "{} entries of replaced writers have no effect", reached.void)?;
+        writeln!(out, "{} entries of deposed leaders have no effect", reached.void)?;
     }
     Ok(())
 }
