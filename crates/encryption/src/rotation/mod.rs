@@ -10,8 +10,6 @@ mod report;
 mod scan;
 mod status;
 mod store;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -221,3 +219,6 @@ impl Rotation {
 fn archive_failed(why: String) -> String {
     format!("cannot list the keys that the archive needs: {why}")
 }
+
+#[cfg(test)]
+mod tests;
