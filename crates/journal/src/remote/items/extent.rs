@@ -1,4 +1,4 @@
-//! How far the log is known to reach without reading it.
+//! The cached bounds of a log.
 
 use std::time::{Duration, SystemTime};
 
@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::Successor;
 
-/// A moment, by two clocks: one stands still while the machine is suspended, the other may be set.
+/// A time on two clocks: the monotonic one stops during a suspend, and the wall clock can be set back.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     steady: Instant,
@@ -18,22 +18,22 @@ impl Moment {
         Self { steady: Instant::now(), wall: SystemTime::now() }
     }
 
-    /// By the clock that says more.
+    /// The larger of the two elapsed times.
     pub(super) fn age(&self) -> Duration {
         self.steady.elapsed().max(self.wall.elapsed().unwrap_or_default())
     }
 }
 
-/// See the module.
+/// The first slot and the tail as this client last saw them.
 #[derive(Debug)]
 pub(super) struct Extent {
     /// The first slot that can be read.
     pub(super) first: u64,
-    /// Before the beginning was read for the last time.
+    /// The time at which the last read of the mark was sent.
     pub(super) read: Moment,
     /// Every slot below has been taken; the end, if the log has ended.
     pub(super) tail: u64,
-    /// Where the log goes on, if it has ended.
+    /// The successor, if the log is sealed.
     pub(super) end: Option<Successor>,
 }
 
@@ -42,7 +42,7 @@ impl Extent {
         Self { first, read, tail: first, end: None }
     }
 
-    /// The beginning was seen; it was asked for at that moment.
+    /// Records the result of a read of the mark that was sent at `read`.
     pub(super) fn begins(&mut self, first: u64, read: Moment) {
         self.first = self.first.max(first);
         self.tail = self.tail.max(first);
@@ -51,7 +51,7 @@ impl Extent {
         }
     }
 
-    /// The end was seen.
+    /// Records that the log is sealed at `slot`.
     pub(super) fn ends(&mut self, slot: u64, successor: Successor) {
         self.tail = self.tail.max(slot);
         self.end = Some(successor);

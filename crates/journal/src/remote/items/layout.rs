@@ -1,6 +1,6 @@
-//! Names of items and what they are; docs/format.md draws them.
+//! Names and kinds of items; see docs/format.md.
 //!
-//! A partition may be limited (20 GB in Azure Cosmos DB), so none grows with the log: slots and chunks stand in segments.
+//! The size of a partition may be limited (20 GB in Azure Cosmos DB), so slots and chunks are grouped in segments.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,23 +20,23 @@ const CHUNKS: u32 = 6;
 /// The version of items that this program writes, and the newest that it reads.
 const VERSION: u32 = 1;
 
-/// What an item is, as its number says.
+/// The values of [`Item::kind`].
 pub struct Kind;
 
 impl Kind {
     /// A slot: its body.
     pub const BODY: u32 = 0;
-    /// A slot whose body stands in chunks: a pointer to them.
+    /// A slot whose body is stored in chunks: a pointer to them.
     pub const CHUNKS: u32 = 1;
     /// The end: the body is the successor's address. The slot counts as free.
     pub const END: u32 = 2;
-    /// Where the log begins.
+    /// The mark: see [`Beginning`].
     pub const BEGINNING: u32 = 3;
     /// A chunk of a long body.
     pub const CHUNK: u32 = 4;
-    /// What an object is, and where its chunks stand.
+    /// The name, size and upload of an object.
     pub const OBJECT: u32 = 5;
-    /// An upload that goes on, or an object about to go.
+    /// An upload in progress, or an object that is being deleted.
     pub const UPLOAD: u32 = 6;
     /// A chunk of an object.
     pub const PIECE: u32 = 7;
@@ -126,13 +126,12 @@ pub(super) const fn segment_end(slot: u64) -> u64 {
     ((slot >> SEGMENT) + 1) << SEGMENT
 }
 
-/// Likewise, of chunks.
+/// The slot after the last one whose chunks share a partition with those of `slot`.
 pub(super) const fn chunks_end(slot: u64) -> u64 {
     ((slot >> CHUNKS) + 1) << CHUNKS
 }
 
-/// What is no letter, digit, dot, dash or underscore becomes `~XX`: ids stand in addresses, where `%XX` would
-/// be read twice.
+/// Escapes every byte except letters, digits and `.-_` as `~XX`. Ids appear in URLs, where `%XX` would be decoded.
 fn encode(name: &str) -> String {
     let mut text = String::new();
     for byte in name.bytes() {
@@ -145,17 +144,16 @@ fn encode(name: &str) -> String {
     text
 }
 
-/// Where the log begins, and whose it is. Its item is called `mark`.
+/// The content of the item `mark`: the log's cluster and its first slot.
 ///
-/// An answer about a slot means something only together with it: a slot below it may have been removed, and a request that
-/// was held up on its way may then create it again.
+/// A slot below `first` may have been deleted and then created again by a delayed request, so it must be ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Beginning {
     pub(super) version: u32,
     pub(super) cluster: String,
     /// The first slot that can be read.
     pub first: u64,
-    /// Slots below are no longer there.
+    /// Slots below this one have been deleted.
     pub removed: u64,
 }
 
@@ -187,7 +185,7 @@ impl Beginning {
             return Err(JournalError::Occupied(why).into());
         }
         if beginning.first == 0 || beginning.removed > beginning.first {
-            return Err(damaged(item, "makes no sense"));
+            return Err(damaged(item, "has an invalid range of slots"));
         }
         Ok(beginning)
     }
@@ -201,10 +199,10 @@ pub(super) fn from_json<T: for<'a> Deserialize<'a>>(item: &Item, kind: u32) -> R
     serde_json::from_slice(&item.body).map_err(|why| damaged(item, &format!("is not ours: {why}")))
 }
 
-/// Damage is named by the item, and the remedy is always the same.
+/// The error for a damaged item.
 pub(super) fn damaged(item: &Item, what: &str) -> Failure {
     let Name { partition, id } = &item.name;
-    let why = format!("item {id:?} of partition {partition:?} {what}; restore the container");
+    let why = format!("item {id:?} of partition {partition:?} {what}; restore a backup");
     JournalError::Damaged(why).into()
 }
 

@@ -1,6 +1,6 @@
-//! One log as items: where it begins, how far it reaches, and what is in a slot.
+//! Reads the first slot, the tail and single slots of a log that is stored as items.
 //!
-//! Nothing that is seen of a slot is believed unless the log's [`Beginning`] was read lately and lies before it: see
+//! A response about a slot is valid only if the log's [`Beginning`] was read recently and is not after that slot: see
 //! [`ItemLog::slot`] and docs/invariants.md.
 
 use std::sync::Arc;
@@ -11,34 +11,34 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::extent::{Extent, Moment};
-use super::forgotten::Forgotten;
 use super::layout::{Beginning, Kind, Layout, damaged, segment_end};
+use super::trims::TrimHistory;
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
 use crate::remote::{Failure, Mark, Retry, Role, SOON};
 use crate::{JournalError, Nonce, Successor};
 
-/// So often the region that takes writes may change while the tail is looked for.
+/// The most attempts to find the tail while the write region changes.
 const REGIONS: usize = 3;
 
-/// What is in a slot.
-pub(super) enum Held {
+/// The state of a slot.
+pub(super) enum SlotState {
     /// This item, of the append that created the slot first.
     Item(Item),
-    /// Nothing.
+    /// The slot has not been created.
     Free,
-    /// It lies before the first slot.
+    /// The slot is before the first slot.
     Trimmed,
 }
 
 /// The newest entries that the member relies on, with the nonces in their slots.
 pub(super) type Compared = Vec<(Mark, Option<Nonce>)>;
 
-/// See the module.
+/// One client's access to a log, with its cached first slot and tail. The client's sessions share it.
 pub(super) struct ItemLog {
     pub(super) items: Arc<dyn Items>,
     pub(super) options: ItemOptions,
     pub(super) layout: Layout,
-    pub(super) forgotten: Mutex<Forgotten>,
+    pub(super) trims: Mutex<TrimHistory>,
     /// Reads in a row that found the next slot taken.
     pub(super) found: AtomicU32,
     extent: Mutex<Extent>,
@@ -50,7 +50,7 @@ impl ItemLog {
         let log = Self {
             layout: Layout::new(&options.log)?,
             extent: Mutex::new(Extent::new(1, Moment::now())),
-            forgotten: Mutex::default(),
+            trims: Mutex::default(),
             found: AtomicU32::new(0),
             connected: Default::default(),
             items,
@@ -65,15 +65,15 @@ impl ItemLog {
         Ok(log)
     }
 
-    /// Makes the beginning of a log that has none. One that has slots or objects had a beginning.
+    /// Creates the mark of a new log. Fails if slots or objects exist, because the mark was then deleted.
     async fn begin(&self) -> Result<u64, Failure> {
         for partition in [self.layout.segment(1), self.layout.objects()] {
             let range = Range { partition, from: 0, to: segment_end(0), most: 1, bytes: 1 };
             let held = self.repeat(|| self.items.range(Purpose::Tail, range.clone())).await?;
-            // Another member may have begun the log, and gone on, in between.
+            // Another member may have created the mark and appended in the meantime.
             if !held.is_empty() && self.find_beginning(Purpose::Tail).await?.is_none() {
                 let log = &self.options.log;
-                let why = format!("log {log:?} has items and no mark; restore the container");
+                let why = format!("log {log:?} has items and no mark; restore a backup");
                 return Err(JournalError::Damaged(why).into());
             }
         }
@@ -88,7 +88,7 @@ impl ItemLog {
         Item { name, slot: 0, nonce, kind: Kind::BEGINNING, body, tag }
     }
 
-    /// Where the log begins now, and the tag of the item that says so.
+    /// Reads the mark and its tag, and updates the cached first slot.
     pub(super) async fn beginning(
         &self,
         purpose: Purpose,
@@ -96,7 +96,7 @@ impl ItemLog {
         let asked = Moment::now();
         let (beginning, tag) = self.find_beginning(purpose).await?.ok_or_else(|| {
             let log = &self.options.log;
-            JournalError::Damaged(format!("the mark of log {log:?} is gone; restore the container"))
+            JournalError::Damaged(format!("the mark of log {log:?} is gone; restore a backup"))
         })?;
         self.extent.lock().begins(beginning.first, asked);
         Ok((beginning, tag))
@@ -110,7 +110,7 @@ impl ItemLog {
         Ok(Some((Beginning::read(&item, &self.options.cluster)?, item.tag)))
     }
 
-    /// Reads the beginning again if that is too long ago; answers the first slot.
+    /// Returns the first slot, after reading the mark again if the cached one has expired.
     pub(super) async fn refresh(&self, purpose: Purpose) -> Result<u64, Failure> {
         let is_stale = self.extent.lock().read.age() >= self.options.known_for;
         if is_stale {
@@ -119,11 +119,11 @@ impl ItemLog {
         Ok(self.first())
     }
 
-    /// What is in a slot, behind every append that was answered before.
-    pub(super) async fn slot(&self, purpose: Purpose, slot: u64) -> Result<Held, Failure> {
+    /// Reads a slot. The result reflects every append that was acknowledged before the call.
+    pub(super) async fn slot(&self, purpose: Purpose, slot: u64) -> Result<SlotState, Failure> {
         let (tail, name) = (self.tail(), self.layout.slot(slot));
         let item = self.get(purpose, name).await?;
-        // After the answer: what was removed before it is known by then.
+        // The mark is checked after the read, so it covers every deletion that the read saw.
         let missed = item.is_none() && slot < tail;
         let first = if missed {
             self.beginning(purpose).await?.0.first
@@ -131,21 +131,21 @@ impl ItemLog {
             self.refresh(purpose).await?
         };
         match item {
-            _ if slot < first => Ok(Held::Trimmed),
-            Some(item) if item.slot == slot => Ok(Held::Item(item)),
+            _ if slot < first => Ok(SlotState::Trimmed),
+            Some(item) if item.slot == slot => Ok(SlotState::Item(item)),
             Some(item) => Err(damaged(&item, "is of another slot than its name")),
             None if missed => self.slot_again(purpose, slot).await,
-            None => Ok(Held::Free),
+            None => Ok(SlotState::Free),
         }
     }
 
     /// Looks again for a slot that was taken, in the region that takes writes now.
-    async fn slot_again(&self, purpose: Purpose, slot: u64) -> Result<Held, Failure> {
+    async fn slot_again(&self, purpose: Purpose, slot: u64) -> Result<SlotState, Failure> {
         self.items.refresh().await?;
         match self.get(purpose, self.layout.slot(slot)).await? {
-            Some(item) => Ok(Held::Item(item)),
+            Some(item) => Ok(SlotState::Item(item)),
             // It was lost with a region. The caller compares what the member relies on.
-            None if self.items.may_lose() => Ok(Held::Free),
+            None if self.items.may_lose() => Ok(SlotState::Free),
             None => {
                 let log = &self.options.log;
                 let why = format!(
@@ -166,7 +166,7 @@ impl ItemLog {
             if !self.items.may_lose() {
                 return Ok(found);
             }
-            // Behind the answers: the region that gave them took writes at that time. The tag is one that no item has.
+            // Confirms afterwards that the responses came from the write region. The tag matches no item.
             let none = Some("\"none\"".to_owned());
             let untouched = self.beginning_item(&Beginning::new(&self.options.cluster), none);
             let current = self.items.reads_where_it_writes(untouched).await?;
@@ -195,9 +195,7 @@ impl ItemLog {
         Ok((tail, compared))
     }
 
-    /// The first free slot: whatever was acknowledged before the call lies below.
-    ///
-    /// Taken slots have no gap, so the end of them is found in steps that double, and then halve.
+    /// Finds the first free slot by exponential and then binary search. All slots before `from` must be taken.
     async fn find_tail(&self, from: u64) -> Result<u64, Failure> {
         if self.end().is_some() {
             return Ok(self.tail());
@@ -206,9 +204,9 @@ impl ItemLog {
         let (mut probe, mut step) = (low, 1);
         loop {
             match self.slot(Purpose::Tail, probe).await? {
-                Held::Free => high = Some(probe),
-                Held::Trimmed => low = low.max(self.first()),
-                Held::Item(item) => {
+                SlotState::Free => high = Some(probe),
+                SlotState::Trimmed => low = low.max(self.first()),
+                SlotState::Item(item) => {
                     self.saw(&item);
                     if item.kind == Kind::END {
                         return Ok(probe);
@@ -219,7 +217,7 @@ impl ItemLog {
             probe = match high {
                 Some(high) if high == low => return Ok(low),
                 Some(high) if high > low => low + (high - low) / 2,
-                // Nothing is free as far as was looked, or others have come further since.
+                // No free slot was found yet, or another member has appended past it.
                 _ => {
                     high = None;
                     step *= 2;
@@ -229,8 +227,7 @@ impl ItemLog {
         }
     }
 
-    /// Takes back what was seen of slots that a region's loss took along and of which the member was never told: it
-    /// goes on from what it knows.
+    /// Lowers the cached tail if the service has lost slots that this client saw but never returned to the member.
     async fn recede(&self, known: &[Mark]) -> Result<(), Failure> {
         let relied_on = known.iter().map(|mark| mark.slot.0 + 1).fold(self.first(), u64::max);
         let tail = self.tail();
@@ -288,12 +285,12 @@ impl ItemLog {
         self.extent.lock().tail
     }
 
-    /// Where the log goes on, if it ended.
+    /// The successor, if the log is sealed.
     pub(super) fn end(&self) -> Option<Successor> {
         self.extent.lock().end.clone()
     }
 
-    /// Whether a session of this role was opened before.
+    /// Records a connect, and returns true if the role has connected before.
     pub(super) fn connects_again(&self, role: Role) -> bool {
         self.connected[role as usize].swap(true, Ordering::Relaxed)
     }
@@ -306,7 +303,7 @@ impl ItemLog {
         self.repeat(|| self.items.header(purpose, self.layout.slot(slot))).await
     }
 
-    /// Repeats a request that may be repeated, until there is an answer or the deadline is over.
+    /// Retries an idempotent request until it succeeds or the deadline passes.
     pub(super) async fn repeat<'a, T>(
         &'a self,
         request: impl Fn() -> BoxFuture<'a, Result<T, Failure>>,

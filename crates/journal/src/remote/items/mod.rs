@@ -1,16 +1,16 @@
-//! Logs in services that create, read, replace and delete single items: document stores, and object stores with
-//! conditional writes.
+//! A journal on a service that creates, reads, replaces and deletes single items: a document store, or an object store
+//! with conditional writes.
 //!
-//! One item is one slot. The service orders nothing between two items, so one append is on its way at a time: slot n+1 is
-//! only created when slot n is known to be there. A backend implements [`Items`]; [`ItemBackend`] does the rest.
+//! One item holds one slot. The service does not order writes to different items, so slot n+1 is created only after
+//! slot n is known to exist. A backend implements [`Items`]; [`ItemBackend`] does the rest.
 
 mod extent;
-mod forgotten;
 mod layout;
 mod log;
 mod records;
 mod removal;
 mod session;
+mod trims;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,33 +55,33 @@ impl Name {
     }
 }
 
-/// See the module.
+/// The unit of storage: a slot, a chunk, the record of an object or upload, or the journal's mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// Its name.
+    /// The key of the item.
     pub name: Name,
     /// Orders the items of a partition.
     pub slot: u64,
-    /// Who created it.
+    /// The nonce of the append or upload that created the item.
     pub nonce: Nonce,
-    /// What it is, a [`Kind`] unless a newer version wrote it.
+    /// A [`Kind`], unless a newer version wrote the item.
     pub kind: u32,
-    /// Its bytes.
+    /// The content.
     pub body: Bytes,
-    /// The service's tag of what was read; `None` on the way there, except in [`Items::replace`].
+    /// The version that the service returned with the item. Only [`Items::replace`] sends it back.
     pub tag: Option<String>,
 }
 
-/// What a request is for.
+/// The reason for a request; metrics are labelled with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Purpose {
     /// Creating a slot.
     Append,
-    /// Learning where the log ends.
+    /// Finding the tail.
     Tail,
     /// Reading slots.
     Read,
-    /// Forgetting slots.
+    /// Trimming and deleting slots.
     Trim,
     /// Checkpoints that members share.
     Objects,
@@ -90,11 +90,11 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// All of them, in the order of their numbers.
+    /// Every purpose, in the order of declaration.
     pub const ALL: [Self; 6] =
         [Self::Append, Self::Tail, Self::Read, Self::Trim, Self::Objects, Self::Account];
 
-    /// As a metric's label has it.
+    /// The value of the metric's label.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -117,19 +117,18 @@ pub struct Range {
     pub from: u64,
     /// The first slot that is not needed.
     pub to: u64,
-    /// Items at most.
+    /// The maximum number of items.
     pub most: usize,
-    /// Bytes of bodies, about.
+    /// The approximate limit of the bodies' total size.
     pub bytes: usize,
 }
 
-/// A service that keeps items. Every call is one request, or a few where the service pages. None is repeated after an
-/// answer of unknown outcome.
+/// A service that stores items. An implementation never repeats a request whose outcome is unknown.
 pub trait Items: Send + Sync + 'static {
     /// Creates an item whose name is free; false if it is taken.
     fn create(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>>;
 
-    /// One item. Sees everything that was acknowledged before.
+    /// Reads one item. The read sees every write that was acknowledged before it.
     fn get(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>>;
 
     /// The items of a partition with `from <= slot < to`, by slot, at most `most` of them, and none beyond about `bytes` of
@@ -149,20 +148,20 @@ pub trait Items: Send + Sync + 'static {
     /// Replaces an item that still has the tag with which it was read; false if it has not.
     fn replace(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>>;
 
-    /// Deletes an item. One that is not there is deleted already.
+    /// Deletes an item. Succeeds if it does not exist.
     fn delete(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<(), Failure>>;
 
-    /// Waits until work in the background may go on, where it must leave throughput for appends.
+    /// Delays background work so that appends keep their share of the throughput.
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         ready(()).boxed()
     }
 
-    /// Whether the service can lose what it acknowledged, with the region that takes writes.
+    /// True if the service can lose acknowledged writes, for example with its write region.
     fn may_lose(&self) -> bool {
         false
     }
 
-    /// Learns anew which region takes writes. Requests after that go there.
+    /// Looks up the write region again. Later requests are sent there.
     fn refresh(&self) -> BoxFuture<'_, Result<(), Failure>> {
         ready(Ok(())).boxed()
     }
@@ -172,32 +171,31 @@ pub trait Items: Send + Sync + 'static {
         0
     }
 
-    /// Whether reads go to the region that takes writes. Learnt by replacing `untouched`, which has a tag that no item has,
-    /// so that nothing changes. If they do not, they do from then on.
+    /// Returns true if reads go to the write region, and redirects them otherwise. The check tries to replace
+    /// `untouched`, whose tag matches no item, so it changes nothing.
     fn reads_where_it_writes(&self, _untouched: Item) -> BoxFuture<'_, Result<bool, Failure>> {
         ready(Ok(true)).boxed()
     }
 }
 
-/// What [`ItemBackend`] is told beside its items.
+/// The settings of an [`ItemBackend`].
 #[derive(Clone, Debug)]
 pub struct ItemOptions {
     /// The log's name; many logs share one service.
     pub log: String,
-    /// Whose log it is, in any words; another cluster's log is not opened.
+    /// Identifies the cluster. The log of another cluster is refused.
     pub cluster: String,
-    /// How long a request is repeated that may be.
+    /// The time limit for retrying an idempotent request.
     pub deadline: Duration,
-    /// Bytes of a body that one item takes.
+    /// The largest body that is stored in its slot's item.
     pub inline: usize,
     /// Bytes of a chunk.
     pub chunk: usize,
-    /// How long the place where the log begins is relied on without reading it again.
+    /// The time for which the [`Beginning`] is cached.
     pub known_for: Duration,
-    /// How long forgotten slots are kept. All that another member may still rely on, and any request that is still on its
-    /// way, is younger: see `docs/invariants.md`.
+    /// The time between trimming a slot and deleting it. Must be far above `known_for`: see `docs/invariants.md`.
     pub removed_after: Duration,
-    /// How often forgotten slots are looked for and removed.
+    /// The interval of the task that deletes trimmed slots.
     pub remove_every: Duration,
 }
 
@@ -221,11 +219,11 @@ impl ItemOptions {
 /// Numbers are exact up to here in services that keep them as floating-point numbers.
 const MAX_SLOT: u64 = 1 << 53;
 
-/// See the module.
+/// Implements [`Backend`] on [`Items`]. All its sessions share one view of the log.
 pub struct ItemBackend(Arc<ItemLog>);
 
 impl ItemBackend {
-    /// Reads where the log begins, and begins it if it is not there.
+    /// Reads the log's mark, or creates it for a new log.
     ///
     /// # Errors
     /// When the service does not answer in time, or the log is damaged, of another cluster or of a newer version.
@@ -238,7 +236,7 @@ impl Backend for ItemBackend {
     fn connect(&self, role: Role) -> BoxFuture<'_, Result<Arc<dyn Session>, Failure>> {
         async move {
             let session: Arc<dyn Session> = Arc::new(ItemSession::new(Arc::clone(&self.0)));
-            // A session is opened again when its answers are doubted: perhaps its region takes writes no longer.
+            // The client reconnects when it suspects stale responses, so the write region may have changed.
             if self.0.connects_again(role) {
                 self.0.items.refresh().await?;
             }

@@ -11,7 +11,7 @@ use crate::Nonce;
 use crate::remote::Failure;
 use crate::remote::backend::{Key, Note, Owner, Record};
 
-/// Deletes on their way at once.
+/// Concurrent deletes.
 const AT_ONCE: usize = 8;
 
 /// No object has more chunks: its partition would hold more than 20 GB.
@@ -30,9 +30,9 @@ struct ObjectBody {
 /// The body of an upload's item. Its nonce is the upload.
 #[derive(Serialize, Deserialize)]
 struct UploadBody {
-    /// When it still went on, in seconds since 1970.
+    /// The time of the last progress, in seconds since 1970.
     touched: u64,
-    /// Whether its chunks are being deleted: it must not be named any more.
+    /// True while the chunks are being deleted; the upload can no longer become an object.
     cleared: bool,
 }
 
@@ -73,7 +73,9 @@ impl ItemLog {
                 (1, Kind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
             }
             (Note::Object { .. }, Key::Upload(_)) => {
-                return Err(Failure::Unknown("an upload is no object".into()));
+                return Err(Failure::Unknown(
+                    "internal error: object record with the key of an upload".into(),
+                ));
             }
         };
         Ok(Item { name, slot, nonce: record.upload, kind, body, tag: record.version })

@@ -1,10 +1,8 @@
-//! Trimming. A trim moves the log's beginning, and that is all that anybody waits for; the items are deleted later, in the
-//! background.
+//! A trim only updates the mark. The items are deleted later, in the background.
 //!
-//! They are deleted when this process has seen the beginning behind them for forty minutes, by the clock that a suspended
-//! machine stops. Every member that believes an answer about a slot has read the beginning within five minutes, by the
-//! clock that runs on. So a slot is never absent to a member that could take it for free, however long a request was held
-//! up on its way. No clock of one machine is compared with that of another.
+//! A process deletes a slot after it has seen it trimmed for forty minutes on its monotonic clock. A member accepts a
+//! response about a slot only if it has read the mark within five minutes, including suspended time. So no member takes
+//! a deleted slot for a free one, however long a request was delayed. Clocks of different machines are never compared.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 
@@ -13,17 +11,17 @@ use super::log::ItemLog;
 use super::{Purpose, Range};
 use crate::remote::Failure;
 
-/// Slots that are removed before that is noted.
+/// Slots that are deleted between two updates of the mark.
 const REMOVED_AT_ONCE: u64 = 256;
 
-/// Deletes on their way at once.
+/// Concurrent deletes.
 const AT_ONCE: usize = 8;
 
 /// Chunks that are listed at once.
 const LISTED: usize = 64;
 
 impl ItemLog {
-    /// Forgets the slots before `before`. Durable when it returns.
+    /// Trims the slots before `before`. The trim is durable on return.
     pub(super) async fn trim(&self, before: u64) -> Result<(), Failure> {
         loop {
             let (beginning, tag) = self.beginning(Purpose::Trim).await?;
@@ -37,21 +35,21 @@ impl ItemLog {
         }
     }
 
-    /// Replaces the beginning, if it still has that tag. After an answer of unknown outcome it has not.
+    /// Replaces the mark if it still has `tag`. May return false although an earlier attempt succeeded.
     async fn replace(&self, beginning: &Beginning, tag: Option<String>) -> Result<bool, Failure> {
         let item = self.beginning_item(beginning, tag);
         self.repeat(|| self.items.replace(Purpose::Trim, item.clone())).await
     }
 
-    /// Removes some slots that have been forgotten for long enough. True while there are more.
+    /// Deletes a batch of slots that have been trimmed for long enough. Returns true if more are due.
     pub(super) async fn remove(&self) -> Result<bool, Failure> {
         let (mut beginning, mut tag) = self.beginning(Purpose::Trim).await?;
         let begun = beginning.removed;
         let due = {
-            let mut seen = self.forgotten.lock();
-            let others_do = std::mem::replace(&mut seen.removed, begun) != begun;
+            let mut seen = self.trims.lock();
+            let others_are_deleting = std::mem::replace(&mut seen.removed, begun) != begun;
             let due = seen.due(beginning.first, self.options.removed_after);
-            if others_do { None } else { due }
+            if others_are_deleting { None } else { due }
         };
         let Some(due) = due.filter(|due| begun < *due) else { return Ok(false) };
         let end = due.min(begun + REMOVED_AT_ONCE);
@@ -59,11 +57,11 @@ impl ItemLog {
         while !self.replace(&Beginning { removed: end, ..beginning }, tag).await? {
             (beginning, tag) = self.beginning(Purpose::Trim).await?;
             if beginning.removed != begun {
-                // Another member is at it, or it was this one and the answer was lost.
+                // Another member is deleting, or this update succeeded and its response was lost.
                 return Ok(false);
             }
         }
-        self.forgotten.lock().removed = end;
+        self.trims.lock().removed = end;
         Ok(end < due)
     }
 
@@ -85,7 +83,7 @@ impl ItemLog {
             .await
     }
 
-    /// Removes the chunks of slots of one segment, those to which no slot points as well.
+    /// Deletes the chunks of slots in one segment, including chunks that no slot refers to.
     async fn remove_chunks(&self, from: u64, to: u64) -> Result<(), Failure> {
         let partition = self.layout.chunks(from);
         let range = Range { partition, from, to, most: LISTED, bytes: 1 << 20 };

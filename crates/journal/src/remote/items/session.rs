@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::join;
 
 use super::layout::{Kind, damaged, segment_end};
-use super::log::{Held, ItemLog};
+use super::log::{ItemLog, SlotState};
 use super::{Item, Purpose, Range};
 use crate::remote::backend::{
     Answer, Content, Created, Key, Look, Owner, Record, Seen, Session, State, Stored,
@@ -16,16 +16,16 @@ use crate::remote::backend::{
 use crate::remote::{Failure, Mark};
 use crate::{Nonce, Slot};
 
-/// Slots in one answer.
+/// The most slots that one read returns.
 const MAX_SLOTS: usize = 4096;
 
-/// So many reads in a row that found the next slot taken, and the reader is behind.
+/// After this many consecutive reads that found an entry, the reader switches to ranges.
 const BEHIND: u32 = 2;
 
-/// So many slots before the tail, and a reader reads the log's beginning each time.
+/// A reader this far behind the tail also reads the mark, to notice a trim.
 const FAR: u64 = 64;
 
-/// See the module.
+/// A handle on the shared [`ItemLog`]. It has no connection of its own, so it is always open.
 pub(super) struct ItemSession(Arc<ItemLog>);
 
 impl ItemSession {
@@ -33,7 +33,7 @@ impl ItemSession {
         Self(log)
     }
 
-    /// Works on the log for as long as somebody waits for the answer.
+    /// Runs `work` when the result is awaited; dropping the future cancels it.
     fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<ItemLog>) -> F) -> Answer<T>
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
@@ -113,12 +113,12 @@ impl ItemLog {
     /// Creates a slot. The one before it is known to be taken.
     async fn append(&self, entry: Stored, after: [Mark; 2]) -> Result<Created, Failure> {
         let slot = entry.slot.0;
-        // Nothing is sent whose answer would not be believed.
+        // A trimmed slot may have been deleted, so creating it would prove nothing.
         if slot < self.refresh(Purpose::Append).await? {
             return Ok(Created::Nothing);
         }
-        // The service creates an item whatever is before it. If a loss comes between the two requests, the next append
-        // finds it, for it looks for the entry before the last one as well.
+        // The service does not check the preceding slot. A loss between this check and the create is detected by the
+        // next append, which also checks the entry before the last.
         if self.items.may_lose() && !self.holds(&after).await? {
             return Ok(Created::Nothing);
         }
@@ -132,7 +132,7 @@ impl ItemLog {
         if !self.items.create(Purpose::Append, item.clone()).await? {
             return Ok(Created::Nothing);
         }
-        // If the answer was long on its way the slot may have been removed, and made anew by this.
+        // A delayed request may have created the slot again after it was trimmed and deleted.
         let first = self.refresh(Purpose::Append).await.map_err(Failure::after_effect)?;
         if slot < first {
             return Ok(Created::Nothing);
@@ -141,7 +141,7 @@ impl ItemLog {
         Ok(Created::New)
     }
 
-    /// Whether these entries are there.
+    /// Returns true if the journal still contains all of `entries`.
     async fn holds(&self, entries: &[Mark]) -> Result<bool, Failure> {
         let compared = self.compared(Purpose::Append, entries).await?;
         let same = |(mark, found): &(Mark, Option<Nonce>)| {
@@ -158,14 +158,16 @@ impl ItemLog {
         let mut slots = Vec::with_capacity(look.slots.len());
         for slot in look.slots {
             slots.push(match self.slot(Purpose::Append, slot.0).await? {
-                Held::Item(item) => Some((item.nonce, content(&item).unwrap_or(Content::Body))),
-                Held::Free | Held::Trimmed => None,
+                SlotState::Item(item) => {
+                    Some((item.nonce, content(&item).unwrap_or(Content::Body)))
+                }
+                SlotState::Free | SlotState::Trimmed => None,
             });
         }
         let (tail, known) = if look.tail {
             self.state(&look.known).await?
         } else {
-            // If nothing was found, nothing can be from another history: one entry tells whether there is one.
+            // An empty read cannot return entries of another history, so comparing one entry is enough.
             let is_idle = !reads.is_empty() && reads.iter().flatten().all(Vec::is_empty);
             let older = usize::from(is_idle && look.known.len() > 1);
             (self.tail(), self.compared(Purpose::Read, &look.known[older..]).await?)
@@ -182,7 +184,7 @@ impl ItemLog {
             return Ok(Vec::new());
         }
         if tail > from + 1 || self.found.load(Ordering::Relaxed) >= BEHIND {
-            // One that is far behind may be behind the beginning as well, though nothing was removed yet.
+            // A reader that is far behind may ask for slots that are trimmed but not deleted yet.
             let far = tail > from.saturating_add(FAR);
             let beginning =
                 async { if far { self.beginning(Purpose::Read).await.map(drop) } else { Ok(()) } };
@@ -200,11 +202,11 @@ impl ItemLog {
             }
         }
         match self.slot(Purpose::Read, from).await? {
-            Held::Item(item) => {
+            SlotState::Item(item) => {
                 self.found.fetch_add(1, Ordering::Relaxed);
                 Ok(vec![stored(item)?])
             }
-            Held::Free | Held::Trimmed => {
+            SlotState::Free | SlotState::Trimmed => {
                 self.found.store(0, Ordering::Relaxed);
                 Ok(Vec::new())
             }
@@ -226,7 +228,7 @@ impl ItemLog {
             };
             for item in self.repeat(|| self.items.slots(range.clone())).await? {
                 if item.slot != next {
-                    // What lies behind a gap is read by name, and then the gap is known for what it is.
+                    // The next read fetches the missing slot by name, which finds the cause of the gap.
                     return Ok(items);
                 }
                 bytes += item.body.len();
@@ -241,7 +243,7 @@ impl ItemLog {
     }
 }
 
-/// What a slot's item holds; `None` if this version does not know it.
+/// The content type of a slot's item; `None` if this version does not know it.
 fn content(item: &Item) -> Option<Content> {
     match item.kind {
         Kind::BODY => Some(Content::Body),

@@ -1,21 +1,21 @@
-//! Since when slots are forgotten, as far as this process has seen.
+//! Tracks how long slots have been trimmed.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// See the module.
+/// The trims that this process has observed, which decide when slots may be deleted.
 #[derive(Default)]
-pub(super) struct Forgotten {
-    /// Where the log began, and since when at the latest. Ordered.
+pub(super) struct TrimHistory {
+    /// Each first slot with the time at which it was first seen, in ascending order.
     beginnings: VecDeque<(u64, Instant)>,
-    /// Below which nothing was left.
+    /// [`Beginning::removed`](super::Beginning::removed) at the last check.
     pub(super) removed: u64,
 }
 
-impl Forgotten {
-    /// Notes the beginning, and answers the slot below which all has been forgotten for long enough.
+impl TrimHistory {
+    /// Records `first`, and returns the slot below which all have been trimmed for at least `after`.
     pub(super) fn due(&mut self, first: u64, after: Duration) -> Option<u64> {
         if self.beginnings.back().is_none_or(|(last, _)| *last < first) {
             self.beginnings.push_back((first, Instant::now()));
