@@ -1,5 +1,6 @@
 //! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
+mod bucket;
 mod cluster;
 mod cosmos;
 mod directory;

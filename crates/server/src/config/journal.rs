@@ -2,6 +2,7 @@
 //! `/debug/vars` and to every user of the machine.
 
 use cosmos_journal::Address as Container;
+use object_journal::Address as Bucket;
 use postgres_journal::Address as Database;
 
 /// Where the journal is kept.
@@ -13,13 +14,13 @@ pub enum JournalPlace {
     Postgres(Box<Database>),
     /// In a container of Azure Cosmos DB, which members share.
     Cosmos(Box<Container>),
+    /// Below a prefix of a bucket, which members share.
+    Bucket(Box<Bucket>),
 }
 
-/// Planned; its error says so instead of naming a typing mistake.
-const LATER: [&str; 4] = ["s3", "az", "gs", "cql"];
-
 const THERE_ARE: &str = "there are file, the embedded journal in --data-dir, \
-    postgres://USER@HOST/DATABASE, and cosmos://ACCOUNT/DATABASE/CONTAINER";
+    postgres://USER@HOST/DATABASE, cosmos://ACCOUNT/DATABASE/CONTAINER, s3://BUCKET/PREFIX, \
+    az://CONTAINER/PREFIX and gs://BUCKET/PREFIX";
 
 impl JournalPlace {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
@@ -37,14 +38,15 @@ impl JournalPlace {
                 Ok(address) => Ok(Self::Cosmos(Box::new(address))),
                 Err(why) => Err(format!("--journal=cosmos://...: {why}")),
             },
-            scheme if LATER.contains(&scheme) => {
-                Err(format!("--journal={scheme} comes with a later release: {THERE_ARE}"))
-            }
+            scheme if Bucket::SCHEMES.contains(&scheme) => match Bucket::parse(text) {
+                Ok(address) => Ok(Self::Bucket(Box::new(address))),
+                Err(why) => Err(format!("--journal={scheme}://...: {why}")),
+            },
             scheme => Err(format!("--journal={scheme} is no journal: {THERE_ARE}")),
         }
     }
 
-    /// Whether members may share it.
+    /// True if several members can use the journal.
     #[must_use]
     pub fn is_shared(&self) -> bool {
         *self != Self::File
@@ -71,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_and_riddles_are_refused_and_never_repeated() {
+    fn passwords_and_invalid_urls_are_refused_and_never_repeated() {
         for (text, words) in [
             ("postgres://u:s3cret@h/d", "the password must not stand in the address"),
             ("postgres://u:s3cret@a,b/d?x=y", "--journal=postgres://...: the password"),
@@ -85,7 +87,7 @@ mod tests {
             ),
             ("cosmos://acme:s3cret@x/d/c", "a key must not stand in the address"),
             ("cosmos://acme/d/c?AccountKey=s3cret", "key_file=FILE"),
-            ("s3://s3cret", "--journal=s3 comes with a later release"),
+            ("s3://id:s3cret@b", "--journal=s3://...: the URL begins with the bucket"),
             ("mysql://s3cret@h/d", "--journal=mysql is no journal: there are file, "),
             ("", "--journal= is no journal"),
             ("file:///s3cret", "--journal=file stands in --data-dir"),

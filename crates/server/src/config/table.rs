@@ -83,8 +83,8 @@ const MERIDIAN: &[Flag] = &[
         "journal",
         Text,
         "file",
-        "Journal backend: 'file' (in --data-dir), postgres://USER@HOST/DATABASE or \
-         cosmos://ACCOUNT/DATABASE/CONTAINER.",
+        "Journal backend: 'file' (in --data-dir), postgres://USER@HOST/DATABASE, \
+         cosmos://ACCOUNT/DATABASE/CONTAINER, or s3://, az:// or gs://BUCKET/PREFIX.",
     ),
     used("encryption-config", Path, "", "Encrypt stored data with this EncryptionConfiguration."),
     used(

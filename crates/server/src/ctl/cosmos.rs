@@ -1,11 +1,11 @@
-//! `meridian cosmos init`: makes the database and the container of a journal in Azure Cosmos DB, or finds
-//! that they are there. Says what it will do before it does it. `docs/cosmos.md` is for who runs it.
+//! `meridian cosmos init`: creates the database and the container of a journal in Azure Cosmos DB unless they
+//! exist. It prints its plan first.
 
 use std::io::Write;
 
 use cosmos_journal::{Address, Plan, Throughput};
 
-/// What `meridian cosmos --help` says.
+/// The output of `meridian cosmos --help`.
 pub const HELP: &str = "Usage:
 
   meridian cosmos init cosmos://ACCOUNT/DATABASE/CONTAINER?key_file=FILE [flags]
@@ -25,10 +25,10 @@ Flags:
 Exit code: 0 if all is there (with --dry-run: if the plan could be made), 1 if not, 2 for a wrong command.
 ";
 
-/// What a new container may spend if nothing is said.
+/// The default throughput of a new container.
 const DEFAULT: u64 = 4000;
 
-/// What to do.
+/// The parsed command line.
 #[derive(Debug, PartialEq)]
 pub struct Order {
     address: Address,
@@ -40,7 +40,7 @@ impl Order {
     /// Reads the arguments behind `cosmos`; none, if the help was asked for.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// If an argument is invalid or missing.
     pub fn parse(arguments: &[String]) -> Result<Option<Self>, String> {
         let mut rest = arguments.iter().map(String::as_str);
         match rest.next() {
@@ -95,15 +95,15 @@ fn units(flag: &str, value: Option<&str>, step: u64) -> Result<u64, String> {
     })
 }
 
-/// Carries an order out, saying on `out` what it finds and does.
+/// Runs the command and prints its progress to `out`.
 ///
 /// # Errors
-/// What is wrong, and what to do.
+/// The cause of the failure and its remedy.
 pub fn init(order: &Order, out: &mut dyn Write) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
     runtime.block_on(async {
-        // The reader may be gone: the work goes on.
+        // A closed pipe must not interrupt the work.
         let mut say = |line: &str| drop(writeln!(out, "{line}"));
         say(&format!("{}: reading the account at {}", order.address, order.address.endpoint()));
         let plan = Plan::make(order.address.clone(), order.throughput).await;

@@ -9,7 +9,7 @@ use engine::repair::{Comparison, Keep, Side};
 use crate::config::Config;
 use crate::start;
 
-/// What `meridian repair --help` says.
+/// The output of `meridian repair --help`.
 pub const HELP: &str = "Usage:
 
   meridian repair [--keep=database|member] FLAGS
@@ -31,22 +31,22 @@ watches lists again. Members start as usual afterwards. Interrupted, it is run a
 Exit code: 0 if it was done, or printed; 1 if not; 2 for a wrong command.
 ";
 
-/// What to do.
+/// The parsed command line.
 #[derive(Debug, PartialEq)]
 pub struct Order {
-    /// Whose state is to count; `None` only compares.
+    /// The side whose state is kept; `None` only compares.
     pub keep: Option<Keep>,
-    /// How the member is started.
+    /// The member's configuration.
     pub config: Config,
 }
 
-/// What is to be kept, and the member's own flags.
+/// The value of `--keep`, and the member's own flags.
 pub type Arguments = (Option<Keep>, Vec<OsString>);
 
 /// Takes `--keep` out of the arguments behind `repair`; the others are the member's. `None` if the help was asked for.
 ///
 /// # Errors
-/// What is wrong with it.
+/// If the value of `--keep` is invalid.
 pub fn arguments(all: &[OsString]) -> Result<Option<Arguments>, String> {
     let (mut keep, mut rest) = (None, Vec::new());
     let mut all = all.iter();
@@ -73,10 +73,10 @@ pub fn arguments(all: &[OsString]) -> Result<Option<Arguments>, String> {
     Ok(Some((keep, rest)))
 }
 
-/// Compares, and repairs if the order says which side is to count.
+/// Prints the comparison, and repairs if `--keep` was given.
 ///
 /// # Errors
-/// Why it could not be done.
+/// If the journal or the data directory cannot be read or written.
 pub fn repair(order: &Order, out: &mut dyn Write) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_to_be_kept_is_said_once() {
+    fn keep_is_separated_from_the_flags_of_the_member() {
         let read = |line: &str| {
             arguments(&line.split_whitespace().map(OsString::from).collect::<Vec<_>>())
         };

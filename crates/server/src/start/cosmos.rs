@@ -1,4 +1,4 @@
-//! The journal in Azure Cosmos DB, opened, and what it has to tell.
+//! Opens the journal in Azure Cosmos DB and exposes its metrics.
 
 use std::sync::Arc;
 
@@ -11,16 +11,16 @@ use crate::config::Config;
 use crate::observe::exposition::{Exposition, Type};
 use crate::observe::journal::SharedJournal;
 
-/// Opens a log, and waits for an account that does not answer as long as the options' patience.
+/// Opens the journal. Waits up to a minute for an account that does not answer.
 pub(super) async fn open(
     config: &Config,
     address: &Address,
-    writer: Handle,
+    commit_runtime: Handle,
 ) -> Result<Opened, StartError> {
     let options = Options {
         log: config.initial_cluster_token.clone(),
         cluster: format!("{:x}", config.identity.cluster_id),
-        appends_from: Some(writer),
+        appends_from: Some(commit_runtime),
         ..Options::default()
     };
     tracing::info!(journal = %address, log = options.log, "opening the journal");
@@ -35,11 +35,11 @@ pub(super) async fn open(
     }
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<CosmosJournal>::clone(&journal)).await?;
-    let told = Arc::new(Cosmos(Arc::clone(&journal)));
-    Ok(Opened { journal, shared: Some(told), objects: Some(objects) })
+    let shared = Arc::new(Cosmos(Arc::clone(&journal)));
+    Ok(Opened { journal, shared: Some(shared), objects: Some(objects) })
 }
 
-/// What a journal in Azure Cosmos DB has to tell.
+/// The status and the metrics of a journal in Azure Cosmos DB.
 struct Cosmos(Arc<CosmosJournal>);
 
 impl SharedJournal for Cosmos {
@@ -100,12 +100,12 @@ impl Cosmos {
             ),
             (
                 "meridian_cosmos_appended_bytes_total",
-                "Bytes of entries that this replica has appended.",
+                "Bytes of entries that this member has appended.",
                 stats.appended_bytes(),
             ),
             (
                 "meridian_cosmos_unknown_outcomes_total",
-                "Appends that were answered without an outcome, and settled by reading.",
+                "Appends whose outcome was unknown at first.",
                 stats.unknown_outcomes(),
             ),
         ];
@@ -115,7 +115,7 @@ impl Cosmos {
         out.single(
             "meridian_cosmos_throttled_seconds_total",
             Type::Counter,
-            "How long the service wanted to be left alone, all told.",
+            "Total wait that responses 429 asked for.",
             stats.throttled_for().as_secs_f64(),
         );
     }
@@ -124,7 +124,7 @@ impl Cosmos {
         out.single(
             "meridian_cosmos_spent_request_units",
             Type::Gauge,
-            "Request units a second that this replica has spent over the last seconds.",
+            "Request units a second that this member has spent over the last seconds.",
             self.0.stats().spent_recently(),
         );
         let throughput = self.0.throughput();

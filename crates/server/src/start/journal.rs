@@ -6,7 +6,7 @@ use journal::file::{Disk, RealDisk, UnsyncedDisk};
 use journal::{Archive, FileJournal, FileOptions, FolderObjects, Journal, Objects};
 use tokio::runtime::Handle;
 
-use super::{StartError, cosmos, postgres};
+use super::{StartError, bucket, cosmos, postgres};
 use crate::config::{ArchivePlace, Config, JournalPlace};
 use crate::observe::journal::SharedJournal;
 use crate::observe::store::StoreMetrics;
@@ -28,6 +28,7 @@ pub(super) async fn open(
     match &config.journal {
         JournalPlace::File => file(config, store),
         JournalPlace::Postgres(address) => postgres::open(config, address, commit_runtime).await,
+        JournalPlace::Bucket(address) => bucket::open(config, address).await,
         JournalPlace::Cosmos(address) => cosmos::open(config, address, commit_runtime).await,
     }
 }

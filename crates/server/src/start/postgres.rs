@@ -1,4 +1,4 @@
-//! The journal in PostgreSQL, opened, and what it has to tell.
+//! Opens the journal in PostgreSQL and exposes its metrics.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use crate::observe::journal::SharedJournal;
 pub(super) async fn open(
     config: &Config,
     address: &Address,
-    writer: Handle,
+    commit_runtime: Handle,
 ) -> Result<Opened, StartError> {
     let options = postgres_journal::Options {
         log: config.initial_cluster_token.clone(),
         cluster: format!("{:x}", config.identity.cluster_id),
         unsafe_no_fsync: config.unsafe_no_fsync,
-        appends_from: Some(writer),
+        appends_from: Some(commit_runtime),
         ..postgres_journal::Options::default()
     };
     tracing::info!(journal = %address, log = options.log, "opening the journal");
@@ -35,11 +35,11 @@ pub(super) async fn open(
     }
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<PostgresJournal>::clone(&journal)).await?;
-    let told = Arc::new(Postgres(Arc::clone(&journal)));
-    Ok(Opened { journal, shared: Some(told), objects: Some(objects) })
+    let shared = Arc::new(Postgres(Arc::clone(&journal)));
+    Ok(Opened { journal, shared: Some(shared), objects: Some(objects) })
 }
 
-/// What a journal in PostgreSQL has to tell.
+/// The status and the metrics of a journal in PostgreSQL.
 struct Postgres(Arc<PostgresJournal>);
 
 impl SharedJournal for Postgres {
@@ -73,7 +73,7 @@ impl SharedJournal for Postgres {
         let counters = [
             (
                 "meridian_postgres_appended_bytes_total",
-                "Bytes of entries that this replica has appended.",
+                "Bytes of entries that this member has appended.",
                 stats.appended_bytes(),
             ),
             (
@@ -88,7 +88,7 @@ impl SharedJournal for Postgres {
             ),
             (
                 "meridian_postgres_unknown_outcomes_total",
-                "Appends that were answered without an outcome, and settled by reading.",
+                "Appends whose outcome was unknown at first.",
                 stats.unknown_outcomes(),
             ),
             (
