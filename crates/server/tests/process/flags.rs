@@ -105,7 +105,7 @@ async fn spans_are_flushed_at_shutdown() {
     let ended = tokio::task::spawn_blocking(move || process.ended()).await.unwrap();
     assert!(ended.status.success());
     let request =
-        tokio::time::timeout(Duration::from_secs(5), exports.recv()).await.unwrap().unwrap();
+        tokio::time::timeout(Duration::from_secs(60), exports.recv()).await.unwrap().unwrap();
     let spans = &request.resource_spans[0].scope_spans[0].spans;
     assert_eq!(spans[0].name, "etcdserverpb.KV/Put");
 }

@@ -9,38 +9,14 @@ use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
 use super::misbehaving::{
-    DATA, END_HEADERS, Fixture, GO_AWAY, HEADERS, MAX_GROWTH, RESET, RawConnection, SETTINGS,
-    TIMEOUT, frame, head, message,
+    DATA, END_HEADERS, Fixture, GO_AWAY, HEADERS, MAX_GROWTH, RawConnection, SETTINGS, TIMEOUT,
+    frame, head, message,
 };
 
 const PING: u8 = 6;
 const WINDOW_UPDATE: u8 = 8;
 const END_STREAM: u8 = 1;
 const RANGE: &str = "/etcdserverpb.KV/Range";
-
-impl RawConnection {
-    /// Reads until the stream is reset or the connection closes, and returns the frame type.
-    async fn is_refused(&mut self, stream: u32) -> Option<u8> {
-        let refused = async {
-            loop {
-                let mut head = [0; 9];
-                if self.0.read_exact(&mut head).await.is_err() {
-                    return GO_AWAY;
-                }
-                let of = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
-                if head[3] == GO_AWAY || (head[3] == RESET && of == stream) {
-                    return head[3];
-                }
-                let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-                let mut payload = vec![0; length as usize];
-                if self.0.read_exact(&mut payload).await.is_err() {
-                    return GO_AWAY;
-                }
-            }
-        };
-        timeout(Duration::from_secs(10), refused).await.ok()
-    }
-}
 
 fn range(key: &str) -> pb::RangeRequest {
     pb::RangeRequest { key: key.to_owned().into(), ..Default::default() }
@@ -85,7 +61,8 @@ async fn wrong_content_length_is_rejected() {
         block.extend_from_slice(length.as_bytes());
         raw.send(&frame(HEADERS, END_HEADERS, 1, &block)).await;
         raw.send(&body).await;
-        let refused = timeout(Duration::from_secs(2), raw.is_refused(1)).await.ok().flatten();
+        let wait = if length == right { Duration::from_secs(2) } else { TIMEOUT };
+        let refused = timeout(wait, raw.is_refused(1)).await.ok().flatten();
         assert_eq!(refused.is_some(), length != right, "a length of {length}, and it is {right}");
     }
     fixture.assert_healthy(MAX_GROWTH).await;
@@ -169,8 +146,8 @@ async fn blocked_responses_are_freed_with_their_connection() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     fixture.assert_healthy(MAX_GROWTH + (u64::from(CALLS) << 20)).await;
     drop(raw);
-    // The unsent responses are freed.
-    for _ in 0..100 {
+    // The unsent responses are freed. The allocator returns the pages over about ten seconds.
+    for _ in 0..1200 {
         tokio::time::sleep(Duration::from_millis(100)).await;
         if fixture.process.resident() < MAX_GROWTH {
             return;

@@ -80,11 +80,33 @@ impl RawConnection {
         matches!(timeout(Duration::from_secs(10), self.0.write_all(bytes)).await, Ok(Ok(())))
     }
 
+    /// Reads until the stream is reset or the connection closes, and returns the frame type.
+    pub(super) async fn is_refused(&mut self, stream: u32) -> Option<u8> {
+        let refused = async {
+            loop {
+                let mut head = [0; 9];
+                if self.0.read_exact(&mut head).await.is_err() {
+                    return GO_AWAY;
+                }
+                let of = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
+                if head[3] == GO_AWAY || (head[3] == RESET && of == stream) {
+                    return head[3];
+                }
+                let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
+                let mut payload = vec![0; length as usize];
+                if self.0.read_exact(&mut payload).await.is_err() {
+                    return GO_AWAY;
+                }
+            }
+        };
+        timeout(TIMEOUT, refused).await.ok()
+    }
+
     /// Returns true on GOAWAY or a closed connection, and false if the server stays idle.
     pub(super) async fn is_disconnected(&mut self) -> bool {
         loop {
             let mut head = [0; 9];
-            match timeout(Duration::from_secs(5), self.0.read_exact(&mut head)).await {
+            match timeout(TIMEOUT, self.0.read_exact(&mut head)).await {
                 Err(_) => return false,
                 Ok(Err(_)) => return true,
                 Ok(Ok(_)) => {}
