@@ -7,12 +7,12 @@ use std::path::Path;
 use super::duration::SignedDuration;
 use super::flags::Flags;
 use super::json;
-use super::node::{Document, Node};
+use super::literal::boolean;
+use super::node::{Document, Node, to_text};
 use super::notice::Notice;
-use super::scalar::to_text;
 use super::table::{self, Flag};
 use super::url;
-use super::value::{Kind, Value, boolean};
+use super::value::{Kind, Value};
 
 /// Keys inside a section, and the flags they stand for.
 const NESTED: &[(&str, &str)] = &[

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::value::boolean;
+use super::literal::boolean;
 
 /// A feature gate of etcd 3.7.1, its default, and the reason why it has no effect in Meridian.
 pub(crate) struct Gate {

@@ -18,6 +18,7 @@ mod help;
 pub mod identity;
 mod journal;
 mod json;
+mod literal;
 mod load;
 mod log;
 mod members;
@@ -26,7 +27,6 @@ mod notice;
 mod peers;
 mod resolve;
 mod rotation;
-mod scalar;
 mod suites;
 mod table;
 #[cfg(test)]

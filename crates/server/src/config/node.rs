@@ -1,11 +1,13 @@
 //! A YAML or JSON document as a tree with line numbers. [`scalar`] gives unquoted values the types
 //! that etcd's YAML library gives them.
 
+mod scalar;
+
 use std::collections::HashMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, ScanError, Tag};
 
-use super::scalar;
+pub(crate) use self::scalar::to_text;
 
 /// Maximum number of values in a document after aliases are expanded.
 const MAX_VALUES: usize = 100_000;
@@ -147,7 +149,7 @@ impl TreeBuilder {
                 let node = self.anchors.get(&anchor).cloned();
                 let node = node.ok_or("recursive alias")?;
                 if let Some(key) = self.awaited_key() {
-                    let name = scalar::to_text(&node)?;
+                    let name = to_text(&node)?;
                     *key = Some(Key { name, line, merges: false });
                     return Ok(());
                 }

@@ -2,8 +2,8 @@
 //! conversion to strings. A cluster token that looks like a number must give the same ids as in
 //! etcd.
 
-use super::node::Node;
-use super::value;
+use super::Node;
+use crate::config::literal;
 
 /// Resolves an unquoted value.
 pub(super) fn resolve(text: &str) -> Node {
@@ -26,7 +26,7 @@ pub(super) fn resolve(text: &str) -> Node {
         b'.' => float(text),
         b'0'..=b'9' | b'+' | b'-' => {
             let plain = text.replace('_', "");
-            value::integer(&plain).map(Node::Int).or_else(|| float(&plain))
+            literal::integer(&plain).map(Node::Int).or_else(|| float(&plain))
         }
         _ => None,
     };
@@ -42,7 +42,7 @@ fn float(text: &str) -> Option<Node> {
 }
 
 /// Converts a scalar for a string setting.
-pub(super) fn to_text(node: &Node) -> Result<String, String> {
+pub(crate) fn to_text(node: &Node) -> Result<String, String> {
     Ok(match node {
         Node::Null => String::new(),
         Node::Bool(on) => on.to_string(),
