@@ -10,6 +10,7 @@ import (
 	"conformance/clients"
 	"conformance/cosmos"
 	"conformance/differential"
+	"conformance/encryption"
 	"conformance/etcdctl"
 	"conformance/flags"
 	"conformance/gateway"
@@ -69,6 +70,7 @@ var areas = []area{
 	{"certificates", "", "", "some hundred certificates and chains are taken and refused as by etcd", with(etcd), nil, certificates.Main},
 	{"metrics", "1 min", "1 min", "the series that dashboards read and the pages that probes ask are etcd's", with(etcd), nil, metrics.Main},
 	{"flags", "2 min", "2 min", "every flag, default and key of the configuration file is etcd's; so are refusals and exit codes", with(etcd), nil, flags.Main},
+	{"encryption", "3 min", "3 min", "no stored byte shows a key or value; keys rotate and a KMS fails while members serve", with(tools, database), nil, encryption.Main},
 	{"kill", "5 min", "1 min", "nothing that a client was told is lost, changed or invented by kill -9", nil, nil, kill.Main},
 	{"disk", "6 min", "3 min", "nor by a disk that is full, read-only or gone with the power (as root)", nil, nil, kill.Disk},
 	{"snapshot", "1 min", "1 min", "a snapshot is, entry by entry, the file that etcd makes, and an etcd restored from it answers alike", with(tools), nil, snapshot.Main},
@@ -84,6 +86,7 @@ var areas = []area{
 
 	{"bench", "15 min", "2 min", "speed and memory beside etcd", with(etcd), with(tools), bench.Speed},
 	{"bench-size", "20 min", "2 min", "a store grown until it breaks, beside etcd", with(etcd), nil, bench.Size},
+	{"bench-encryption", "4 min", "1 min", "CPU per put without and with encryption, in pairs", nil, nil, encryption.Cost},
 	{"bench-idle", "5 min", "1 min", "what a hundred thousand idle streams cost", with(etcd), nil, bench.Idle},
 	{"bench-cluster", "18 min", "4 min", "the load of a Kubernetes cluster of 1,000 nodes, on etcd and on Meridian", with(etcd, controllers, kwok), nil, controlplane.Main},
 	{"bench-postgres", "20 min", "3 min", "members on PostgreSQL beside three etcds, kine and a bare INSERT", with(etcd, database, kine), nil, bench.OnPostgres},
