@@ -76,6 +76,13 @@ impl Encryption {
         self.keys.keyring.write_key()
     }
 
+    /// True while this member is configured to encrypt, but still writes clear text because it
+    /// waits for the other members.
+    #[must_use]
+    pub fn is_starting(&self) -> bool {
+        self.keys.keyring.proposal().0.is_some() && self.write_key().0.is_none()
+    }
+
     /// Reverses [`WriteKey::seal`]. Blocks on the KMS once per data key.
     ///
     /// # Errors

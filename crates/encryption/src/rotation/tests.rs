@@ -101,13 +101,14 @@ fn encryption_begins_when_every_member_has_the_key() {
     let status = block_on(a.step());
     assert_eq!(status.phase, Phase::Waiting("member b runs without --encryption-config".into()));
     assert_eq!((status.write_key.as_str(), status.keys().count()), (IDENTITY, 0));
+    assert!(a.encryption.is_starting());
 
     let mistyped = Provider::file("aesgcm", "1", &[9; 32]);
     let mut b = start(&cluster, 1, &[mistyped, Provider::Identity]);
     assert_eq!(settle(&mut a, &mut b).write_key, IDENTITY);
     b.set_providers(providers.to_vec());
     assert_eq!(settle(&mut a, &mut b).write_key, key(1).name());
-    assert!(a.encryption.wants_checkpoint());
+    assert!(a.encryption.wants_checkpoint() && !a.encryption.is_starting());
 }
 
 #[test]
