@@ -1,5 +1,6 @@
-//! Runs blocking calls, such as those to a KMS, outside the caller's executor.
+//! Keeps slow work, such as a call to a KMS, from stalling the caller's executor.
 
+use std::task::Poll;
 use std::thread;
 
 use futures::channel::oneshot;
@@ -17,4 +18,16 @@ pub async fn unblock<T: Send + 'static>(
         .spawn(move || drop(sender.send(work())))
         .map_err(|error| format!("cannot start a thread to load keys: {error}"))?;
     result.await.map_err(|_| "the thread that loads keys has panicked".to_owned())
+}
+
+/// Lets the executor run its other tasks once.
+pub(crate) fn yield_now() -> impl Future<Output = ()> {
+    let mut yielded = false;
+    std::future::poll_fn(move |context| {
+        if std::mem::replace(&mut yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use journal::{Journal, JournalError, Slot};
 
+use crate::blocking::yield_now;
 use crate::entry::Sealed;
 use crate::provider::IDENTITY;
 
@@ -76,6 +77,8 @@ impl JournalScan {
             if self.next >= self.end {
                 return Ok(true);
             }
+            // A read of a file journal never yields by itself.
+            yield_now().await;
             let records = match self.journal.read(self.next, READ_BYTES).await {
                 Err(JournalError::Trimmed { first }) => {
                     self.next = first;
