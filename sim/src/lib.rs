@@ -1,5 +1,5 @@
-//! The whole server under simulation: replicas, network, clock and journal on one thread, all from one seed,
-//! and an oracle that judges what clients saw of it.
+//! Deterministic simulation of whole servers: members, network, clocks and journal run on one
+//! thread from one seed, and an oracle checks what the clients observed.
 
 pub mod oracle;
 pub mod world;

@@ -1,7 +1,5 @@
-//! `sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace]
-//! [--replicas] [--levels] [--disk] [--lies]`: runs seeds on
-//! all cores, until the first that finds something if so asked, and says what they came to. A seed that finds
-//! something is named with the command that repeats it.
+//! The command line of the simulator. Runs seeds on all cores and prints a summary; `--first` stops
+//! at the first failure. Each failing seed is printed with the command that reproduces it.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -13,28 +11,27 @@ use std::time::{Duration, Instant};
 use sim::world::{Counts, Kind, Plan, Report, run};
 
 fn main() -> ExitCode {
-    let order = match Order::read(std::env::args().skip(1)) {
-        Ok(order) => order,
-        Err(why) => {
-            say(&format!(
-                "{why}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--replicas] [--levels] [--disk] [--lies]"
+    let args = match Args::parse(std::env::args().skip(1)) {
+        Ok(args) => args,
+        Err(error) => {
+            print_line(&format!(
+                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--replicas] [--levels] [--disk] [--lies]"
             ));
             return ExitCode::FAILURE;
         }
     };
-    match order.only {
-        Some(seed) => only(&order, seed),
-        None => many(&order),
+    match args.only {
+        Some(seed) => run_one(&args, seed),
+        None => run_many(&args),
     }
 }
 
-fn say(text: &str) {
-    // Nobody may be listening.
+fn print_line(text: &str) {
+    // Ignore a closed stdout.
     drop(writeln!(std::io::stdout(), "{text}"));
 }
 
-/// What was asked for.
-struct Order {
+struct Args {
     seeds: u64,
     from: u64,
     jobs: usize,
@@ -46,12 +43,12 @@ struct Order {
     kind: Option<Kind>,
 }
 
-impl Order {
-    fn read(arguments: impl Iterator<Item = String>) -> Result<Self, String> {
+impl Args {
+    fn parse(arguments: impl Iterator<Item = String>) -> Result<Self, String> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let (first, calm, trace) = (false, false, false);
         let (only, kind) = (None, None);
-        let mut order =
+        let mut args =
             Self { seeds: 100, from: 1, jobs: cores, only, seconds: 60, first, calm, trace, kind };
         let mut arguments = arguments;
         while let Some(argument) = arguments.next() {
@@ -60,21 +57,21 @@ impl Order {
                 value.parse::<u64>().map_err(|_| format!("{value} is not a number"))
             };
             match argument.as_str() {
-                "--from" => order.from = number()?,
-                "--jobs" => order.jobs = usize::try_from(number()?.max(1)).unwrap_or(1),
-                "--only" => order.only = Some(number()?),
-                "--seconds" => order.seconds = number()?,
-                "--first" => order.first = true,
-                "--calm" => order.calm = true,
-                "--trace" => order.trace = true,
-                "--replicas" => order.kind = Some(Kind::Replicas),
-                "--levels" => order.kind = Some(Kind::Mixed),
-                "--disk" => order.kind = Some(Kind::Disk),
-                "--lies" => order.kind = Some(Kind::Lies),
-                seeds => order.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
+                "--from" => args.from = number()?,
+                "--jobs" => args.jobs = usize::try_from(number()?.max(1)).unwrap_or(1),
+                "--only" => args.only = Some(number()?),
+                "--seconds" => args.seconds = number()?,
+                "--first" => args.first = true,
+                "--calm" => args.calm = true,
+                "--trace" => args.trace = true,
+                "--replicas" => args.kind = Some(Kind::Replicas),
+                "--levels" => args.kind = Some(Kind::Mixed),
+                "--disk" => args.kind = Some(Kind::Disk),
+                "--lies" => args.kind = Some(Kind::Lies),
+                seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
             }
         }
-        Ok(order)
+        Ok(args)
     }
 
     fn plan(&self, seed: u64, readable: bool) -> Plan {
@@ -96,19 +93,19 @@ impl Order {
     }
 }
 
-/// One seed, twice: the second time to see that it is the same.
-fn only(order: &Order, seed: u64) -> ExitCode {
+/// Runs one seed and writes its trace if requested.
+fn run_one(args: &Args, seed: u64) -> ExitCode {
     let began = Instant::now();
-    let report = run(order.plan(seed, order.trace));
+    let report = run(args.plan(seed, args.trace));
     let took = began.elapsed();
-    if order.trace {
+    if args.trace {
         let file = format!("sim-{seed}.trace");
         match std::fs::write(&file, report.trace.join("\n")) {
-            Ok(()) => say(&format!("wrote {file}, {} lines", report.trace.len())),
-            Err(error) => say(&format!("cannot write {file}: {error}")),
+            Ok(()) => print_line(&format!("wrote {file}, {} lines", report.trace.len())),
+            Err(error) => print_line(&format!("cannot write {file}: {error}")),
         }
     }
-    say(&format!(
+    print_line(&format!(
         "seed {seed}: digest {:016x} of {} events, {:?} simulated in {took:.1?}, {} calls, {} answered, {} events watched",
         report.digest.0,
         report.digest.1,
@@ -117,27 +114,27 @@ fn only(order: &Order, seed: u64) -> ExitCode {
         report.calls.1,
         report.watched
     ));
-    show(&report.counts);
+    print_counts(&report.counts);
     for finding in &report.findings {
-        say(&format!("FOUND: {finding}"));
+        print_line(&format!("FOUND: {finding}"));
     }
     if report.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 #[derive(Default)]
-struct Sum {
+struct Totals {
     seeds: u64,
     counts: Counts,
     simulated: Duration,
     calls: u64,
     answered: u64,
     watched: u64,
-    /// Of all digests: tells two runs of the same seeds apart.
+    /// The sum of all trace digests, for comparing two runs of the same seeds.
     digest: u64,
     failed: BTreeMap<u64, Vec<String>>,
 }
 
-impl Sum {
+impl Totals {
     fn add(&mut self, report: Report) {
         self.seeds += 1;
         self.counts.add(&report.counts);
@@ -152,69 +149,69 @@ impl Sum {
     }
 }
 
-fn many(order: &Order) -> ExitCode {
+fn run_many(args: &Args) -> ExitCode {
     let began = Instant::now();
-    let next = AtomicU64::new(order.from);
-    let sum = Mutex::new(Sum::default());
+    let next = AtomicU64::new(args.from);
+    let totals = Mutex::new(Totals::default());
     std::thread::scope(|scope| {
-        for _ in 0..order.jobs {
+        for _ in 0..args.jobs {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    let found = || sum.lock().is_ok_and(|sum| !sum.failed.is_empty());
-                    if seed >= order.from + order.seeds || (order.first && found()) {
+                    let found = || totals.lock().is_ok_and(|totals| !totals.failed.is_empty());
+                    if seed >= args.from + args.seeds || (args.first && found()) {
                         return;
                     }
-                    let report = run(order.plan(seed, false));
+                    let report = run(args.plan(seed, false));
                     for finding in &report.findings {
-                        say(&format!(
+                        print_line(&format!(
                             "seed {seed} FOUND: {finding}\n  repeat: {}",
-                            order.command(seed)
+                            args.command(seed)
                         ));
                     }
-                    let Ok(mut sum) = sum.lock() else { return };
-                    sum.add(report);
-                    progress(order, &sum, began.elapsed());
+                    let Ok(mut totals) = totals.lock() else { return };
+                    totals.add(report);
+                    progress(args, &totals, began.elapsed());
                 }
             });
         }
     });
-    let Ok(sum) = sum.into_inner() else { return ExitCode::FAILURE };
-    let hours = sum.simulated.as_secs_f64() / 3600.0;
-    let faults: u64 = sum.counts.kinds().iter().map(|(_, count)| count).sum();
-    say(&format!(
+    let Ok(totals) = totals.into_inner() else { return ExitCode::FAILURE };
+    let hours = totals.simulated.as_secs_f64() / 3600.0;
+    let faults: u64 = totals.counts.kinds().iter().map(|(_, count)| count).sum();
+    print_line(&format!(
         "{} seeds, {hours:.2} simulated hours in {:.0?}, {faults} faults, {} calls ({} answered), {} events watched, digest {:016x}, {} seeds failed",
-        sum.seeds,
+        totals.seeds,
         began.elapsed(),
-        sum.calls,
-        sum.answered,
-        sum.watched,
-        sum.digest,
-        sum.failed.len()
+        totals.calls,
+        totals.answered,
+        totals.watched,
+        totals.digest,
+        totals.failed.len()
     ));
-    show(&sum.counts);
-    if sum.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    print_counts(&totals.counts);
+    if totals.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn progress(order: &Order, sum: &Sum, took: Duration) {
-    let every = (order.seeds / 100).max(1);
-    if sum.seeds.is_multiple_of(every) {
-        let speed = sum.simulated.as_secs_f64() / took.as_secs_f64();
+fn progress(args: &Args, totals: &Totals, took: Duration) {
+    let every = (args.seeds / 100).max(1);
+    if totals.seeds.is_multiple_of(every) {
+        let speed = totals.simulated.as_secs_f64() / took.as_secs_f64();
         drop(write!(
             std::io::stderr(),
             "\r{}/{} seeds, {:.2} hours simulated, {speed:.0} s a second, {} failed ",
-            sum.seeds,
-            order.seeds,
-            sum.simulated.as_secs_f64() / 3600.0,
-            sum.failed.len()
+            totals.seeds,
+            args.seeds,
+            totals.simulated.as_secs_f64() / 3600.0,
+            totals.failed.len()
         ));
     }
 }
 
-/// Each kind of fault, and those that never happened.
-fn show(counts: &Counts) {
-    for (words, count) in counts.kinds() {
+/// Prints the count of each fault and flags those that never occurred.
+fn print_counts(counts: &Counts) {
+    for (label, count) in counts.kinds() {
         let never = if count == 0 { "   never" } else { "" };
-        say(&format!("{count:10} {words}{never}"));
+        print_line(&format!("{count:10} {label}{never}"));
     }
 }

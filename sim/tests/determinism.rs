@@ -1,4 +1,5 @@
-//! Checked before anything else is believed: the same seed is the same run, in this process and in another.
+//! A seed reproduces its run, in the same process and in another. All other results of the
+//! simulator depend on this.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,7 +10,7 @@ fn plan(seed: u64) -> Plan {
     Plan { length: Duration::from_secs(15), ..Plan::of(seed) }
 }
 
-fn fine(seed: u64) -> Report {
+fn run_clean(seed: u64) -> Report {
     let report = run(plan(seed));
     assert!(report.findings.is_empty(), "seed {seed}: {:?}", report.findings);
     report
@@ -18,16 +19,16 @@ fn fine(seed: u64) -> Report {
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 1..=4 {
-        let (one, other) = (fine(seed), fine(seed));
+        let (one, other) = (run_clean(seed), run_clean(seed));
         assert_eq!((one.digest, one.counts), (other.digest, other.counts), "seed {seed}");
         assert_eq!(one.calls, other.calls);
         assert!(one.calls.1 > 0 && one.digest.1 > 1000, "seed {seed}: nothing happened");
     }
 }
 
-/// With a disk there is a thread that writes to it, and with levels there are others that come and go.
+/// Runs with a disk add a journal thread, and runs with levels add and replace members.
 #[test]
-fn a_world_of_every_kind_is_the_same_twice() {
+fn every_kind_of_run_is_deterministic() {
     for kind in [Kind::Replicas, Kind::Mixed, Kind::Disk, Kind::Lies] {
         for seed in 7..=9 {
             let plan = Plan { kind: Some(kind), ..plan(seed) };
@@ -43,24 +44,24 @@ fn a_world_of_every_kind_is_the_same_twice() {
 
 #[test]
 fn another_seed_is_another_run() {
-    assert_ne!(fine(1).digest, fine(2).digest);
+    assert_ne!(run_clean(1).digest, run_clean(2).digest);
 }
 
 #[test]
 fn another_process_runs_the_same() {
-    let here = fine(5);
+    let here = run_clean(5);
     let there = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(["--only", "5", "--seconds", "15"])
         .output()
         .unwrap();
-    let said = String::from_utf8(there.stdout).unwrap();
+    let stdout = String::from_utf8(there.stdout).unwrap();
     let (sum, events) = here.digest;
-    assert!(said.contains(&format!("digest {sum:016x} of {events} events")), "{said}");
+    assert!(stdout.contains(&format!("digest {sum:016x} of {events} events")), "{stdout}");
 }
 
 #[test]
-fn what_is_kept_to_be_read_changes_nothing() {
-    let (silent, readable) = (fine(6), run(Plan { readable: true, ..plan(6) }));
+fn keeping_the_trace_does_not_change_the_run() {
+    let (silent, readable) = (run_clean(6), run(Plan { readable: true, ..plan(6) }));
     assert_eq!(silent.digest, readable.digest);
     assert!(readable.trace.len() > 100);
 }

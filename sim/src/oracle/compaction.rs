@@ -1,25 +1,24 @@
-//! Compaction: which revisions had to be refused, and which could be, at a time.
+//! Checks compaction: which revisions had to be refused at a given time, and which could be.
 
 use std::collections::BTreeSet;
 
-use super::Case;
+use super::Context;
 use super::finding::{Findings, invariant};
 use super::history::{Call, History, Op, Outcome, Range, Refusal, Revision, Time};
 
-/// What was compacted when.
+/// The compaction requests of a history, indexed by time.
 #[derive(Debug, Default)]
 pub(super) struct Compactions {
-    /// By end: the greatest that was acknowledged by then.
+    /// By end time: the highest compaction acknowledged by then.
     acknowledged: Vec<(Time, Revision)>,
-    /// By begin: the greatest that may have taken effect since then.
+    /// By begin time: the highest compaction that may have taken effect.
     begun: Vec<(Time, Revision)>,
     revisions: BTreeSet<(Revision, Time)>,
-    /// All of them, with their begins and ends.
+    /// The begin and end times of all requests.
     tried: Vec<(Time, Time)>,
 }
 
 impl Compactions {
-    /// Takes the compactions out of a history.
     pub(super) fn of(history: &History) -> Self {
         let mut found = Self::default();
         for call in &history.calls {
@@ -41,56 +40,56 @@ impl Compactions {
     }
 
     /// The greatest revision whose compaction was acknowledged before `time`.
-    pub(super) fn surely(&self, time: Time) -> Revision {
+    pub(super) fn acknowledged_before(&self, time: Time) -> Revision {
         upto(&self.acknowledged, |at| at < time)
     }
 
     /// The greatest revision that may have been compacted by `time`.
-    pub(super) fn possibly(&self, time: Time) -> Revision {
+    pub(super) fn possible_by(&self, time: Time) -> Revision {
         upto(&self.begun, |at| at <= time)
     }
 
-    /// Whether somebody had asked for this very compaction by `time`.
-    pub(super) fn asked(&self, revision: Revision, time: Time) -> bool {
+    /// Returns true if a client had requested this exact compaction by `time`.
+    pub(super) fn requested(&self, revision: Revision, time: Time) -> bool {
         self.revisions.range((revision, Time(0))..=(revision, time)).next().is_some()
     }
 
-    /// How many may have been carried out, or tried, from one time to another.
+    /// Counts the compaction requests that overlap an interval.
     pub(super) fn between(&self, from: Time, to: Time) -> usize {
         let tried = |(begin, end): &&(Time, Time)| *begin <= to && *end >= from;
         self.tried.iter().filter(tried).count()
     }
 
-    /// Judges the calls that compact; what reads of it is judged by [`Compactions::judge_range`].
-    pub(super) fn judge(&self, case: &Case<'_>, findings: &mut Findings) {
+    /// Checks the compaction requests. [`Compactions::check_range`] checks their effect on reads.
+    pub(super) fn check(&self, context: &Context<'_>, findings: &mut Findings) {
         let mut taken = BTreeSet::new();
-        for call in &case.history.calls {
+        for call in &context.history.calls {
             let (Op::Compact { revision }, Some(outcome)) = (&call.op, &call.outcome) else {
                 continue;
             };
-            let wrong = match outcome {
+            let violation = match outcome {
                 Outcome::Done { revision: header, .. } => {
                     let first = taken.insert(*revision);
-                    self.misdone(call, *revision, *header, first)
+                    self.check_success(call, *revision, *header, first)
                 }
-                Outcome::Refused(refusal) => self.misrefused(case, call, *revision, refusal),
+                Outcome::Refused(refusal) => self.check_refusal(context, call, *revision, refusal),
             };
-            if let Some(wrong) = wrong {
-                findings.add(invariant::COMPACTION, format!("{call}; {wrong}"));
+            if let Some(violation) = violation {
+                findings.add(invariant::COMPACTION, format!("{call}; {violation}"));
             }
         }
     }
 
-    fn misdone(
+    fn check_success(
         &self,
         call: &Call,
         revision: Revision,
         header: Revision,
         first: bool,
     ) -> Option<String> {
-        let before = self.surely(call.begin);
+        let before = self.acknowledged_before(call.begin);
         if revision > header {
-            return Some("a revision of the future".to_owned());
+            return Some("a future revision".to_owned());
         }
         if revision <= before || !first {
             return Some(format!("{} was compacted already", before.max(revision)));
@@ -98,54 +97,54 @@ impl Compactions {
         None
     }
 
-    /// Finds a refusal that nothing explains.
-    fn misrefused(
+    /// Returns a violation if nothing justifies the refusal.
+    fn check_refusal(
         &self,
-        case: &Case<'_>,
+        context: &Context<'_>,
         call: &Call,
         revision: Revision,
         refusal: &Refusal,
     ) -> Option<String> {
         match refusal {
             Refusal::Compacted => {
-                let upto = self.possibly(call.end.unwrap_or(Time(u64::MAX)));
+                let upto = self.possible_by(call.end.unwrap_or(Time(u64::MAX)));
                 (revision > upto).then(|| format!("only {upto} can have been compacted"))
             }
             Refusal::Future => {
-                let (seen, witness) = case.sight.before(call.begin)?;
-                let who = witness.name(case.history);
-                (revision <= seen).then(|| format!("but {seen} had been seen by {who}"))
+                let (seen, witness) = context.visibility.before(call.begin)?;
+                let observer = witness.name(context.history);
+                (revision <= seen).then(|| format!("but {seen} had been seen by {observer}"))
             }
             _ => None,
         }
     }
 
-    /// What is wrong about a range that was answered.
-    pub(super) fn judge_range(&self, call: &Call, range: &Range) -> Option<String> {
-        let compacted = self.surely(call.begin);
+    /// Returns a violation if a successful range read a compacted revision.
+    pub(super) fn check_range(&self, call: &Call, range: &Range) -> Option<String> {
+        let compacted = self.acknowledged_before(call.begin);
         let past = range.revision.0 > 0 && range.revision < compacted;
         (past && !range.serializable)
             .then(|| format!("{call}; {compacted} had been compacted before it began"))
     }
 
-    /// What is wrong about a read that was refused, given the past revisions that it asked for.
-    pub(super) fn judge_refused(
+    /// Returns a violation if a read of the past revisions `requested` should not have been refused.
+    pub(super) fn check_refused(
         &self,
-        case: &Case<'_>,
+        context: &Context<'_>,
         call: &Call,
-        asked: &[Revision],
+        requested: &[Revision],
         refusal: &Refusal,
     ) -> Option<String> {
         match refusal {
             Refusal::Compacted => {
-                let lowest = *asked.iter().min()?;
-                let upto = self.possibly(call.end.unwrap_or(Time(u64::MAX)));
+                let lowest = *requested.iter().min()?;
+                let upto = self.possible_by(call.end.unwrap_or(Time(u64::MAX)));
                 (lowest >= upto).then(|| format!("{call}; only {upto} can have been compacted"))
             }
             Refusal::Future if !super::effect::is_serializable(&call.op) => {
-                let highest = *asked.iter().max()?;
-                let wrong = self.misrefused(case, call, highest, refusal)?;
-                Some(format!("{call}; {wrong}"))
+                let highest = *requested.iter().max()?;
+                let violation = self.check_refusal(context, call, highest, refusal)?;
+                Some(format!("{call}; {violation}"))
             }
             _ => None,
         }

@@ -1,4 +1,4 @@
-//! What a request does to a known state: the events it makes and the reply it gives.
+//! The reference model: the events and the reply that a request produces on a known state.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -10,7 +10,6 @@ use super::history::{
 use super::show;
 use super::timeline::Timeline;
 
-/// What a request comes to.
 #[derive(Debug, Default)]
 pub(super) struct Effect {
     /// The changes, in order; none if it changes nothing.
@@ -19,9 +18,9 @@ pub(super) struct Effect {
     pub(super) replies: Vec<Reply>,
 }
 
-/// Carries out a request on the state at `base`.
+/// Executes a request on the state at `base`.
 pub(super) fn of(op: &Op, timeline: &Timeline, base: Revision) -> Result<Effect, Refusal> {
-    let mut run = Run { timeline, base, changed: BTreeMap::new(), effect: Effect::default() };
+    let mut run = Execution { timeline, base, changed: BTreeMap::new(), effect: Effect::default() };
     let reply = run.op(op)?;
     run.effect.replies.push(reply);
     Ok(run.effect)
@@ -35,7 +34,6 @@ pub(super) fn of_lease_end(id: LeaseId, timeline: &Timeline, base: Revision) -> 
     attached.map(|kv| deletion(&kv.key, Revision(base.0 + 1))).collect()
 }
 
-/// Whether a request may change keys.
 pub(super) fn may_write(op: &Op) -> bool {
     match op {
         Op::Put(_) | Op::Delete { .. } | Op::Revoke { .. } => true,
@@ -44,7 +42,7 @@ pub(super) fn may_write(op: &Op) -> bool {
     }
 }
 
-/// Whether a request that only reads may be answered from the past.
+/// Returns true if a read-only request may return stale data.
 pub(super) fn is_serializable(op: &Op) -> bool {
     match op {
         Op::Range(range) => range.serializable,
@@ -53,7 +51,7 @@ pub(super) fn is_serializable(op: &Op) -> bool {
     }
 }
 
-/// Whether a request may delete this key; of a revocation that is not known here.
+/// Returns true if a request may delete this key. Always true for a lease revocation.
 pub(super) fn may_delete(op: &Op, key: &[u8]) -> bool {
     match op {
         Op::Delete { range, .. } => range.contains(key),
@@ -65,9 +63,8 @@ pub(super) fn may_delete(op: &Op, key: &[u8]) -> bool {
     }
 }
 
-/// Whether the answer to a request tells that nothing newer than its revision was there when it
-/// began.
-pub(super) fn reads_the_newest(op: &Op) -> bool {
+/// Returns true if the response proves that no newer revision existed when the request began.
+pub(super) fn is_linearizable(op: &Op) -> bool {
     match op {
         Op::Put(_) | Op::Delete { .. } => true,
         Op::Range(range) => !range.serializable,
@@ -76,7 +73,7 @@ pub(super) fn reads_the_newest(op: &Op) -> bool {
     }
 }
 
-/// Whether a request changed keys, by its reply.
+/// Returns true if the reply shows that the request changed keys.
 pub(super) fn changed(op: &Op, reply: &Reply) -> bool {
     match (op, reply) {
         (Op::Put(_), _) => true,
@@ -100,13 +97,13 @@ pub(super) fn values<'a>(op: &'a Op, found: &mut Vec<&'a [u8]>) {
     }
 }
 
-/// Whether two lists of events say the same, whatever they show of before.
-pub(super) fn alike(left: &[Event], right: &[Event]) -> bool {
+/// Compares two lists of events, ignoring `prev`.
+pub(super) fn same_events(left: &[Event], right: &[Event]) -> bool {
     let same = |(left, right): (&Event, &Event)| left.kind == right.kind && left.kv == right.kv;
     left.len() == right.len() && left.iter().zip(right).all(same)
 }
 
-/// What a reply says that it should not, if anything.
+/// Describes how a reply differs from the expected one.
 pub(super) fn difference(expected: &Reply, got: &Reply) -> Option<String> {
     (expected != got).then(|| match (expected, got) {
         (
@@ -114,10 +111,10 @@ pub(super) fn difference(expected: &Reply, got: &Reply) -> Option<String> {
             Reply::Txn { succeeded: got_succeeded, replies: got_replies },
         ) if succeeded == got_succeeded && replies.len() == got_replies.len() => {
             let pairs = replies.iter().zip(got_replies).enumerate();
-            let told = pairs.filter_map(|(place, (expected, got))| {
-                difference(expected, got).map(|text| format!("operation {place}: {text}"))
+            let differences = pairs.filter_map(|(index, (expected, got))| {
+                difference(expected, got).map(|text| format!("operation {index}: {text}"))
             });
-            told.collect::<Vec<_>>().join("; ")
+            differences.collect::<Vec<_>>().join("; ")
         }
         (
             Reply::Range { kvs, count, more },
@@ -130,32 +127,32 @@ pub(super) fn difference(expected: &Reply, got: &Reply) -> Option<String> {
 type Page<'a> = (&'a [Kv], i64, bool);
 
 fn page_difference(expected: Page<'_>, got: Page<'_>) -> String {
-    let mut told = Vec::new();
+    let mut differences = Vec::new();
     if expected.1 != got.1 {
-        told.push(format!("count must be {}, is {}", expected.1, got.1));
+        differences.push(format!("count must be {}, is {}", expected.1, got.1));
     }
     if expected.2 != got.2 {
-        told.push(format!("more must be {}, is {}", expected.2, got.2));
+        differences.push(format!("more must be {}, is {}", expected.2, got.2));
     }
     let missing = expected.0.iter().filter(|kv| !got.0.contains(kv)).take(3);
-    told.extend(missing.map(|kv| format!("({kv}) is missing")));
+    differences.extend(missing.map(|kv| format!("({kv}) is missing")));
     let surplus = got.0.iter().filter(|kv| !expected.0.contains(kv)).take(3);
-    told.extend(surplus.map(|kv| format!("({kv}) is not so")));
-    if told.is_empty() {
-        told.push(format!("the order must be {}", show::list(expected.0)));
+    differences.extend(surplus.map(|kv| format!("({kv}) is unexpected")));
+    if differences.is_empty() {
+        differences.push(format!("the order must be {}", show::list(expected.0)));
     }
-    told.join("; ")
+    differences.join("; ")
 }
 
-struct Run<'a> {
+struct Execution<'a> {
     timeline: &'a Timeline,
     base: Revision,
-    /// What this request has written so far; `None` is deleted.
+    /// The keys that this request has written so far; `None` is a deletion.
     changed: BTreeMap<Vec<u8>, Option<Kv>>,
     effect: Effect,
 }
 
-impl Run<'_> {
+impl Execution<'_> {
     fn op(&mut self, op: &Op) -> Result<Reply, Refusal> {
         match op {
             Op::Put(put) => Ok(self.put(put)),
@@ -210,13 +207,13 @@ impl Run<'_> {
     }
 
     fn delete(&mut self, range: &KeyRange, prev_kv: bool) -> Reply {
-        let gone = self.keys(range);
-        for kv in &gone {
+        let removed = self.keys(range);
+        for kv in &removed {
             self.changed.insert(kv.key.clone(), None);
             self.effect.events.push(deletion(&kv.key, self.next()));
         }
-        let deleted = gone.len() as i64;
-        Reply::Delete { deleted, prev: if prev_kv { gone } else { Vec::new() } }
+        let deleted = removed.len() as i64;
+        Reply::Delete { deleted, prev: if prev_kv { removed } else { Vec::new() } }
     }
 
     fn range(&self, range: &Range) -> Result<Reply, Refusal> {
@@ -240,7 +237,7 @@ impl Run<'_> {
         Ok(Reply::Range { kvs, count, more })
     }
 
-    /// Conditions look at the state before the transaction, wherever they stand.
+    /// Comparisons see the state before the transaction, also when nested.
     fn holds(&self, compare: &Compare) -> bool {
         let none = Kv::default();
         let found = self.timeline.at(&compare.key, self.base);

@@ -1,11 +1,11 @@
-//! What is wrong, in words, and which promise it breaks.
+//! The violations that the oracle reports, each with the invariant that it breaks.
 
 use std::fmt;
 
-/// More findings than these are counted, not told.
+/// Findings beyond this limit are only counted.
 const LIMIT: usize = 500;
 
-/// The promises, by their numbers in `docs/invariants.md` where they have one.
+/// The invariants, numbered as in `docs/invariants.md` if they are listed there.
 pub mod invariant {
     /// Invariant 1.
     pub const REVISIONS: &str = "1: the revision grows by one for each changing command";
@@ -16,29 +16,29 @@ pub mod invariant {
     /// Invariant 4.
     pub const DIGESTS: &str = "4: same bytes, same digest";
     /// Invariant 5.
-    pub const KEPT: &str = "5: nothing that was shown is taken back";
+    pub const DURABILITY: &str = "5: nothing that was shown is taken back";
     /// Invariant 6.
     pub const ONCE: &str = "6: a request takes effect once or not at all";
-    /// Invariant 15, and the same of writes.
-    pub const REAL_TIME: &str = "15: what came after sees what came before";
+    /// Invariant 15, extended to writes.
+    pub const REAL_TIME: &str = "15: a request sees everything that completed before it began";
     /// Invariant 16.
-    pub const AGREEMENT: &str = "16: replicas hold the same";
-    /// A reply tells the state at its revision.
+    pub const AGREEMENT: &str = "16: members have the same state";
+    /// A reply matches the state at its revision.
     pub const EXACT: &str = "replies are exact";
     /// Reads below the compacted revision are refused, others are not.
     pub const COMPACTION: &str = "compaction refuses below its revision, and only there";
-    /// Invariant 20; and its keys go together.
-    pub const LEASES: &str = "20: a lease lives for its time, and its keys go with it";
-    /// What was recorded does not suffice to judge.
-    pub const RECORD: &str = "the record is whole";
+    /// Invariant 20. The keys of a lease are also deleted atomically.
+    pub const LEASES: &str = "20: a lease lasts for its TTL, and its keys are deleted with it";
+    /// The recording has everything that the checks need.
+    pub const RECORD: &str = "the recording is complete";
 }
 
-/// One thing that is wrong.
+/// One violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Which promise it breaks: one of [`invariant`].
+    /// One of the constants in [`invariant`].
     pub invariant: &'static str,
-    /// Who, when, what was expected, what came.
+    /// The client, the time, and the expected and actual results.
     pub text: String,
 }
 
@@ -48,27 +48,27 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Findings as they are made.
+/// A bounded list of findings.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
-    told: Vec<Finding>,
-    untold: usize,
+    reported: Vec<Finding>,
+    omitted: usize,
 }
 
 impl Findings {
     pub(super) fn add(&mut self, invariant: &'static str, text: String) {
-        if self.told.len() < LIMIT {
-            self.told.push(Finding { invariant, text });
+        if self.reported.len() < LIMIT {
+            self.reported.push(Finding { invariant, text });
         } else {
-            self.untold += 1;
+            self.omitted += 1;
         }
     }
 
     pub(super) fn into_list(mut self) -> Vec<Finding> {
-        if self.untold > 0 {
-            let text = format!("{} more findings are not told", self.untold);
-            self.told.push(Finding { invariant: invariant::RECORD, text });
+        if self.omitted > 0 {
+            let text = format!("{} more findings are omitted", self.omitted);
+            self.reported.push(Finding { invariant: invariant::RECORD, text });
         }
-        self.told
+        self.reported
     }
 }

@@ -1,8 +1,8 @@
-//! What a simulation records for the oracle: calls, watches, samples of the members, and at the end
-//! the truth.
+//! The data that a simulation records for the oracle: calls, watches, samples of the members and
+//! the final ground truth.
 //!
-//! Plain data. Times are nanoseconds of one simulated clock that everybody shares; they say when a
-//! client began to wait and when it stopped, nothing else is known of the order of things.
+//! Times are nanoseconds of one global simulated clock. The begin and end of each call are the only
+//! information about order.
 
 /// Nanoseconds since the simulation began.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -16,50 +16,50 @@ pub struct Revision(pub i64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaseId(pub i64);
 
-/// All that was recorded of one run.
+/// The recording of one run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// Every call of every client, in any order. Whoever writes must be in here: a revision that no
-    /// recorded call explains is a finding.
+    /// Every call of every client, in any order. A revision that no recorded call explains is a
+    /// finding.
     pub calls: Vec<Call>,
-    /// Every watch; a watch that was resumed is several, each naming the one before.
+    /// Every watch. A resumed watch is a new entry that refers to its predecessor.
     pub watches: Vec<Watch>,
-    /// Positions that members were seen at.
+    /// Samples of the members' journal positions.
     pub positions: Vec<Positions>,
     /// Digests of state that members computed.
     pub digests: Vec<DigestAt>,
-    /// What time may do to leases in this run.
-    pub limits: Limits,
+    /// The tolerances for lease expiry in this run.
+    pub limits: LeaseTolerance,
 }
 
-/// How far a lease may stray from its time.
+/// Tolerances for lease expiry, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Limits {
-    /// How much too early an end may be, and how long a lease that ended may still be renewed: what
-    /// the clocks of this run are wrong by. In nanoseconds.
+pub struct LeaseTolerance {
+    /// The clock error: how early a lease may expire, and for how long an expired one may still be
+    /// renewed.
     pub early: u64,
-    /// How long after its time a lease must be gone: the clock's round, changes of writer, pauses.
-    /// `None` does not ask.
+    /// How late a lease may expire because of the expiry interval, leader changes and pauses.
+    /// `None` disables the check.
     pub late: Option<u64>,
 }
 
-/// One request and what became of it.
+/// One request and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Who asked.
+    /// The client that sent it.
     pub client: u32,
     /// Unique among all calls of the run.
     pub id: u64,
     /// When it was sent.
     pub begin: Time,
-    /// When the client stopped waiting; `None` while it still did at the end of the run.
+    /// When the client stopped waiting; `None` if it was still waiting at the end of the run.
     pub end: Option<Time>,
-    /// The member that was asked.
+    /// The member that it was sent to.
     pub endpoint: u32,
-    /// What was asked.
+    /// The request.
     pub op: Op,
-    /// `None` is unknown (time-out, lost connection, `Unavailable`): it took effect once, later
-    /// than its begin, or never.
+    /// `None` if unknown (timeout, lost connection, `Unavailable`): the request takes effect at
+    /// most once, at any time after `begin`.
     pub outcome: Option<Outcome>,
 }
 
@@ -70,28 +70,28 @@ pub enum Op {
     Put(Put),
     /// Delete the keys of a range.
     Delete {
-        /// Which keys.
+        /// The keys to delete.
         range: KeyRange,
-        /// Whether the reply shows what was deleted.
+        /// Return the deleted pairs.
         prev_kv: bool,
     },
     /// Read the keys of a range.
     Range(Range),
     /// Compare, then one of two lists of puts, deletes and ranges.
     Txn {
-        /// All must hold for the first list.
+        /// The conditions.
         compares: Vec<Compare>,
-        /// If they do.
+        /// Executed if all conditions hold.
         success: Vec<Op>,
-        /// If they do not.
+        /// Executed otherwise.
         failure: Vec<Op>,
     },
-    /// Forget what was overwritten or deleted up to a revision.
+    /// Compact the history up to a revision.
     Compact {
         /// The revision that stays readable.
         revision: Revision,
     },
-    /// Make a lease.
+    /// Grant a lease.
     Grant {
         /// Its id; 0 lets the server choose.
         id: LeaseId,
@@ -100,17 +100,17 @@ pub enum Op {
     },
     /// One keep-alive.
     KeepAlive {
-        /// Of which lease.
+        /// The lease.
         id: LeaseId,
     },
     /// End a lease and delete its keys.
     Revoke {
-        /// Which.
+        /// The lease.
         id: LeaseId,
     },
-    /// How long a lease has.
+    /// Query the remaining TTL of a lease.
     TimeToLive {
-        /// Which.
+        /// The lease.
         id: LeaseId,
     },
     /// Anything that neither reads nor changes keys and leases; for the trace only.
@@ -120,54 +120,65 @@ pub enum Op {
 /// See etcd's `PutRequest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Put {
-    /// Which key.
+    /// The key.
     pub key: Vec<u8>,
-    /// Its new value: unique among all values put in the run, so that what took effect can be told.
+    /// Unique within the run, so that each write can be traced to its request.
     pub value: Vec<u8>,
-    /// Attached to which lease.
+    /// The lease to attach the key to.
     pub lease: LeaseId,
-    /// Whether the reply shows what was overwritten.
+    /// Return the previous pair.
     pub prev_kv: bool,
 }
 
 /// A key or a range of keys, in etcd's notation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRange {
-    /// Where it begins.
+    /// The first key.
     pub key: Vec<u8>,
-    /// Where it ends: empty is the one key, `"\0"` is no end.
+    /// The exclusive end: empty for a single key, `"\0"` for no end.
     pub end: Vec<u8>,
+}
+
+impl KeyRange {
+    /// Returns true if `key` is in the range.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        if self.end.is_empty() {
+            return *self.key == *key;
+        }
+        *self.key <= *key && (self.end == b"\0" || *key < *self.end)
+    }
 }
 
 /// See etcd's `RangeRequest`; order is always that of the keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Range {
-    /// Which keys.
+    /// The keys to read.
     pub range: KeyRange,
-    /// At which revision; 0 is the newest.
+    /// The revision to read at; 0 is the newest.
     pub revision: Revision,
-    /// At most so many; 0 is no limit.
+    /// The maximum number of keys; 0 is no limit.
     pub limit: i64,
-    /// Leave everything out but the count.
+    /// Return only the count.
     pub count_only: bool,
     /// Leave the values out.
     pub keys_only: bool,
-    /// Whether the member may answer from what it has.
+    /// Allow the member to answer from its local state.
     pub serializable: bool,
 }
 
 /// A condition on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Compare {
-    /// Which key.
+    /// The key.
     pub key: Vec<u8>,
-    /// How what it has must stand to the target.
+    /// The operator.
     pub relation: Relation,
-    /// What is compared.
+    /// The field and the value to compare it with.
     pub target: Target,
 }
 
-/// How two values stand to one another.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     /// `=`
@@ -180,16 +191,16 @@ pub enum Relation {
     Greater,
 }
 
-/// What of a key is compared, and with what.
+/// A field of a key and the value to compare it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// How often it was written since it was made; 0 is no key.
+    /// The version; 0 for a missing key.
     Version(i64),
-    /// The revision that made it.
+    /// The create revision.
     Create(Revision),
-    /// The revision that wrote it last.
+    /// The mod revision.
     Mod(Revision),
-    /// Its value; a key that is not there fails whatever the relation.
+    /// The value. A missing key fails with every operator.
     Value(Vec<u8>),
     /// Its lease.
     Lease(LeaseId),
@@ -198,72 +209,72 @@ pub enum Target {
 /// How a call ended, if that is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was carried out.
+    /// The request succeeded.
     Done {
         /// The reply's header revision.
         revision: Revision,
         /// The rest of the reply.
         reply: Reply,
     },
-    /// It was refused and had no effect, for certain.
+    /// The request was refused and certainly had no effect.
     Refused(Refusal),
 }
 
-/// What a reply says besides its header.
+/// The body of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// Of a put.
+    /// A `PutResponse`.
     Put {
-        /// What was overwritten, if asked for.
+        /// The previous pair, if requested.
         prev: Option<Kv>,
     },
-    /// Of a delete.
+    /// A `DeleteRangeResponse`.
     Delete {
-        /// How many keys.
+        /// The number of deleted keys.
         deleted: i64,
-        /// Which, if asked for.
+        /// The deleted pairs, if requested.
         prev: Vec<Kv>,
     },
-    /// Of a range.
+    /// A `RangeResponse`.
     Range {
         /// The page.
         kvs: Vec<Kv>,
         /// How many keys the range has.
         count: i64,
-        /// Whether the limit left some out.
+        /// True if the limit truncated the result.
         more: bool,
     },
-    /// Of a transaction.
+    /// A `TxnResponse`.
     Txn {
-        /// Which list was taken.
+        /// True if the success branch ran.
         succeeded: bool,
         /// One for each of its operations.
         replies: Vec<Reply>,
     },
-    /// Of a compaction.
+    /// A `CompactionResponse`.
     Compact,
-    /// Of a grant.
+    /// A `LeaseGrantResponse`.
     Grant {
         /// The lease.
         id: LeaseId,
-        /// Seconds, as raised by the server.
+        /// The TTL in seconds, which the server may have raised.
         ttl: i64,
     },
-    /// Of a keep-alive.
+    /// A `LeaseKeepAliveResponse`.
     KeepAlive {
         /// Seconds; 0 or less says that there is no such lease.
         ttl: i64,
     },
-    /// Of a revocation.
+    /// A `LeaseRevokeResponse`.
     Revoke,
-    /// Of the question how long a lease has.
+    /// A `LeaseTimeToLiveResponse`.
     TimeToLive {
         /// Seconds that are left; -1 says that there is no such lease.
         ttl: i64,
-        /// Seconds that it was granted.
+        /// The granted TTL in seconds.
         granted: i64,
     },
-    /// Of anything else.
+    /// Any other response.
     Other,
 }
 
@@ -285,15 +296,15 @@ pub enum Refusal {
 /// A key at a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kv {
-    /// Its name.
+    /// The key.
     pub key: Vec<u8>,
     /// Its value.
     pub value: Vec<u8>,
-    /// The revision that made it.
+    /// The revision that created the key.
     pub create_revision: Revision,
     /// The revision that wrote it last.
     pub mod_revision: Revision,
-    /// How often it was written since it was made.
+    /// The number of writes since the key was created.
     pub version: i64,
     /// The lease it is attached to.
     pub lease: LeaseId,
@@ -302,11 +313,11 @@ pub struct Kv {
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Which kind.
+    /// Put or delete.
     pub kind: EventKind,
-    /// The key after it; of a delete only the name and `mod_revision`.
+    /// The new pair. For a delete, only the key and `mod_revision` are set.
     pub kv: Kv,
-    /// The key before it, where it was asked for.
+    /// The previous pair, if requested.
     pub prev: Option<Kv>,
 }
 
@@ -322,120 +333,119 @@ pub enum EventKind {
 /// One watch, from its request to the end of its stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Watch {
-    /// Who watched.
+    /// The client.
     pub client: u32,
     /// Unique among all watches of the run.
     pub id: u64,
-    /// The member that was asked.
+    /// The member that served it.
     pub endpoint: u32,
     /// When the request was sent.
     pub begin: Time,
-    /// Which keys.
+    /// The watched keys.
     pub range: KeyRange,
-    /// From which revision on; 0 is behind the header of the first response.
+    /// The start revision; 0 starts after the header revision of the first response.
     pub start: Revision,
-    /// Whether events show what was there before.
+    /// Events include the previous pair.
     pub prev_kv: bool,
     /// Leave puts out.
     pub no_put: bool,
     /// Leave deletes out.
     pub no_delete: bool,
-    /// Whether a response may come in pieces.
+    /// Responses may be fragmented.
     pub fragment: bool,
-    /// Whether the server's queues hold all that this one may leave unread: if it was up to date
-    /// once, it is never behind.
-    pub wide: bool,
-    /// The watch that this one goes on with.
+    /// The server's queues are so large that this watcher never becomes unsynced once it is synced.
+    pub unlimited_queues: bool,
+    /// The watch that this one resumes.
     pub resumes: Option<u64>,
-    /// What came, in order. Answers to a progress request (`watch_id` -1) stand in every watch of
-    /// the stream.
+    /// The responses in order. A response to a progress request (`watch_id` -1) is recorded in
+    /// every watch of the stream.
     pub responses: Vec<WatchResponse>,
-    /// Everything up to here must have come before the run ended: set on watches that were left
-    /// open until the cluster was quiet.
+    /// All events up to this revision must have arrived. Set on watches that stayed open until the
+    /// cluster was idle.
     pub settled: Option<Revision>,
 }
 
 /// One message of a watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchResponse {
-    /// When it came.
+    /// The time of arrival.
     pub time: Time,
     /// Its header revision.
     pub revision: Revision,
-    /// Whether it says that the watch was made.
+    /// The watch was created.
     pub created: bool,
-    /// Whether it says that the watch is over.
+    /// The watch was cancelled.
     pub canceled: bool,
-    /// Why, if it was for a compaction; 0 otherwise.
+    /// The compacted revision if that caused the cancellation, otherwise 0.
     pub compact_revision: Revision,
-    /// Whether more of the same revision follows in the next message.
+    /// The next message continues this one.
     pub fragment: bool,
-    /// What happened. None, and neither created nor canceled, is a progress notice.
+    /// A response with no events that is neither created nor cancelled is a progress notification.
     pub events: Vec<Event>,
 }
 
-/// Slots of the journal that a member was seen at.
+/// A sample of a member's journal positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Positions {
-    /// Which member.
+    /// The member.
     pub member: u32,
-    /// When.
+    /// The time of the sample.
     pub time: Time,
-    /// The last one its state holds.
+    /// The last applied slot.
     pub applied: u64,
-    /// The last one it knows to be durable.
+    /// The last slot that the member knows to be durable.
     pub durable: u64,
-    /// The end of the journal, asked for after the other two.
+    /// The end of the journal, read after the other two.
     pub tail: u64,
 }
 
 /// The digest of a member's state at a position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DigestAt {
-    /// Which member.
+    /// The member.
     pub member: u32,
-    /// When.
+    /// The time of the sample.
     pub time: Time,
     /// Slots applied.
     pub position: u64,
-    /// What they came to.
+    /// The digest of the state.
     pub digest: u64,
 }
 
-/// What is known when everything is quiet: which events made which revision.
+/// The events of every revision, read once the cluster is idle.
 #[derive(Clone, Debug, Default)]
-pub struct Truth {
-    /// When the last of it was read.
+pub struct GroundTruth {
+    /// The time at which reading finished.
     pub read_at: Time,
-    /// What was read of it, from each member, in as many pieces as compactions made of it. Where
-    /// pieces overlap they must agree; together they must reach from revision 2 to the newest.
+    /// The event logs of the members, possibly split by compactions. Overlapping logs must agree,
+    /// and together they must cover revision 2 to the newest.
     pub logs: Vec<Log>,
     /// `HashKV` of every member, asked for at one revision.
     pub hashes: Vec<HashAt>,
 }
 
-/// All events of a stretch of revisions, as one member tells them.
+/// All events of a range of revisions, as one member reports them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Log {
-    /// Which member.
+    /// The member.
     pub member: u32,
     /// The first revision that it covers.
     pub from: Revision,
     /// The last one.
     pub to: Revision,
-    /// In order; `prev` is not looked at.
+    /// In order; `prev` is ignored.
     pub events: Vec<Event>,
 }
 
 /// A reply of `HashKV`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashAt {
-    /// Which member.
+    /// The member.
     pub member: u32,
-    /// At which revision.
+    /// The revision that was hashed.
     pub revision: Revision,
-    /// Compacted up to where.
+    /// The compacted revision.
     pub compact_revision: Revision,
-    /// What it came to.
+    /// The hash.
     pub hash: u32,
 }

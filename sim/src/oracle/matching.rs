@@ -1,29 +1,28 @@
-//! Gives each revision that has no acknowledged author one of the calls of unknown outcome, none to
-//! two.
+//! Bipartite matching of unclaimed revisions to calls of unknown outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For each place the candidate it gets, so that as many places as can be have one.
+/// Returns a maximum matching: for each index one of its candidates, none used twice.
 pub(super) fn assign(candidates: &[Vec<usize>]) -> Vec<Option<usize>> {
     let mut holder = BTreeMap::new();
-    for place in 0..candidates.len() {
-        augment(place, candidates, &mut holder, &mut BTreeSet::new());
+    for index in 0..candidates.len() {
+        augment(index, candidates, &mut holder, &mut BTreeSet::new());
     }
     let mut given = vec![None; candidates.len()];
-    for (candidate, place) in holder {
-        given[place] = Some(candidate);
+    for (candidate, index) in holder {
+        given[index] = Some(candidate);
     }
     given
 }
 
-/// Finds a candidate for a place, moving those before it to others if need be.
+/// Searches for an augmenting path from `index`.
 fn augment(
-    place: usize,
+    index: usize,
     candidates: &[Vec<usize>],
     holder: &mut BTreeMap<usize, usize>,
     tried: &mut BTreeSet<usize>,
 ) -> bool {
-    for candidate in &candidates[place] {
+    for candidate in &candidates[index] {
         if !tried.insert(*candidate) {
             continue;
         }
@@ -32,7 +31,7 @@ fn augment(
             Some(other) => augment(*other, candidates, holder, tried),
         };
         if free {
-            holder.insert(*candidate, place);
+            holder.insert(*candidate, index);
             return true;
         }
     }

@@ -1,13 +1,12 @@
-//! Members: what they applied is durable and in the journal, and where they are at the same place
-//! they hold the same.
+//! Checks members: applied ≤ durable ≤ tail, and equal positions have equal digests.
 
 use std::collections::BTreeMap;
 
 use super::finding::{Findings, invariant};
-use super::history::{DigestAt, History, Truth};
+use super::history::{DigestAt, GroundTruth, History};
 
-/// Judges positions, digests and the hashes at the end.
-pub(super) fn judge(history: &History, truth: &Truth, findings: &mut Findings) {
+/// Checks positions, digests and the final hashes.
+pub(super) fn check(history: &History, truth: &GroundTruth, findings: &mut Findings) {
     for at in &history.positions {
         if at.applied > at.durable || at.durable > at.tail {
             let (applied, durable, tail) = (at.applied, at.durable, at.tail);
@@ -34,16 +33,16 @@ pub(super) fn judge(history: &History, truth: &Truth, findings: &mut Findings) {
         let same = (at.revision, at.compact_revision, at.hash)
             == (first.revision, first.compact_revision, first.hash);
         if !same {
-            let told = |at: &super::history::HashAt| {
+            let describe = |at: &super::history::HashAt| {
                 let (revision, compacted) = (at.revision, at.compact_revision);
                 format!("{:08x} at {revision} (compacted {compacted})", at.hash)
             };
             let text = format!(
                 "HashKV of member {} is {}, of member {} {}",
                 at.member,
-                told(at),
+                describe(at),
                 first.member,
-                told(first)
+                describe(first)
             );
             findings.add(invariant::AGREEMENT, text);
         }

@@ -1,11 +1,10 @@
-//! Judges what a simulation recorded: linearizability by revisions, the guarantees of watches and
-//! leases, compaction, the agreement of members. Pure: a history goes in, findings come out.
+//! Checks a recorded history: linearizability, the guarantees of watches and leases, compaction and
+//! the agreement of members. A pure function from a history to findings.
 //!
-//! etcd numbers its states, and every reply names one. So the order in which things took effect
-//! need not be searched for: each write claims a revision, each read names the state it saw, and
-//! what is left to check is that the claims are true, distinct, and in keeping with real time.
-//! `tests/exact.rs` searches all the same, on small histories, to show that both come to one
-//! verdict.
+//! Every etcd response carries a revision, so no search for a linearization is needed. Each write
+//! claims a revision and each read names the state that it saw; the oracle checks that these claims
+//! are true, distinct and consistent with real time. `tests/exact.rs` does search, on small
+//! histories, to show that both methods agree.
 
 mod compaction;
 mod effect;
@@ -16,8 +15,8 @@ mod matching;
 mod members;
 mod reads;
 mod show;
-mod sight;
 mod timeline;
+mod visibility;
 mod watches;
 mod writes;
 
@@ -28,36 +27,41 @@ pub use finding::{Finding, invariant};
 
 use compaction::Compactions;
 use finding::Findings;
-use history::{History, Truth};
+use history::{GroundTruth, History};
 use leases::Leases;
-use sight::Sight;
 use timeline::Timeline;
+use visibility::Visibility;
 
-/// All that is wrong with a history, given what turned out to be true; nothing if nothing is.
+/// Returns all violations in a history.
 #[must_use]
-pub fn judge(history: &History, truth: &Truth) -> Vec<Finding> {
+pub fn check(history: &History, truth: &GroundTruth) -> Vec<Finding> {
     let mut findings = Findings::default();
     let timeline = Timeline::build(truth, &mut findings);
-    let sight = Sight::of(history);
+    let visibility = Visibility::of(history);
     let compactions = Compactions::of(history);
     let leases = Leases::of(history);
-    let case =
-        Case { history, truth, timeline: &timeline, sight: &sight, compactions: &compactions };
-    sight.judge(&case, &mut findings);
-    compactions.judge(&case, &mut findings);
-    reads::judge(&case, &mut findings);
-    let ends = writes::judge(&case, &leases, &mut findings);
-    leases::judge(&case, &leases, &ends, &mut findings);
-    watches::judge(&case, &mut findings);
-    members::judge(history, truth, &mut findings);
+    let context = Context {
+        history,
+        truth,
+        timeline: &timeline,
+        visibility: &visibility,
+        compactions: &compactions,
+    };
+    visibility.check(&context, &mut findings);
+    compactions.check(&context, &mut findings);
+    reads::check(&context, &mut findings);
+    let ends = writes::check(&context, &leases, &mut findings);
+    leases::check(&context, &leases, &ends, &mut findings);
+    watches::check(&context, &mut findings);
+    members::check(history, truth, &mut findings);
     findings.into_list()
 }
 
-/// What every check looks at.
-struct Case<'a> {
+/// The input of every check.
+struct Context<'a> {
     history: &'a History,
-    truth: &'a Truth,
+    truth: &'a GroundTruth,
     timeline: &'a Timeline,
-    sight: &'a Sight,
+    visibility: &'a Visibility,
     compactions: &'a Compactions,
 }

@@ -1,41 +1,46 @@
-//! Reads: each shows exactly the state at the revision it names, and a linearizable one names no
-//! less than what anybody had seen before it began.
+//! Checks reads: each returns exactly the state at its revision, and a linearizable one is at least
+//! as new as anything observed before it began.
 
-use super::Case;
+use super::Context;
 use super::effect;
 use super::finding::{Findings, invariant};
 use super::history::{Call, Op, Outcome, Range, Refusal, Reply, Revision};
 
-/// Judges ranges, and transactions that only read; of those that write, the refusals of their
-/// ranges.
-pub(super) fn judge(case: &Case<'_>, findings: &mut Findings) {
-    for call in &case.history.calls {
+/// Checks ranges and read-only transactions, and the compaction errors of all transactions.
+pub(super) fn check(context: &Context<'_>, findings: &mut Findings) {
+    for call in &context.history.calls {
         if !matches!(call.op, Op::Range(_) | Op::Txn { .. }) {
             continue;
         }
         match &call.outcome {
             Some(Outcome::Done { revision, reply }) => {
                 if !effect::may_write(&call.op) {
-                    judge_state(case, call, *revision, reply, findings);
+                    check_state(context, call, *revision, reply, findings);
                 }
-                judge_compaction(case, call, &call.op, reply, findings);
+                check_compaction(context, call, &call.op, reply, findings);
             }
-            Some(Outcome::Refused(refusal)) => judge_refusal(case, call, refusal, findings),
+            Some(Outcome::Refused(refusal)) => check_refusal(context, call, refusal, findings),
             None => {}
         }
     }
 }
 
-fn judge_state(case: &Case<'_>, call: &Call, at: Revision, reply: &Reply, findings: &mut Findings) {
+fn check_state(
+    context: &Context<'_>,
+    call: &Call,
+    at: Revision,
+    reply: &Reply,
+    findings: &mut Findings,
+) {
     if !effect::is_serializable(&call.op)
-        && let Some(text) = case.sight.judge_order(call, at, false, case.history)
+        && let Some(text) = context.visibility.check_order(call, at, false, context.history)
     {
         findings.add(invariant::REAL_TIME, text);
     }
-    if !case.timeline.knows(at) {
+    if !context.timeline.knows(at) {
         return;
     }
-    match effect::of(&call.op, case.timeline, at) {
+    match effect::of(&call.op, context.timeline, at) {
         Ok(effect) => {
             let expected = effect.replies.first();
             if let Some(text) = expected.and_then(|expected| effect::difference(expected, reply)) {
@@ -48,34 +53,40 @@ fn judge_state(case: &Case<'_>, call: &Call, at: Revision, reply: &Reply, findin
     }
 }
 
-/// Looks at the ranges that were carried out: in a transaction, those of the branch that was taken.
-fn judge_compaction(case: &Case<'_>, call: &Call, op: &Op, reply: &Reply, findings: &mut Findings) {
+/// Checks the ranges that were executed: in a transaction, those of the branch taken.
+fn check_compaction(
+    context: &Context<'_>,
+    call: &Call,
+    op: &Op,
+    reply: &Reply,
+    findings: &mut Findings,
+) {
     match (op, reply) {
         (Op::Range(range), _) => {
-            if let Some(text) = case.compactions.judge_range(call, range) {
+            if let Some(text) = context.compactions.check_range(call, range) {
                 findings.add(invariant::COMPACTION, text);
             }
         }
         (Op::Txn { success, failure, .. }, Reply::Txn { succeeded, replies }) => {
             let branch = if *succeeded { success } else { failure };
             for (op, reply) in branch.iter().zip(replies) {
-                judge_compaction(case, call, op, reply, findings);
+                check_compaction(context, call, op, reply, findings);
             }
         }
         _ => {}
     }
 }
 
-fn judge_refusal(case: &Case<'_>, call: &Call, refusal: &Refusal, findings: &mut Findings) {
-    let mut asked = Vec::new();
-    past_revisions(&call.op, &mut asked);
-    let wrong = match refusal {
-        Refusal::Compacted | Refusal::Future if asked.is_empty() => {
-            Some(format!("{call}; it asked for no revision of the past"))
+fn check_refusal(context: &Context<'_>, call: &Call, refusal: &Refusal, findings: &mut Findings) {
+    let mut requested = Vec::new();
+    past_revisions(&call.op, &mut requested);
+    let violation = match refusal {
+        Refusal::Compacted | Refusal::Future if requested.is_empty() => {
+            Some(format!("{call}; it requested no past revision"))
         }
-        _ => case.compactions.judge_refused(case, call, &asked, refusal),
+        _ => context.compactions.check_refused(context, call, &requested, refusal),
     };
-    if let Some(text) = wrong {
+    if let Some(text) = violation {
         findings.add(invariant::COMPACTION, text);
     }
 }

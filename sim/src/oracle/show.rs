@@ -1,4 +1,4 @@
-//! Calls, watches and keys on one line each, for findings and traces.
+//! One-line formats of calls, watches and keys, for findings and traces.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -7,16 +7,16 @@ use super::history::{
     Revision, Target, Time, Watch, WatchResponse,
 };
 
-/// Of a longer key or value only so many bytes are shown.
+/// Keys and values are truncated to this many bytes.
 const SHOWN: usize = 32;
 
-/// Bytes as text where they are text.
+/// Escapes and truncates bytes.
 pub(super) fn bytes(bytes: &[u8]) -> String {
     let shown = bytes.get(..SHOWN).unwrap_or(bytes).escape_ascii().to_string();
     if bytes.len() > SHOWN { format!("{shown}...({})", bytes.len()) } else { shown }
 }
 
-/// What is listed, one after the other.
+/// Joins items with commas.
 pub(super) fn list<T: Display>(items: &[T]) -> String {
     items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
@@ -172,7 +172,7 @@ impl Display for Refusal {
             Self::Future => "future revision",
             Self::LeaseNotFound => "lease not found",
             Self::LeaseExists => "lease exists",
-            Self::Other(why) => why,
+            Self::Other(reason) => reason,
         })
     }
 }

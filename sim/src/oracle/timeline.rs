@@ -1,11 +1,11 @@
-//! The truth put in order: which events made which revision, and so the state at each of them.
+//! Indexes the ground truth by revision and key, which gives the state at every revision.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use super::effect;
 use super::finding::{Findings, invariant};
-use super::history::{Event, EventKind, KeyRange, Kv, Log, Revision, Truth};
+use super::history::{Event, EventKind, GroundTruth, KeyRange, Kv, Log, Revision};
 use super::show;
 
 /// The empty store has this revision.
@@ -17,28 +17,16 @@ pub(super) struct Timeline {
     events: Vec<Event>,
     /// Where in `events` revision `FIRST + 1 + index` begins.
     begins: Vec<usize>,
-    /// The places of a key's events, oldest first.
+    /// The indices of each key's events, oldest first.
     keys: BTreeMap<Vec<u8>, Vec<usize>>,
     newest: Revision,
 }
 
 type Revisions<'a> = BTreeMap<Revision, (u32, &'a [Event])>;
 
-impl KeyRange {
-    /// Whether `key` lies inside.
-    #[must_use]
-    pub fn contains(&self, key: &[u8]) -> bool {
-        if self.end.is_empty() {
-            return *self.key == *key;
-        }
-        *self.key <= *key && (self.end == b"\0" || *key < *self.end)
-    }
-}
-
 impl Timeline {
-    /// Merges what members told; where they differ, contradict themselves or leave something out is
-    /// found.
-    pub(super) fn build(truth: &Truth, findings: &mut Findings) -> Self {
+    /// Merges the members' logs and reports disagreements, inconsistencies and gaps.
+    pub(super) fn build(truth: &GroundTruth, findings: &mut Findings) -> Self {
         let mut revisions = Revisions::new();
         for log in &truth.logs {
             merge(log, &mut revisions, findings);
@@ -55,8 +43,8 @@ impl Timeline {
         if newest > timeline.end() {
             let gap = timeline.end().0 + 1;
             let text = format!(
-                "the truth has no events of revision {gap}, but reaches to {newest}: \
-                 what names {gap} or later is not judged"
+                "the ground truth has no events of revision {gap}, but ends at {newest}: \
+                 revisions from {gap} on are not checked"
             );
             findings.add(invariant::RECORD, text);
         }
@@ -66,22 +54,24 @@ impl Timeline {
     fn push(&mut self, revision: Revision, member: u32, events: &[Event], findings: &mut Findings) {
         for event in events {
             let before = self.at(&event.kv.key, self.end());
-            if let Some(wrong) = misfit(revision, event, before) {
+            if let Some(violation) = check_event(revision, event, before) {
                 findings.add(
                     invariant::EXACT,
-                    format!("member {member} tells of revision {revision}: {event}; {wrong}"),
+                    format!(
+                        "member {member} reports for revision {revision}: {event}; {violation}"
+                    ),
                 );
             }
         }
         self.begins.push(self.events.len());
         for event in events {
-            let places = self.keys.entry(event.kv.key.clone()).or_default();
-            if places.last().is_some_and(|last| self.events[*last].kv.mod_revision == revision) {
+            let indices = self.keys.entry(event.kv.key.clone()).or_default();
+            if indices.last().is_some_and(|last| self.events[*last].kv.mod_revision == revision) {
                 let key = show::bytes(&event.kv.key);
-                let text = format!("member {member} tells of two events of {key} at {revision}");
+                let text = format!("member {member} reports two events of {key} at {revision}");
                 findings.add(invariant::EXACT, text);
             }
-            places.push(self.events.len());
+            indices.push(self.events.len());
             let kv = Kv { mod_revision: revision, ..event.kv.clone() };
             self.events.push(Event { kv, prev: None, ..event.clone() });
         }
@@ -92,12 +82,12 @@ impl Timeline {
         Revision(FIRST + self.begins.len() as i64)
     }
 
-    /// The newest revision that any member told of.
+    /// The newest revision that any member reported.
     pub(super) fn newest(&self) -> Revision {
         self.newest
     }
 
-    /// Whether the state at `revision` is known.
+    /// Returns true if the state at `revision` is known.
     pub(super) fn knows(&self, revision: Revision) -> bool {
         revision.0 >= 0 && revision <= self.end()
     }
@@ -124,9 +114,9 @@ impl Timeline {
         self.version(self.keys.get(key)?, revision)
     }
 
-    fn version(&self, places: &[usize], revision: Revision) -> Option<&Kv> {
-        let upto = places.partition_point(|place| self.events[*place].kv.mod_revision <= revision);
-        let event = &self.events[*places.get(upto.checked_sub(1)?)?];
+    fn version(&self, indices: &[usize], revision: Revision) -> Option<&Kv> {
+        let upto = indices.partition_point(|index| self.events[*index].kv.mod_revision <= revision);
+        let event = &self.events[*indices.get(upto.checked_sub(1)?)?];
         (event.kind == EventKind::Put).then_some(&event.kv)
     }
 
@@ -142,11 +132,11 @@ impl Timeline {
         let upper = if open { Bound::Unbounded } else { Bound::Excluded(range.end.as_slice()) };
         let bounds = (Bound::Included(range.key.as_slice()), upper);
         let keys = self.keys.range::<[u8], _>(bounds);
-        keys.filter_map(|(_, places)| self.version(places, revision)).collect()
+        keys.filter_map(|(_, indices)| self.version(indices, revision)).collect()
     }
 }
 
-/// Takes over the revisions of a log, comparing those that were known already.
+/// Adds the revisions of a log and compares those that are already known.
 fn merge<'a>(log: &'a Log, revisions: &mut Revisions<'a>, findings: &mut Findings) {
     let member = log.member;
     let mut rest = log.events.as_slice();
@@ -157,7 +147,7 @@ fn merge<'a>(log: &'a Log, revisions: &mut Revisions<'a>, findings: &mut Finding
         let (events, behind) = rest.split_at(same);
         rest = behind;
         if revision < expected || revision > log.to {
-            let text = format!("member {member} tells of {first} outside its order and bounds");
+            let text = format!("member {member} reports {first} out of order or out of bounds");
             findings.add(invariant::RECORD, text);
             continue;
         }
@@ -167,7 +157,7 @@ fn merge<'a>(log: &'a Log, revisions: &mut Revisions<'a>, findings: &mut Finding
             None => {
                 revisions.insert(revision, (member, events));
             }
-            Some((_, known)) if effect::alike(known, events) => {}
+            Some((_, known)) if effect::same_events(known, events) => {}
             Some((other, known)) => findings.add(
                 invariant::AGREEMENT,
                 format!(
@@ -191,8 +181,8 @@ fn empty_revisions(member: u32, from: Revision, before: Revision, findings: &mut
     }
 }
 
-/// What in an event does not follow from the key before it.
-fn misfit(revision: Revision, event: &Event, before: Option<&Kv>) -> Option<String> {
+/// Returns a violation if an event does not follow from the previous version of its key.
+fn check_event(revision: Revision, event: &Event, before: Option<&Kv>) -> Option<String> {
     let kv = &event.kv;
     match (event.kind, before) {
         (EventKind::Delete, None) => Some("there was no such key".to_owned()),

@@ -1,64 +1,64 @@
-//! Watches: exactly the events of the range from the start on, in order, each once, a revision
-//! never split; notices say no more than was delivered; only what is compacted is given up.
+//! Checks watches: each receives exactly the events of its range, in order, once, and with no
+//! revision split. Progress never runs ahead of events, and only a compaction cancels a watch.
 
 use std::collections::BTreeMap;
 
-use super::Case;
+use super::Context;
 use super::finding::{Findings, invariant};
 use super::history::{Event, EventKind, Revision, Time, Watch, WatchResponse};
 
-/// A watch that is up to date survives so many compactions that are carried out before it is served.
+/// The number of compactions before dispatch that a synced watcher survives.
 const VIEWS_KEPT: usize = 8;
 
-/// Judges every watch up to the first thing that is wrong with it.
-pub(super) fn judge(case: &Case<'_>, findings: &mut Findings) {
+/// Checks each watch up to its first violation.
+pub(super) fn check(context: &Context<'_>, findings: &mut Findings) {
     let by_id: BTreeMap<u64, &Watch> =
-        case.history.watches.iter().map(|watch| (watch.id, watch)).collect();
-    for watch in &case.history.watches {
-        if let Err(wrong) = Follower::new(case, watch).follow() {
-            findings.add(invariant::WATCHES, format!("{watch}; {wrong}"));
+        context.history.watches.iter().map(|watch| (watch.id, watch)).collect();
+    for watch in &context.history.watches {
+        if let Err(violation) = WatchChecker::new(context, watch).run() {
+            findings.add(invariant::WATCHES, format!("{watch}; {violation}"));
         }
         let before = watch.resumes.map(|id| (id, by_id.get(&id)));
-        let wrong = before.and_then(|(id, before)| match before {
-            Some(before) => misresumed(watch, before),
-            None => Some(format!("it resumes {id}, which nobody began")),
+        let violation = before.and_then(|(id, before)| match before {
+            Some(before) => check_resume(watch, before),
+            None => Some(format!("it resumes the unknown watch {id}")),
         });
-        if let Some(wrong) = wrong {
-            findings.add(invariant::WATCHES, format!("{watch}; {wrong}"));
+        if let Some(violation) = violation {
+            findings.add(invariant::WATCHES, format!("{watch}; {violation}"));
         }
     }
 }
 
-/// Goes through the messages of a watch and the truth side by side.
-struct Follower<'a> {
-    case: &'a Case<'a>,
+/// Compares the responses of one watch with the ground truth.
+struct WatchChecker<'a> {
+    context: &'a Context<'a>,
     watch: &'a Watch,
     start: Revision,
     created: bool,
-    over: bool,
-    /// What has not been delivered yet, its range and filters not applied.
+    is_canceled: bool,
+    /// The undelivered events, before the range and filters are applied.
     rest: &'a [Event],
     /// The last revision delivered.
     last: Revision,
-    /// Whether the message it came in announced more of it.
+    /// The last response was a non-final fragment.
     more: bool,
-    /// Whether it began with what was new, and cannot have fallen behind since.
+    /// The watcher started synced and cannot have become unsynced.
     up_to_date: bool,
 }
 
-impl<'a> Follower<'a> {
-    fn new(case: &'a Case<'a>, watch: &'a Watch) -> Self {
-        let rest = case.timeline.events_from(watch.start);
+impl<'a> WatchChecker<'a> {
+    fn new(context: &'a Context<'a>, watch: &'a Watch) -> Self {
+        let rest = context.timeline.events_from(watch.start);
         let (start, last) = (watch.start, Revision(0));
-        let (created, over, more, up_to_date) = (false, false, false, false);
-        Self { case, watch, start, created, over, rest, last, more, up_to_date }
+        let (created, is_canceled, more, up_to_date) = (false, false, false, false);
+        Self { context, watch, start, created, is_canceled, rest, last, more, up_to_date }
     }
 
-    fn follow(mut self) -> Result<(), String> {
+    fn run(mut self) -> Result<(), String> {
         for response in &self.watch.responses {
-            self.response(response).map_err(|wrong| format!("{response}; {wrong}"))?;
+            self.response(response).map_err(|violation| format!("{response}; {violation}"))?;
         }
-        let Some(settled) = self.watch.settled.filter(|_| !self.over) else { return Ok(()) };
+        let Some(settled) = self.watch.settled.filter(|_| !self.is_canceled) else { return Ok(()) };
         match self.next() {
             _ if !self.created => Err("it was never created".to_owned()),
             Some(next) if next.kv.mod_revision <= settled => {
@@ -85,8 +85,8 @@ impl<'a> Follower<'a> {
     }
 
     fn response(&mut self, response: &WatchResponse) -> Result<(), String> {
-        if self.over {
-            return Err("it was over".to_owned());
+        if self.is_canceled {
+            return Err("it was already cancelled".to_owned());
         }
         if response.created == self.created {
             return Err("the first message, and no other, says created".to_owned());
@@ -97,10 +97,10 @@ impl<'a> Follower<'a> {
         if response.created {
             self.created = true;
             let new = self.start.0 <= 0 || self.start > response.revision;
-            self.up_to_date = new && self.watch.wide;
+            self.up_to_date = new && self.watch.unlimited_queues;
             if self.start.0 <= 0 {
                 self.start = Revision(response.revision.0 + 1);
-                self.rest = self.case.timeline.events_from(self.start);
+                self.rest = self.context.timeline.events_from(self.start);
             }
         }
         for event in &response.events {
@@ -108,11 +108,11 @@ impl<'a> Follower<'a> {
         }
         self.boundary(response)?;
         if response.canceled {
-            self.over = true;
+            self.is_canceled = true;
             return self.canceled(response);
         }
         if response.events.is_empty() && !response.created {
-            return self.notice(response.revision);
+            return self.progress(response.revision);
         }
         Ok(())
     }
@@ -125,8 +125,9 @@ impl<'a> Follower<'a> {
         if revision < self.start {
             return Err(format!("{event} is before the start, {}", self.start));
         }
-        if revision > self.case.timeline.end() {
-            // What is behind a gap of the truth is not judged, and the gap is a finding of its own.
+        if revision > self.context.timeline.end() {
+            // Events after a gap in the ground truth cannot be checked; the gap is reported
+            // separately.
             self.rest = &[];
             return Ok(());
         }
@@ -135,7 +136,7 @@ impl<'a> Follower<'a> {
         };
         if next.kind != event.kind || next.kv != event.kv {
             let late = revision <= self.last && revision < next.kv.mod_revision;
-            let again = if late { "; what is behind the last one came again" } else { "" };
+            let again = if late { "; an earlier event came again" } else { "" };
             return Err(format!("expected {next}, got {event}{again}"));
         }
         self.rest = &self.rest[1..];
@@ -145,16 +146,16 @@ impl<'a> Follower<'a> {
 
     fn prev(&self, event: &Event, time: Time) -> Result<(), String> {
         let before = Revision(event.kv.mod_revision.0 - 1);
-        let prev = self.case.timeline.at(&event.kv.key, before).filter(|_| self.watch.prev_kv);
-        let compacted = event.prev.is_none() && before < self.case.compactions.possibly(time);
+        let prev = self.context.timeline.at(&event.kv.key, before).filter(|_| self.watch.prev_kv);
+        let compacted = event.prev.is_none() && before < self.context.compactions.possible_by(time);
         if event.prev.as_ref() == prev || compacted {
             return Ok(());
         }
         let prev = prev.map_or("nothing".to_owned(), ToString::to_string);
-        Err(format!("{event} must show {prev} as what was before"))
+        Err(format!("{event} must show {prev} as prev_kv"))
     }
 
-    /// A revision goes on in the next message only if that was announced.
+    /// Only a fragment may end within a revision.
     fn boundary(&mut self, response: &WatchResponse) -> Result<(), String> {
         let (last, announced) = (self.last, self.more);
         let open = self.next().is_some_and(|next| next.kv.mod_revision == last);
@@ -176,49 +177,47 @@ impl<'a> Follower<'a> {
         }
         let needed = self.start.max(Revision(self.last.0 + 1));
         if needed >= compacted {
-            return Err(format!("it was given up for a compaction, but needs only {needed}"));
+            return Err(format!("it was cancelled as compacted, but needs only {needed}"));
         }
-        if !self.case.compactions.asked(compacted, response.time) {
-            return Err(format!("nobody had asked for a compaction at {compacted}"));
+        if !self.context.compactions.requested(compacted, response.time) {
+            return Err(format!("no client had requested a compaction at {compacted}"));
         }
-        let since = self.case.sight.at_the_earliest(needed);
-        if self.up_to_date && self.case.compactions.between(since, response.time) <= VIEWS_KEPT {
-            return Err(format!(
-                "it was given up for a compaction, but was up to date at {needed}"
-            ));
+        let since = self.context.visibility.absent_until(needed);
+        if self.up_to_date && self.context.compactions.between(since, response.time) <= VIEWS_KEPT {
+            return Err(format!("it was cancelled as compacted, but was up to date at {needed}"));
         }
         Ok(())
     }
 
-    fn notice(&mut self, revision: Revision) -> Result<(), String> {
+    fn progress(&mut self, revision: Revision) -> Result<(), String> {
         if revision < self.watch.start {
-            return Err(format!("a notice before the start, {}", self.watch.start));
+            return Err(format!("progress before the start, {}", self.watch.start));
         }
         if revision < self.last {
-            return Err(format!("a notice behind {}, which was delivered", self.last));
+            return Err(format!("progress behind {}, which was delivered", self.last));
         }
         match self.next() {
             Some(next) if next.kv.mod_revision <= revision => {
-                Err(format!("a notice ahead of {next}"))
+                Err(format!("progress ahead of {next}"))
             }
             _ => Ok(()),
         }
     }
 }
 
-/// Why a watch leaves a gap behind the one it goes on with.
-fn misresumed(watch: &Watch, before: &Watch) -> Option<String> {
+/// Returns a violation if there is a gap between a watch and the one that it resumes.
+fn check_resume(watch: &Watch, before: &Watch) -> Option<String> {
     let created = before.responses.iter().find(|response| response.created)?;
     let first = if before.start.0 > 0 { before.start.0 } else { created.revision.0 + 1 };
     let mut needed = Revision(first);
     for response in before.responses.iter().filter(|response| !response.created) {
-        let told = match response.events.last() {
+        let next = match response.events.last() {
             _ if response.canceled => response.compact_revision.0,
             Some(event) => event.kv.mod_revision.0 + 1,
             None => response.revision.0 + 1,
         };
-        needed = needed.max(Revision(told));
+        needed = needed.max(Revision(next));
     }
     let gap = watch.start.0 <= 0 || watch.start > needed;
-    gap.then(|| format!("it goes on with watch {}, which needs all from {needed}", before.id))
+    gap.then(|| format!("it resumes watch {}, which needs all from {needed}", before.id))
 }

@@ -1,4 +1,4 @@
-//! Calls of the workload: from the oracle's words to etcd's messages, and back.
+//! Converts between the oracle's operations and etcd's gRPC messages.
 
 use std::time::Duration;
 
@@ -14,81 +14,81 @@ use crate::oracle::history::{
     Reply, Revision, Target,
 };
 
-/// Carries out a call; `None` if its outcome is not known.
-pub(crate) async fn carry_out(
+/// Sends the request for `op` and converts the response.
+pub(crate) async fn execute(
     client: &mut Client,
     op: &Op,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Outcome, Status> {
     match op {
         Op::Put(put) => {
             let reply: pb::PutResponse =
-                client.call("/etcdserverpb.KV/Put", put_request(put), patience).await?;
+                client.call("/etcdserverpb.KV/Put", put_request(put), timeout).await?;
             Ok(done(reply.header.as_ref(), put_reply(&reply)))
         }
         Op::Delete { range, prev_kv } => {
             let request = delete_request(range, *prev_kv);
             let reply: pb::DeleteRangeResponse =
-                client.call("/etcdserverpb.KV/DeleteRange", request, patience).await?;
+                client.call("/etcdserverpb.KV/DeleteRange", request, timeout).await?;
             Ok(done(reply.header.as_ref(), delete_reply(&reply)))
         }
         Op::Range(range) => {
             let reply: pb::RangeResponse =
-                client.call("/etcdserverpb.KV/Range", range_request(range), patience).await?;
+                client.call("/etcdserverpb.KV/Range", range_request(range), timeout).await?;
             Ok(done(reply.header.as_ref(), range_reply(&reply)))
         }
         Op::Txn { compares, success, failure } => {
             let request = txn_request(compares, success, failure);
             let reply: pb::TxnResponse =
-                client.call("/etcdserverpb.KV/Txn", request, patience).await?;
+                client.call("/etcdserverpb.KV/Txn", request, timeout).await?;
             Ok(done(reply.header.as_ref(), txn_reply(&reply)))
         }
         Op::Compact { revision } => {
             let request = pb::CompactionRequest { revision: revision.0, physical: false };
             let reply: pb::CompactionResponse =
-                client.call("/etcdserverpb.KV/Compact", request, patience).await?;
+                client.call("/etcdserverpb.KV/Compact", request, timeout).await?;
             Ok(done(reply.header.as_ref(), Reply::Compact))
         }
-        lease => on_lease(client, lease, patience).await,
+        lease => on_lease(client, lease, timeout).await,
     }
 }
 
-async fn on_lease(client: &mut Client, op: &Op, patience: Duration) -> Result<Outcome, Status> {
+async fn on_lease(client: &mut Client, op: &Op, timeout: Duration) -> Result<Outcome, Status> {
     match op {
         Op::Grant { id, ttl } => {
             let request = pb::LeaseGrantRequest { id: id.0, ttl: *ttl };
             let reply: pb::LeaseGrantResponse =
-                client.call("/etcdserverpb.Lease/LeaseGrant", request, patience).await?;
+                client.call("/etcdserverpb.Lease/LeaseGrant", request, timeout).await?;
             let granted = Reply::Grant { id: LeaseId(reply.id), ttl: reply.ttl };
             Ok(done(reply.header.as_ref(), granted))
         }
         Op::Revoke { id } => {
             let request = pb::LeaseRevokeRequest { id: id.0 };
             let reply: pb::LeaseRevokeResponse =
-                client.call("/etcdserverpb.Lease/LeaseRevoke", request, patience).await?;
+                client.call("/etcdserverpb.Lease/LeaseRevoke", request, timeout).await?;
             Ok(done(reply.header.as_ref(), Reply::Revoke))
         }
         Op::TimeToLive { id } => {
             let request = pb::LeaseTimeToLiveRequest { id: id.0, keys: false };
             let reply: pb::LeaseTimeToLiveResponse =
-                client.call("/etcdserverpb.Lease/LeaseTimeToLive", request, patience).await?;
+                client.call("/etcdserverpb.Lease/LeaseTimeToLive", request, timeout).await?;
             let left = Reply::TimeToLive { ttl: reply.ttl, granted: reply.granted_ttl };
             Ok(done(reply.header.as_ref(), left))
         }
-        Op::KeepAlive { id } => keep_alive(client, *id, patience).await,
-        _ => Err(Status::unimplemented("no call")),
+        Op::KeepAlive { id } => keep_alive(client, *id, timeout).await,
+        _ => Err(Status::unimplemented("not a gRPC call")),
     }
 }
 
 async fn keep_alive(
     client: &mut Client,
     id: LeaseId,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Outcome, Status> {
-    let talk = async {
+    let exchange = async {
         let path = "/etcdserverpb.Lease/LeaseKeepAlive";
         let (sender, mut replies) = client
-            .talk::<pb::LeaseKeepAliveRequest, pb::LeaseKeepAliveResponse>(path, patience)
+            .open_stream::<pb::LeaseKeepAliveRequest, pb::LeaseKeepAliveResponse>(path, timeout)
             .await?;
         let sent = sender.send(pb::LeaseKeepAliveRequest { id: id.0 }).await;
         sent.map_err(|_| Status::unavailable("the stream ended"))?;
@@ -96,11 +96,11 @@ async fn keep_alive(
         let reply = reply.ok_or_else(|| Status::unavailable("the stream ended"))?;
         Ok(done(reply.header.as_ref(), Reply::KeepAlive { ttl: reply.ttl }))
     };
-    let talked = tokio::time::timeout(patience, talk).await;
-    talked.unwrap_or_else(|_| Err(Status::deadline_exceeded("the client waits no longer")))
+    let result = tokio::time::timeout(timeout, exchange).await;
+    result.unwrap_or_else(|_| Err(Status::deadline_exceeded("client timeout")))
 }
 
-/// What a status means for a call: refused for certain, or `None` for unknown.
+/// Returns the refusal that a status means, or `None` if the outcome is unknown.
 pub(crate) fn refusal(status: &Status) -> Option<Refusal> {
     let text = status.message();
     let certain = matches!(
@@ -256,16 +256,16 @@ pub(crate) fn event(event: &mvccpb::Event) -> Event {
     }
 }
 
-/// One request without anything to record.
-pub(crate) async fn ask<Q, R>(
+/// Sends a request that is not recorded in the history.
+pub(crate) async fn unrecorded<Q, R>(
     client: &mut Client,
     path: &'static str,
     request: Q,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<R, Status>
 where
     Q: Message + Default + Send + 'static,
     R: Message + Default + Send + 'static,
 {
-    client.call(path, request, patience).await
+    client.call(path, request, timeout).await
 }

@@ -1,4 +1,4 @@
-//! Clients: real gRPC over the world's network.
+//! A real gRPC client on the simulated network.
 
 use std::future::Future;
 use std::io;
@@ -16,24 +16,23 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::Site;
-use super::replica::client_url;
-use super::stream::{Outlet, Stream};
+use super::Node;
+use super::server::client_url;
+use super::stream::{NodeNetwork, Stream};
 
-/// A connection on which nothing is heard for this long is pinged, and given up after as long again.
-const SILENCE: Duration = Duration::from_secs(2);
-/// Requests on one stream that wait to be sent.
-const AHEAD: usize = 16;
+/// The connect timeout, and the interval and timeout of HTTP/2 keep-alive pings.
+const KEEP_ALIVE: Duration = Duration::from_secs(2);
+/// The capacity of a stream's request channel.
+const REQUEST_BUFFER: usize = 16;
 
-/// Calls one replica.
+/// A client of one member.
 #[derive(Clone)]
 pub(crate) struct Client {
     grpc: Grpc<Channel>,
 }
 
-/// Connects over the world's network.
 #[derive(Clone)]
-struct Connector(Outlet);
+struct Connector(NodeNetwork);
 
 impl tower_service::Service<Uri> for Connector {
     type Response = TokioIo<Stream>;
@@ -51,28 +50,28 @@ impl tower_service::Service<Uri> for Connector {
 }
 
 impl Client {
-    /// On a host, since a connection is a task.
-    pub(crate) fn new(outlet: &Outlet, replica: Site) -> Self {
-        Self::with_window(outlet, replica, None)
+    /// Must be called on a host, because the connection is a task.
+    pub(crate) fn new(network: &NodeNetwork, member: Node) -> Self {
+        Self::with_window(network, member, None)
     }
 
-    /// One that takes so many bytes of a stream before it has read them.
-    pub(crate) fn with_window(outlet: &Outlet, replica: Site, window: Option<u32>) -> Self {
-        let endpoint = Endpoint::from_shared(client_url(replica)).expect("a URL");
+    /// Like [`Self::new`], with an HTTP/2 stream window in bytes.
+    pub(crate) fn with_window(network: &NodeNetwork, member: Node, window: Option<u32>) -> Self {
+        let endpoint = Endpoint::from_shared(client_url(member)).expect("a URL");
         let endpoint = endpoint
-            .connect_timeout(SILENCE)
+            .connect_timeout(KEEP_ALIVE)
             .initial_stream_window_size(window)
-            .http2_keep_alive_interval(SILENCE)
-            .keep_alive_timeout(SILENCE);
-        Self { grpc: Grpc::new(endpoint.connect_with_connector_lazy(Connector(outlet.clone()))) }
+            .http2_keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(KEEP_ALIVE);
+        Self { grpc: Grpc::new(endpoint.connect_with_connector_lazy(Connector(network.clone()))) }
     }
 
-    /// One request, one reply, or none within `patience`.
+    /// Makes a unary call with a timeout.
     pub(crate) async fn call<Q, R>(
         &mut self,
         path: &'static str,
         request: Q,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<R, Status>
     where
         Q: Message + Default + Send + 'static,
@@ -84,23 +83,23 @@ impl Client {
             let path = PathAndQuery::from_static(path);
             self.grpc.unary(Request::new(request), path, codec).await
         };
-        match tokio::time::timeout(patience, call).await {
+        match tokio::time::timeout(timeout, call).await {
             Ok(answered) => answered.map(tonic::Response::into_inner),
-            Err(_) => Err(Status::deadline_exceeded("the client waits no longer")),
+            Err(_) => Err(Status::deadline_exceeded("client timeout")),
         }
     }
 
-    /// A conversation: what is sent into the channel goes out, and dropping that is the half-close.
-    pub(crate) async fn talk<Q, R>(
+    /// Opens a bidirectional stream. Dropping the sender half-closes it.
+    pub(crate) async fn open_stream<Q, R>(
         &mut self,
         path: &'static str,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(mpsc::Sender<Q>, Streaming<R>), Status>
     where
         Q: Message + Default + Send + Sync + 'static,
         R: Message + Default + Send + 'static,
     {
-        let (sender, receiver) = mpsc::channel(AHEAD);
+        let (sender, receiver) = mpsc::channel(REQUEST_BUFFER);
         let requests = futures::stream::unfold(receiver, |mut receiver| async move {
             receiver.recv().await.map(|request: Q| (request, receiver))
         });
@@ -111,8 +110,8 @@ impl Client {
                 .streaming(Request::new(requests), PathAndQuery::from_static(path), codec)
                 .await
         };
-        let opened = tokio::time::timeout(patience, open).await;
-        let opened = opened.map_err(|_| Status::deadline_exceeded("the client waits no longer"))?;
+        let opened = tokio::time::timeout(timeout, open).await;
+        let opened = opened.map_err(|_| Status::deadline_exceeded("client timeout"))?;
         Ok((sender, opened?.into_inner()))
     }
 

@@ -1,118 +1,73 @@
-//! What was done to a world, by kind.
+//! Counts the faults and notable events of a run.
 
-/// Adds up, and says which kinds never happened.
+/// Defines `Counts`. The label of each counter is also its documentation.
 macro_rules! counts {
-    ($($(#[$doc:meta])* $name:ident: $words:literal,)+) => {
-        /// How often each kind of thing happened.
+    ($($name:ident: $label:literal,)+) => {
+        /// The number of faults and events of each kind.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Counts {
-            $($(#[$doc])* pub $name: u64,)+
+            $(#[doc = $label] pub $name: u64,)+
         }
 
         impl Counts {
-            /// Both together.
+            /// Adds the counts of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)+
             }
 
-            /// Each kind in words, with its number.
+            /// Returns the label and count of each kind.
             #[must_use]
             pub fn kinds(&self) -> Vec<(&'static str, u64)> {
-                vec![$(($words, self.$name)),+]
+                vec![$(($label, self.$name)),+]
             }
         }
     };
 }
 
 counts! {
-    /// Faults of processes and machines.
     crashes: "process crashed between steps",
-    /// Inside a step.
     crashes_inside: "process crashed at an await or effect",
-    /// With its machine.
     machine_crashes: "machine crashed",
-    /// And its directory was gone.
-    directories_lost: "came back without its directory",
-    /// For up to seconds.
+    directories_lost: "restarted without its data directory",
     short_pauses: "paused for up to 3 s",
-    /// For up to minutes.
     long_pauses: "paused for up to minutes",
-    /// SIGTERM.
     terminations: "asked to stop (SIGTERM)",
-    /// MoveLeader.
-    hand_overs: "asked to hand over (MoveLeader)",
-    /// Between replicas, both ways.
-    cuts_between: "replicas cut from one another",
-    /// One way.
-    cuts_one_way: "way cut in one direction",
-    /// From clients.
-    cuts_clients: "clients cut from a replica",
-    /// From the journal.
-    cuts_journal: "replica cut from the journal",
-    /// From everything.
-    isolations: "replica cut from everything",
-    /// Long, between replicas.
-    divisions: "replicas divided, all of which reach the journal",
-    /// From all but clients.
-    depositions: "replica cut from all but clients",
-    /// Slow ways.
-    slow_ways: "way slowed down",
-    /// Packets.
-    packets_lost: "packets lost and sent again",
-    /// Packets.
-    packets_held_up: "packets held up, overtaken by others",
-    /// The journal's engine.
-    journal_outages: "journal out of reach for all",
-    /// The journal's engine.
-    journal_lost: "append lost on the way (unknown)",
-    /// The journal's engine.
-    journal_unanswered: "append written, answer lost (unknown)",
-    /// The journal's engine.
+    leadership_transfers: "leadership transfer (MoveLeader)",
+    cuts_between: "two members partitioned",
+    cuts_one_way: "link cut in one direction",
+    cuts_clients: "member partitioned from clients",
+    cuts_journal: "member partitioned from the journal",
+    isolations: "member isolated",
+    partitions: "long partition between members that reach the journal",
+    isolations_with_clients: "member reachable only by clients",
+    slow_links: "link slowed down",
+    packets_lost: "packets lost and retransmitted",
+    packets_delayed: "packets delayed and reordered",
+    journal_outages: "journal outage",
+    journal_lost: "append request lost (unknown)",
+    journal_unanswered: "append written, response lost (unknown)",
     journal_late: "append landed seconds late",
-    /// The journal's engine.
     journal_doubled: "append landed twice",
-    /// The journal's engine.
-    journal_refused: "append refused for want of room",
-    /// The journal's engine.
+    journal_refused: "append refused for lack of space",
     journal_lagged: "read of the journal lagged",
-    /// The journal's engine.
     journal_forgot: "journal lost acknowledged entries",
-    /// Clocks.
     clock_jumps: "wall clock jumped",
-    /// Members.
     members_added: "member added",
-    /// Members.
     members_removed: "member removed",
-    /// Worlds with a disk.
-    power_losses: "power lost: what was not synced is torn",
-    /// Worlds with a disk.
+    power_losses: "power loss, unsynced data torn",
     disk_full: "write refused, disk full",
-    /// Worlds with a disk.
     disk_write_errors: "write failed (EIO)",
-    /// Worlds with a disk.
     disk_sync_errors: "sync failed (EIO)",
-    /// Worlds with a disk.
     disk_read_errors: "read failed (EIO)",
-    /// Worlds with a disk.
     disk_slow: "disk slow, seconds a sync",
-    /// Worlds with a disk.
-    disk_lies: "sync was a lie",
-    /// Worlds with a disk.
-    starts_refused: "start refused, naming what a lie has lost",
-    /// Worlds with a disk.
-    beginnings: "started on a beginning of what was, after a lie",
-    /// Worlds with a disk.
+    disk_lies: "sync acknowledged but not performed",
+    starts_refused: "start refused after the disk lost synced data",
+    prefix_recoveries: "started on a prefix of the log after the disk lost synced data",
     opens: "journal opened from its files",
-    /// Worlds with a disk.
     cuts: "torn tail cut",
-    /// Mixed versions.
-    level_changes: "replica replaced by one of another level",
-    /// Mixed versions.
-    held_refused: "held replica refused by a cluster that had gone up",
-    /// Mixed versions.
+    level_changes: "member replaced by one of another level",
+    held_refused: "member with --hold-level refused by a cluster of a higher level",
     learners: "learner added (LearnerAdd)",
-    /// Mixed versions.
     raises: "cluster's level raised",
-    /// Errands.
-    errands: "checkpoint or digest carried out",
+    jobs: "checkpoint or digest job run",
 }

@@ -1,5 +1,6 @@
-//! A disk in memory: what was written and not synced is lost with the machine, sector by sector, and names with
-//! it; it may be full, slow, fail, or lie about a sync. Everything done to it is an effect of its process.
+//! An in-memory disk. A machine crash loses unsynced sectors and directory changes at random. The
+//! disk can be full, slow, fail, or lie about a sync. Every change counts as an effect of the
+//! process, and so is a possible crash point.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,56 +11,56 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use journal::file::{Disk, DiskFile, Lock};
 use parking_lot::Mutex;
 
-use super::dice::Dice;
 use super::net::Net;
-use super::{MILLISECOND, Nanos, Site, hand};
+use super::rng::Rng;
+use super::{MILLISECOND, Nanos, Node, journal_thread};
 
-/// What a device writes whole or not at all.
+/// The unit that the device writes atomically.
 const SECTOR: usize = 512;
 
-/// What is wrong with a disk, and until when.
+/// The active faults of a disk.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Troubles {
-    /// No file grows.
+pub(crate) struct DiskFaults {
+    /// No file can grow until this time.
     pub(crate) full: Nanos,
-    /// Syncs take as long as that.
+    /// The end time of slow syncs, and their maximum duration.
     pub(crate) slow: (Nanos, Nanos),
-    /// Reads fail.
+    /// Reads may fail until this time.
     pub(crate) reads: Nanos,
-    /// So many writes work, and the next one does not.
+    /// The number of writes that succeed before one fails.
     pub(crate) write: Option<u64>,
     /// The same for syncs.
     pub(crate) sync: Option<u64>,
-    /// So many things are done to it, and at the next one the process dies.
-    pub(crate) deadly: Option<u64>,
+    /// The number of operations after which the process crashes.
+    pub(crate) crash_after: Option<u64>,
 }
 
 #[derive(Default)]
 struct File {
-    /// What a reader sees.
+    /// The content in the page cache.
     now: Vec<u8>,
-    /// What stands on the disk.
+    /// The content on the device.
     durable: Vec<u8>,
-    /// Sectors that the system knows it has to write.
+    /// The sectors that await writeback.
     dirty: BTreeSet<usize>,
 }
 
 impl File {
-    fn write(&mut self, offset: usize, bytes: &[u8], dice: &mut Dice) {
+    fn write(&mut self, offset: usize, bytes: &[u8], rng: &mut Rng) {
         let end = offset + bytes.len();
         self.now.resize(self.now.len().max(end), 0);
         for sector in offset / SECTOR..end.div_ceil(SECTOR) {
-            // The system may have written what stood there before.
-            if self.dirty.contains(&sector) && dice.chance(250) {
-                self.keep(sector);
+            // The kernel may have written back the previous content.
+            if self.dirty.contains(&sector) && rng.chance(250) {
+                self.write_back(sector);
             }
             self.dirty.insert(sector);
         }
         self.now[offset..end].copy_from_slice(bytes);
     }
 
-    /// A sector reaches the disk.
-    fn keep(&mut self, sector: usize) {
+    /// Writes one sector back.
+    fn write_back(&mut self, sector: usize) {
         let (from, to) = (sector * SECTOR, (sector * SECTOR + SECTOR).min(self.now.len()));
         self.durable.resize(self.durable.len().max(to), 0);
         self.durable[from..to].copy_from_slice(&self.now[from..to]);
@@ -67,22 +68,22 @@ impl File {
 
     fn sync(&mut self) {
         for sector in std::mem::take(&mut self.dirty) {
-            self.keep(sector);
+            self.write_back(sector);
         }
         self.durable.resize(self.now.len(), 0);
     }
 
-    /// So many of a thousand dirty sectors reach the disk, and the others never do.
-    fn give_up(&mut self, kept: u64, dice: &mut Dice) {
+    /// Writes back each dirty sector with probability `kept` / 1000 and marks all clean.
+    fn write_back_some(&mut self, kept: u64, rng: &mut Rng) {
         for sector in std::mem::take(&mut self.dirty) {
-            if dice.chance(kept) {
-                self.keep(sector);
+            if rng.chance(kept) {
+                self.write_back(sector);
             }
         }
     }
 }
 
-enum Naming {
+enum DirChange {
     Created(PathBuf, u64),
     Renamed(PathBuf, PathBuf, u64),
     Removed(PathBuf),
@@ -91,83 +92,82 @@ enum Naming {
 type Names = BTreeMap<PathBuf, u64>;
 
 struct Inner {
-    dice: Dice,
+    rng: Rng,
     files: BTreeMap<u64, File>,
     created: u64,
     names: Names,
     durable: Names,
-    /// What was done to names since they were synced.
-    pending: Vec<Naming>,
-    troubles: Troubles,
-    /// The least and the most that a sync usually takes.
+    /// Directory changes since the last directory sync.
+    pending: Vec<DirChange>,
+    faults: DiskFaults,
+    /// The minimum and maximum duration of a normal sync.
     usual: (Nanos, Nanos),
-    /// So many of a thousand syncs are a lie.
+    /// Lying syncs per thousand.
     lies: u64,
-    /// Whether something was lost that was said to be durable.
+    /// A power loss followed a lying sync, so synced data may be gone.
     has_lost: bool,
     has_lied: bool,
-    /// How often names were synced.
+    /// The number of directory syncs.
     names_synced: u64,
-    is_taken: Arc<AtomicBool>,
+    is_locked: Arc<AtomicBool>,
 }
 
-/// See the module. Clones are the same disk.
+/// A handle to a simulated disk. Clones share the disk.
 #[derive(Clone)]
 pub(crate) struct SimDisk {
-    site: Site,
+    node: Node,
     net: Net,
     inner: Arc<Mutex<Inner>>,
 }
 
 impl SimDisk {
-    pub(crate) fn new(site: Site, net: &Net, mut dice: Dice, lies: bool) -> Self {
-        let quick = dice.between(20, 2_000) * 1_000;
+    pub(crate) fn new(node: Node, net: &Net, mut rng: Rng, lies: bool) -> Self {
+        let quick = rng.between(20, 2_000) * 1_000;
         let inner = Inner {
-            usual: (quick, quick + dice.below(4_000) * 1_000),
-            lies: if lies { *dice.pick(&[20, 200, 1000]) } else { 0 },
-            dice,
+            usual: (quick, quick + rng.below(4_000) * 1_000),
+            lies: if lies { *rng.pick(&[20, 200, 1000]) } else { 0 },
+            rng,
             files: BTreeMap::new(),
             created: 0,
             names: Names::new(),
             durable: Names::new(),
             pending: Vec::new(),
-            troubles: Troubles::default(),
+            faults: DiskFaults::default(),
             has_lost: false,
             has_lied: false,
             names_synced: 0,
-            is_taken: Arc::default(),
+            is_locked: Arc::default(),
         };
-        Self { site, net: net.clone(), inner: Arc::new(Mutex::new(inner)) }
+        Self { node, net: net.clone(), inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// What is wrong with it from now on.
-    pub(crate) fn trouble(&self, change: impl FnOnce(&mut Troubles)) {
-        change(&mut self.inner.lock().troubles);
+    pub(crate) fn set_faults(&self, change: impl FnOnce(&mut DiskFaults)) {
+        change(&mut self.inner.lock().faults);
     }
 
-    /// Whether something that it said was durable was lost with the machine.
+    /// Returns true if synced data may have been lost.
     pub(crate) fn has_lost(&self) -> bool {
         self.inner.lock().has_lost
     }
 
-    /// The process is gone; what it wrote is the system's to keep.
+    /// Handles a process crash. The page cache survives.
     pub(crate) fn killed(&self) {
         let mut inner = self.inner.lock();
-        inner.is_taken = Arc::default();
-        inner.troubles.deadly = None;
+        inner.is_locked = Arc::default();
+        inner.faults.crash_after = None;
     }
 
-    /// The machine is gone, and with it what was not synced, or some of it.
+    /// Handles a machine crash: some or all unsynced changes are lost.
     pub(crate) fn power_lost(&self) {
         let mut inner = self.inner.lock();
-        let Inner { dice, files, names, durable, pending, has_lost, has_lied, .. } = &mut *inner;
-        let kept = *dice.pick(&[0, 100, 500, 900, 1000]);
-        for naming in pending.drain(..).filter(|_| dice.chance(kept)).collect::<Vec<_>>() {
-            naming.carry_out(durable);
+        let Inner { rng, files, names, durable, pending, has_lost, has_lied, .. } = &mut *inner;
+        let kept = *rng.pick(&[0, 100, 500, 900, 1000]);
+        for change in pending.drain(..).filter(|_| rng.chance(kept)).collect::<Vec<_>>() {
+            change.apply(durable);
         }
         names.clone_from(durable);
         for file in files.values_mut() {
-            file.give_up(kept, dice);
+            file.write_back_some(kept, rng);
             file.now.clone_from(&file.durable);
         }
         let named: BTreeSet<u64> = names.values().copied().collect();
@@ -175,42 +175,42 @@ impl SimDisk {
         *has_lost |= *has_lied;
     }
 
-    /// How long a sync takes this time.
-    fn takes(&self) -> Nanos {
+    /// Picks the duration of a sync.
+    fn sync_latency(&self) -> Nanos {
         let now = self.net.0.lock().now;
         let mut inner = self.inner.lock();
-        let (until, lasts) = inner.troubles.slow;
+        let (until, duration) = inner.faults.slow;
         let (least, most) = inner.usual;
-        if now < until { inner.dice.below(lasts) } else { inner.dice.between(least, most) }
+        if now < until { inner.rng.below(duration) } else { inner.rng.between(least, most) }
     }
 
-    /// Whether the process is there to do anything.
+    /// Counts an effect, and fails if the process has crashed.
     fn effect(&self) -> io::Result<()> {
-        let dies = spend(&mut self.inner.lock().troubles.deadly);
+        let dies = count_down(&mut self.inner.lock().faults.crash_after);
         let mut net = self.net.0.lock();
-        net.machine(self.site).is_dead |= dies;
-        let there = net.effect(self.site);
-        if there { Ok(()) } else { Err(gone()) }
+        net.machine(self.node).is_dead |= dies;
+        let is_alive = net.effect(self.node);
+        if is_alive { Ok(()) } else { Err(process_ended()) }
     }
 
     fn is_full(&self) -> bool {
         let now = self.net.0.lock().now;
-        now < self.inner.lock().troubles.full
+        now < self.inner.lock().faults.full
     }
 
-    /// Whether a sync works: counts it, and takes what is wrong with it. For the files of others as well.
-    pub(crate) fn sync_works(&self) -> io::Result<()> {
+    /// Counts a sync and applies the active faults. Also used for checkpoint files.
+    pub(crate) fn try_sync(&self) -> io::Result<()> {
         self.effect()?;
-        if spend(&mut self.inner.lock().troubles.sync) {
+        if count_down(&mut self.inner.lock().faults.sync) {
             self.net.0.lock().counts.disk_sync_errors += 1;
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
         Ok(())
     }
 
-    /// As [`SimDisk::sync_works`], where there must be room besides.
-    pub(crate) fn write_back_works(&self) -> io::Result<()> {
-        self.sync_works()?;
+    /// Like [`SimDisk::try_sync`], but also fails on a full disk.
+    pub(crate) fn try_write_back(&self) -> io::Result<()> {
+        self.try_sync()?;
         if self.is_full() {
             self.net.0.lock().counts.disk_full += 1;
             return Err(io::Error::from_raw_os_error(libc::ENOSPC));
@@ -218,30 +218,30 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Whether this sync is a lie.
+    /// Decides if this sync is acknowledged without being performed.
     pub(crate) fn lies(&self) -> bool {
         let mut inner = self.inner.lock();
-        let odds = inner.lies;
-        let lies = odds > 0 && inner.dice.chance(odds);
+        let rates = inner.lies;
+        let lies = rates > 0 && inner.rng.chance(rates);
         inner.has_lied |= lies;
         drop(inner);
         self.net.0.lock().counts.disk_lies += u64::from(lies);
         lies
     }
 
-    /// How often names were synced.
+    /// The number of directory syncs so far.
     pub(crate) fn names_synced(&self) -> u64 {
         self.inner.lock().names_synced
     }
 
-    /// Draws what only the disk decides.
-    pub(crate) fn draw<T>(&self, draw: impl FnOnce(&mut Dice) -> T) -> T {
-        draw(&mut self.inner.lock().dice)
+    /// Runs a closure with the disk's random number generator.
+    pub(crate) fn with_rng<T>(&self, pick: impl FnOnce(&mut Rng) -> T) -> T {
+        pick(&mut self.inner.lock().rng)
     }
 }
 
-impl Naming {
-    fn carry_out(self, names: &mut Names) {
+impl DirChange {
+    fn apply(self, names: &mut Names) {
         match self {
             Self::Created(path, file) => drop(names.insert(path, file)),
             Self::Renamed(from, to, file) => {
@@ -255,8 +255,8 @@ impl Naming {
     }
 }
 
-/// Counts down; true the one time that it comes to nothing.
-fn spend(left: &mut Option<u64>) -> bool {
+/// Counts down, and returns true once when the counter runs out.
+fn count_down(left: &mut Option<u64>) -> bool {
     match left {
         Some(0) => left.take().is_some(),
         Some(n) => {
@@ -267,7 +267,7 @@ fn spend(left: &mut Option<u64>) -> bool {
     }
 }
 
-fn gone() -> io::Error {
+fn process_ended() -> io::Error {
     io::Error::other("the process has ended")
 }
 
@@ -288,11 +288,11 @@ impl Disk for SimDisk {
     }
 
     fn lock(&self, _: &Path) -> io::Result<Lock> {
-        let taken = Arc::clone(&self.inner.lock().is_taken);
-        if taken.swap(true, Ordering::Relaxed) {
+        let locked = Arc::clone(&self.inner.lock().is_locked);
+        if locked.swap(true, Ordering::Relaxed) {
             return Ok(Lock::Theirs("a process that has not ended".into()));
         }
-        Ok(Lock::Ours(Box::new(Taken(taken))))
+        Ok(Lock::Ours(Box::new(LockGuard(locked))))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
@@ -302,7 +302,7 @@ impl Disk for SimDisk {
         let number = inner.created;
         inner.files.insert(number, File::default());
         inner.names.insert(path.into(), number);
-        inner.pending.push(Naming::Created(path.into(), number));
+        inner.pending.push(DirChange::Created(path.into(), number));
         Ok(Arc::new(SimFile { disk: self.clone(), number }))
     }
 
@@ -315,9 +315,9 @@ impl Disk for SimDisk {
         self.effect()?;
         let mut inner = self.inner.lock();
         let number = *inner.names.get(from).ok_or(io::ErrorKind::NotFound)?;
-        let naming = || Naming::Renamed(from.into(), to.into(), number);
-        naming().carry_out(&mut inner.names);
-        inner.pending.push(naming());
+        let change = || DirChange::Renamed(from.into(), to.into(), number);
+        change().apply(&mut inner.names);
+        inner.pending.push(change());
         Ok(())
     }
 
@@ -325,15 +325,15 @@ impl Disk for SimDisk {
         self.effect()?;
         let mut inner = self.inner.lock();
         inner.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
-        inner.pending.push(Naming::Removed(path.into()));
+        inner.pending.push(DirChange::Removed(path.into()));
         Ok(())
     }
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {
-        if !hand::wait(self.takes()) {
-            return Err(gone());
+        if !journal_thread::wait(self.sync_latency()) {
+            return Err(process_ended());
         }
-        self.sync_works()?;
+        self.try_sync()?;
         if !self.lies() {
             let mut inner = self.inner.lock();
             inner.pending.clear();
@@ -344,9 +344,9 @@ impl Disk for SimDisk {
     }
 }
 
-struct Taken(Arc<AtomicBool>);
+struct LockGuard(Arc<AtomicBool>);
 
-impl Drop for Taken {
+impl Drop for LockGuard {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Relaxed);
     }
@@ -358,19 +358,19 @@ struct SimFile {
 }
 
 impl SimFile {
-    fn with<T>(&self, work: impl FnOnce(&mut File, &mut Dice) -> T) -> io::Result<T> {
+    fn with<T>(&self, work: impl FnOnce(&mut File, &mut Rng) -> T) -> io::Result<T> {
         let mut inner = self.disk.inner.lock();
-        let Inner { files, dice, .. } = &mut *inner;
+        let Inner { files, rng, .. } = &mut *inner;
         let file = files.get_mut(&self.number).ok_or(io::ErrorKind::NotFound)?;
-        Ok(work(file, dice))
+        Ok(work(file, rng))
     }
 }
 
 impl DiskFile for SimFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let slow = self.disk.draw(|dice| dice.chance(50));
-        if slow && !hand::wait(MILLISECOND) {
-            return Err(gone());
+        let slow = self.disk.with_rng(|rng| rng.chance(50));
+        if slow && !journal_thread::wait(MILLISECOND) {
+            return Err(process_ended());
         }
         self.disk.effect()?;
         let grows = offset + bytes.len() as u64 > self.size()?;
@@ -378,20 +378,20 @@ impl DiskFile for SimFile {
             self.disk.net.0.lock().counts.disk_full += 1;
             return Err(io::ErrorKind::StorageFull.into());
         }
-        if spend(&mut self.disk.inner.lock().troubles.write) {
+        if count_down(&mut self.disk.inner.lock().faults.write) {
             self.disk.net.0.lock().counts.disk_write_errors += 1;
-            // Some of it may have got there.
-            let part = self.disk.draw(|dice| dice.below(bytes.len() as u64 + 1)) as usize;
-            self.with(|file, dice| file.write(offset as usize, &bytes[..part], dice))?;
+            // A failed write may be partial.
+            let part = self.disk.with_rng(|rng| rng.below(bytes.len() as u64 + 1)) as usize;
+            self.with(|file, rng| file.write(offset as usize, &bytes[..part], rng))?;
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
-        self.with(|file, dice| file.write(offset as usize, bytes, dice))
+        self.with(|file, rng| file.write(offset as usize, bytes, rng))
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
         let now = self.disk.net.0.lock().now;
-        let failing = now < self.disk.inner.lock().troubles.reads;
-        if failing && self.disk.draw(|dice| dice.chance(300)) {
+        let failing = now < self.disk.inner.lock().faults.reads;
+        if failing && self.disk.with_rng(|rng| rng.chance(300)) {
             self.disk.net.0.lock().counts.disk_read_errors += 1;
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
@@ -404,14 +404,14 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        if !hand::wait(self.disk.takes()) {
-            return Err(gone());
+        if !journal_thread::wait(self.disk.sync_latency()) {
+            return Err(process_ended());
         }
-        if let Err(error) = self.disk.sync_works() {
+        if let Err(error) = self.disk.try_sync() {
             if error.raw_os_error().is_some() {
-                // As Linux does it: what could not be written counts as written from now on.
-                let kept = self.disk.draw(|dice| *dice.pick(&[0, 500, 900]));
-                self.with(|file, dice| file.give_up(kept, dice))?;
+                // Like Linux, mark the pages clean although they were not written.
+                let kept = self.disk.with_rng(|rng| *rng.pick(&[0, 500, 900]));
+                self.with(|file, rng| file.write_back_some(kept, rng))?;
             }
             return Err(error);
         }

@@ -1,59 +1,58 @@
-//! What a process asks of its system and what would differ from run to run: random bytes and the time. The
-//! symbols of the C library are ours in this program; on a thread that carries out a seed they answer from
-//! the seed and from the world's clock, on any other they ask the kernel. So do syncs of real files, where a
-//! world says what becomes of them.
+//! Overrides the C library's sources of nondeterminism: random bytes and time. On a simulation
+//! thread they come from the seed and the simulated clock; other threads call the kernel. Syncs of
+//! real files can be intercepted in the same way.
 #![allow(unsafe_code)]
 
 use std::cell::{Cell, RefCell};
 
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, size_t, ssize_t, timespec};
 
-/// Nanoseconds since the Unix epoch at which every world begins.
-const DAWN: u64 = 1_800_000_000_000_000_000;
+/// The wall clock at the start of every run, in nanoseconds since the Unix epoch.
+const START_TIME: u64 = 1_800_000_000_000_000_000;
 
 #[derive(Clone, Copy)]
-struct Given {
-    /// What the next random bytes are made of.
+struct Simulated {
+    /// The state of the random number generator.
     random: u64,
     /// Nanoseconds since the world began.
     now: u64,
-    /// What the wall clock is off by, in nanoseconds.
+    /// The offset of the wall clock, in nanoseconds.
     skew: i64,
 }
 
-/// What a sync of a real file comes to: an error's number, if any.
+/// Replaces the sync of a file descriptor. The error is an `errno`.
 type OnSync = Box<dyn Fn(c_int) -> Result<(), c_int>>;
 
 thread_local! {
     static SYNCS: RefCell<Option<OnSync>> = const { RefCell::new(None) };
-    static GIVEN: Cell<Option<Given>> = const { Cell::new(None) };
+    static SIMULATED: Cell<Option<Simulated>> = const { Cell::new(None) };
 }
 
-/// From now on this thread carries out a seed.
+/// Makes this thread a simulation thread.
 pub(crate) fn enter(seed: u64) {
-    GIVEN.set(Some(Given { random: seed, now: 0, skew: 0 }));
+    SIMULATED.set(Some(Simulated { random: seed, now: 0, skew: 0 }));
 }
 
-/// And no more.
+/// Reverses [`enter`].
 pub(crate) fn leave() {
-    GIVEN.set(None);
+    SIMULATED.set(None);
 }
 
-/// Who decides what becomes of syncs of real files on this thread.
-pub(crate) fn on_sync(decide: Option<OnSync>) {
-    SYNCS.set(decide);
+/// Sets the handler for syncs of real files on this thread.
+pub(crate) fn on_sync(handler: Option<OnSync>) {
+    SYNCS.set(handler);
 }
 
-/// What time it is for who runs next on this thread.
+/// Sets the simulated time of this thread.
 pub(crate) fn set_time(now: u64, skew: i64) {
-    if let Some(given) = GIVEN.get() {
-        GIVEN.set(Some(Given { now, skew, ..given }));
+    if let Some(simulated) = SIMULATED.get() {
+        SIMULATED.set(Some(Simulated { now, skew, ..simulated }));
     }
 }
 
 /// The wall clock in nanoseconds since the Unix epoch.
 pub(crate) fn wall(now: u64, skew: i64) -> u64 {
-    (DAWN + now).saturating_add_signed(skew)
+    (START_TIME + now).saturating_add_signed(skew)
 }
 
 /// splitmix64
@@ -66,72 +65,70 @@ pub(crate) fn mix(state: &mut u64) -> u64 {
 }
 
 /// # Safety
-/// As of the C library: `buffer` has room for `length` bytes.
+/// `buffer` must be valid for writes of `length` bytes.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
-    let Some(mut given) = GIVEN.try_with(Cell::get).ok().flatten() else {
-        // SAFETY: the caller's promise is passed on to the kernel.
+    let Some(mut simulated) = SIMULATED.try_with(Cell::get).ok().flatten() else {
+        // SAFETY: the system call has the same contract as this function.
         return unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) } as ssize_t;
     };
     if length == 0 {
         return 0;
     }
-    // SAFETY: the caller promises room for `length` bytes.
+    // SAFETY: the caller guarantees that `buffer` has `length` bytes.
     let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length) };
     for chunk in bytes.chunks_mut(8) {
-        let random = mix(&mut given.random).to_le_bytes();
+        let random = mix(&mut simulated.random).to_le_bytes();
         chunk.copy_from_slice(&random[..chunk.len()]);
     }
-    GIVEN.set(Some(given));
+    SIMULATED.set(Some(simulated));
     length as ssize_t
 }
 
 /// # Safety
-/// As of the C library: `time` has room for a time.
+/// `time` must be valid for writes.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
-    let Some(given) = GIVEN.try_with(Cell::get).ok().flatten() else {
-        // SAFETY: the caller's promise is passed on to the kernel.
+    let Some(simulated) = SIMULATED.try_with(Cell::get).ok().flatten() else {
+        // SAFETY: the system call has the same contract as this function.
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock as c_long, time) } as c_int;
     };
     let nanoseconds = match clock {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => wall(given.now, given.skew),
-        // A machine that was started a while before its first process.
-        _ => given.now + 1_000_000_000_000,
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => wall(simulated.now, simulated.skew),
+        // The machine booted some time before its first process.
+        _ => simulated.now + 1_000_000_000_000,
     };
     let now = timespec {
         tv_sec: (nanoseconds / 1_000_000_000) as i64,
         tv_nsec: (nanoseconds % 1_000_000_000) as c_long,
     };
-    // SAFETY: the caller promises room for a time.
+    // SAFETY: the caller guarantees that `time` is valid for writes.
     unsafe { time.write(now) };
     0
 }
 
 fn sync(call: c_long, file: c_int) -> c_int {
-    let decided = SYNCS
-        .try_with(|decide| decide.try_borrow().ok()?.as_ref().map(|decide| decide(file)))
+    let handled = SYNCS
+        .try_with(|handler| handler.try_borrow().ok()?.as_ref().map(|handler| handler(file)))
         .ok()
         .flatten();
-    match decided {
-        // SAFETY: it takes a number, and refuses those that are no file's.
+    match handled {
+        // SAFETY: the call takes no pointer and rejects an invalid descriptor.
         None => unsafe { libc::syscall(call, file) as c_int },
         Some(Ok(())) => 0,
         Some(Err(error)) => {
-            // SAFETY: the place belongs to this thread.
+            // SAFETY: `errno` is thread-local.
             unsafe { libc::__errno_location().write(error) };
             -1
         }
     }
 }
 
-/// As of the C library.
 #[unsafe(no_mangle)]
 extern "C" fn fsync(file: c_int) -> c_int {
     sync(libc::SYS_fsync, file)
 }
 
-/// As of the C library.
 #[unsafe(no_mangle)]
 extern "C" fn fdatasync(file: c_int) -> c_int {
     sync(libc::SYS_fdatasync, file)
@@ -156,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn syncs_of_real_files_are_decided_here() {
+    fn file_syncs_are_intercepted() {
         let file = tempfile::tempfile().unwrap();
         assert!(file.sync_all().is_ok());
         on_sync(Some(Box::new(|_| Err(libc::EIO))));
@@ -167,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn random_bytes_and_time_are_the_worlds() {
+    fn random_bytes_and_time_are_simulated() {
         assert_eq!(drawn(), drawn());
         enter(1);
         let (instant, time) = (Instant::now(), SystemTime::now());

@@ -1,37 +1,36 @@
-//! One process: a runtime of its own, whose time goes on only when the world says so.
+//! The runtime of one simulated process. Its clock advances only when the simulation steps it.
 
 use std::time::Duration;
 
 use tokio::runtime::{Builder, RngSeed, Runtime};
 
-use super::dice::Dice;
+use super::rng::Rng;
 use super::{Nanos, TICK, entropy};
 
-/// See the module. What runs on it ends with it, at whatever it was waiting for.
+/// A paused Tokio runtime. Dropping it cancels its tasks at their current await points.
 pub(crate) struct Host {
     runtime: Runtime,
-    /// What its clock says, in the world's time.
+    /// The simulated time of the runtime's clock.
     at: Nanos,
 }
 
 impl Host {
-    pub(crate) fn new(now: Nanos, dice: &mut Dice) -> Self {
+    pub(crate) fn new(now: Nanos, rng: &mut Rng) -> Self {
         entropy::set_time(now, 0);
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
-            .rng_seed(RngSeed::from_bytes(&dice.number().to_le_bytes()))
+            .rng_seed(RngSeed::from_bytes(&rng.number().to_le_bytes()))
             .build()
-            .expect("a runtime that needs nothing of the system");
+            .expect("a runtime without I/O");
         Self { runtime, at: now }
     }
 
-    /// Begins a task.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         drop(self.runtime.spawn(task));
     }
 
-    /// Runs all that can run now, until everything waits for something that comes later.
+    /// Advances the clock to `now` and runs all tasks until they block.
     pub(crate) fn step(&mut self, now: Nanos, skew: i64) {
         entropy::set_time(now, skew);
         let slept = now - self.at;

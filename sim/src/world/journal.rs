@@ -1,6 +1,6 @@
-//! The journal that the replicas share, and the objects beside it: what the contract promises and nothing
-//! more. Requests may be lost, doubled, late by seconds, or answered to nobody; while one is out of reach of
-//! the journal, others may not be.
+//! A simulated shared journal and object store that guarantee no more than the contract. Requests
+//! may be lost, duplicated or delayed by seconds, responses may be lost, and each member can be
+//! partitioned from it.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -16,146 +16,124 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::journal_message::{Caller, JournalMessage, Operation, Reply};
 use super::net::{Event, Net, State};
-use super::{JOURNAL, MILLISECOND, Nanos, SECOND, Site};
+use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND};
 
-/// After so long without an answer a replica calls the outcome unknown.
-const GIVE_UP: std::time::Duration = std::time::Duration::from_millis(2500);
-/// A request that comes so late has been given up.
-const LATEST: Nanos = 20 * SECOND;
+/// The timeout after which a member treats the outcome as unknown.
+const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(2500);
+/// The maximum delay of a request, far beyond the timeout.
+const MAX_DELAY: Nanos = 20 * SECOND;
 
 thread_local! {
-    /// Whether what runs is beside all loops, and cannot wait for the world.
-    static ASIDE: Cell<bool> = const { Cell::new(false) };
+    /// Set while a blocking job runs between steps.
+    static IS_BLOCKING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Does what must not wait for the world: there is nobody who would move it on.
-pub(crate) fn aside(work: impl FnOnce()) {
-    ASIDE.set(true);
-    work();
-    ASIDE.set(false);
+/// Runs a blocking job. Its journal calls complete immediately, because simulated time cannot
+/// advance meanwhile.
+pub(crate) fn run_blocking(operation: impl FnOnce()) {
+    IS_BLOCKING.set(true);
+    operation();
+    IS_BLOCKING.set(false);
 }
 
-/// How many of a thousand requests meet with what.
+/// Faults per thousand requests.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Odds {
-    /// Never get there.
+pub(crate) struct FaultRates {
+    /// The request is lost.
     pub(crate) lost: u64,
-    /// Get there, and nobody is told.
+    /// The request is executed and its response is lost.
     pub(crate) unanswered: u64,
-    /// Get there seconds later.
+    /// The request arrives seconds late.
     pub(crate) late: u64,
-    /// Get there twice.
+    /// The request arrives twice.
     pub(crate) doubled: u64,
-    /// Are refused for want of room, for certain.
+    /// The append is refused for lack of space.
     pub(crate) refused: u64,
     /// Reads that lag, and other requests that fail.
     pub(crate) other: u64,
 }
 
-/// Who asks.
-#[derive(Clone)]
-pub(crate) struct Caller {
-    site: Site,
-    /// What it knows of the journal.
-    client: Arc<MemoryJournal>,
-}
-
-/// What is asked of the journal, or what it answers, on its way.
-pub(crate) enum Errand {
-    /// To the journal.
-    Request { from: Caller, work: Work, tries: u32 },
-    /// From it.
-    Answer { to: Site, give: Box<dyn FnOnce() + Send>, tries: u32 },
-}
-
-type Reply<T> = Option<oneshot::Sender<T>>;
-
-/// What is asked.
-pub(crate) enum Work {
-    Append { slot: Slot, nonce: Nonce, body: Body, again: bool, reply: Reply<Append> },
-    Read { from: Slot, limit: usize, reply: Reply<Result<Vec<Record>, JournalError>> },
-    Tail { reply: Reply<Result<Slot, JournalError>> },
-    Trim { before: Slot, reply: Reply<Result<(), JournalError>> },
-}
-
 /// An append that waits for the slot before its own.
 struct Waiting {
-    from: Site,
+    from: Node,
     record: Record,
     outcome: BoxFuture<'static, Append>,
     reply: Reply<Append>,
 }
 
-/// The engine behind the journal.
+/// The database behind the journal.
 #[derive(Default)]
-pub(crate) struct Depot {
+pub(crate) struct Database {
     log: Arc<MemoryJournal>,
     pub(crate) objects: Arc<MemoryObjects>,
-    pub(crate) odds: Odds,
-    /// Whether it answers nobody.
+    pub(crate) rates: FaultRates,
+    /// True during an outage.
     pub(crate) is_down: bool,
-    /// Every record that ever was, trimmed or not.
-    pub(crate) ever: Vec<Record>,
-    /// Whether all it does is to remember what a server's own journal holds.
+    /// Every record ever committed, including trimmed ones.
+    pub(crate) committed: Vec<Record>,
+    /// Only `committed` is used, to mirror the file journal of a single server.
     pub(crate) is_single: bool,
     waiting: Vec<Waiting>,
-    /// Of requests that are never answered.
-    forgotten: Vec<Box<dyn std::any::Any + Send>>,
+    /// Keeps the reply channels of lost requests open, so that callers time out.
+    unanswered: Vec<Box<dyn std::any::Any + Send>>,
 }
 
-impl Depot {
-    /// A request or an answer arrives, or is lost.
-    pub(crate) fn arrive(&mut self, errand: Errand, net: &mut State) {
-        match errand {
-            Errand::Request { from, work, tries } => self.request(from, work, tries, net),
-            Errand::Answer { to, give, tries } => {
+impl Database {
+    /// Delivers, retransmits or drops a message.
+    pub(crate) fn arrive(&mut self, message: JournalMessage, net: &mut State) {
+        match message {
+            JournalMessage::Request { from, operation, tries } => {
+                self.request(from, operation, tries, net)
+            }
+            JournalMessage::Response { to, deliver, tries } => {
                 if net.is_cut(JOURNAL, to) {
                     if tries < 4 {
-                        let pause = net.again(tries);
-                        let again = Errand::Answer { to, give, tries: tries + 1 };
-                        net.after(pause, Event::Journal(again));
+                        let pause = net.retransmit_delay(tries);
+                        let retry = JournalMessage::Response { to, deliver, tries: tries + 1 };
+                        net.after(pause, Event::Journal(retry));
                     } else {
-                        self.forgotten.push(Box::new(give));
+                        self.unanswered.push(Box::new(deliver));
                     }
                 } else {
-                    give();
+                    deliver();
                 }
             }
         }
     }
 
-    fn request(&mut self, caller: Caller, work: Work, tries: u32, net: &mut State) {
-        let from = caller.site;
+    fn request(&mut self, caller: Caller, operation: Operation, tries: u32, net: &mut State) {
+        let from = caller.node;
         if net.is_cut(from, JOURNAL) || self.is_down {
-            if tries < 4 && !net.dice.chance(200) {
-                let pause = net.again(tries);
-                let again = Errand::Request { from: caller, work, tries: tries + 1 };
-                net.after(pause, Event::Journal(again));
+            if tries < 4 && !net.rng.chance(200) {
+                let pause = net.retransmit_delay(tries);
+                let retry = JournalMessage::Request { from: caller, operation, tries: tries + 1 };
+                net.after(pause, Event::Journal(retry));
             } else {
-                self.forgotten.push(Box::new(work));
+                self.unanswered.push(Box::new(operation));
             }
             return;
         }
-        match work {
-            Work::Append { slot, nonce, body, again, reply } => {
-                self.append(&caller, Record { slot, nonce, body }, again, reply, net);
+        match operation {
+            Operation::Append { slot, nonce, body, retry, reply } => {
+                self.append(&caller, Record { slot, nonce, body }, retry, reply, net);
             }
-            Work::Read { from: first, limit, reply } => {
+            Operation::Read { from: first, limit, reply } => {
                 let found = self.read(&caller.client, first, limit, net);
-                answer(from, reply, found, net);
+                respond(from, reply, found, net);
             }
-            Work::Tail { reply } => {
+            Operation::Tail { reply } => {
                 let tail = caller.client.tail().now_or_never();
                 let tail = tail.unwrap_or_else(|| Err(failed()));
-                let tail = if net.dice.chance(self.odds.other) { Err(failed()) } else { tail };
-                answer(from, reply, tail, net);
+                let tail = if net.rng.chance(self.rates.other) { Err(failed()) } else { tail };
+                respond(from, reply, tail, net);
             }
-            Work::Trim { before, reply } => {
-                net.trace.say(from, format_args!("trims before slot {before}"));
+            Operation::Trim { before, reply } => {
+                net.trace.record(from, format_args!("trims before slot {before}"));
                 let done = caller.client.trim(before).now_or_never();
                 let done = done.unwrap_or_else(|| Err(failed()));
-                answer(from, reply, done, net);
+                respond(from, reply, done, net);
             }
         }
     }
@@ -169,13 +147,13 @@ impl Depot {
     ) -> Result<Vec<Record>, JournalError> {
         let mut found =
             client.read(first, limit).now_or_never().unwrap_or_else(|| Err(failed()))?;
-        if net.dice.chance(self.odds.other) {
-            if net.dice.chance(500) {
+        if net.rng.chance(self.rates.other) {
+            if net.rng.chance(500) {
                 return Err(failed());
             }
-            // An answer from a little while ago.
+            // Simulate a lagging read.
             net.counts.journal_lagged += 1;
-            found.truncate(net.dice.below(found.len() as u64 + 1) as usize);
+            found.truncate(net.rng.below(found.len() as u64 + 1) as usize);
         }
         Ok(found)
     }
@@ -184,55 +162,61 @@ impl Depot {
         &mut self,
         caller: &Caller,
         record: Record,
-        again: bool,
+        retry: bool,
         reply: Reply<Append>,
         net: &mut State,
     ) {
-        let (odds, slot, from) = (self.odds, record.slot, caller.site);
-        if !again && net.dice.chance(odds.refused) {
+        let (rates, slot, from) = (self.rates, record.slot, caller.node);
+        if !retry && net.rng.chance(rates.refused) {
             net.counts.journal_refused += 1;
-            net.trace.say(from, format_args!("slot {slot} is refused"));
-            return answer(from, reply, Append::Refused(JournalError::Full("no room".into())), net);
+            net.trace.record(from, format_args!("slot {slot} is refused"));
+            return respond(
+                from,
+                reply,
+                Append::Refused(JournalError::Full("no room".into())),
+                net,
+            );
         }
-        if net.dice.chance(odds.lost) {
+        if net.rng.chance(rates.lost) {
             net.counts.journal_lost += 1;
-            net.trace.say(from, format_args!("slot {slot} is lost on the way"));
-            self.forgotten.push(Box::new(reply));
+            net.trace.record(from, format_args!("slot {slot} is lost on the way"));
+            self.unanswered.push(Box::new(reply));
             return;
         }
-        if reply.is_some() && net.dice.chance(odds.late) {
+        if reply.is_some() && net.rng.chance(rates.late) {
             net.counts.journal_late += 1;
-            let delay = net.dice.between(SECOND, LATEST);
-            net.trace.say(from, format_args!("slot {slot} comes {} ms late", delay / MILLISECOND));
-            self.forgotten.push(Box::new(reply));
-            return self.later(caller, record, delay, net);
+            let delay = net.rng.between(SECOND, MAX_DELAY);
+            net.trace
+                .record(from, format_args!("slot {slot} comes {} ms late", delay / MILLISECOND));
+            self.unanswered.push(Box::new(reply));
+            return self.append_later(caller, record, delay, net);
         }
-        if reply.is_some() && net.dice.chance(odds.doubled) {
+        if reply.is_some() && net.rng.chance(rates.doubled) {
             net.counts.journal_doubled += 1;
-            let delay = net.dice.below(3 * SECOND);
-            self.later(caller, record.clone(), delay, net);
+            let delay = net.rng.below(3 * SECOND);
+            self.append_later(caller, record.clone(), delay, net);
         }
-        self.offer(caller, record, reply, net);
+        self.submit(caller, record, reply, net);
     }
 
-    /// Nobody waits for what comes of it.
-    fn later(&self, caller: &Caller, record: Record, delay: Nanos, net: &mut State) {
+    /// Delivers an append after `delay` and discards its outcome.
+    fn append_later(&self, caller: &Caller, record: Record, delay: Nanos, net: &mut State) {
         let Record { slot, nonce, body } = record;
-        let work = Work::Append { slot, nonce, body, again: true, reply: None };
-        let again = Errand::Request { from: caller.clone(), work, tries: 0 };
-        net.after(delay, Event::Journal(again));
+        let operation = Operation::Append { slot, nonce, body, retry: true, reply: None };
+        let retry = JournalMessage::Request { from: caller.clone(), operation, tries: 0 };
+        net.after(delay, Event::Journal(retry));
     }
 
-    fn offer(&mut self, caller: &Caller, record: Record, reply: Reply<Append>, net: &mut State) {
+    fn submit(&mut self, caller: &Caller, record: Record, reply: Reply<Append>, net: &mut State) {
         let Record { slot, nonce, body } = record.clone();
-        let (from, log) = (caller.site, Arc::clone(&caller.client));
+        let (from, log) = (caller.node, Arc::clone(&caller.client));
         let outcome = async move { log.append(slot, nonce, body).await }.boxed();
         self.waiting.push(Waiting { from, record, outcome, reply });
-        self.settle(net);
+        self.poll_waiting(net);
     }
 
-    /// Answers every append that is decided by now.
-    fn settle(&mut self, net: &mut State) {
+    /// Responds to every append whose outcome is now known.
+    fn poll_waiting(&mut self, net: &mut State) {
         loop {
             let mut decided = Vec::new();
             let mut at = 0;
@@ -246,14 +230,14 @@ impl Depot {
                 return;
             }
             for (Waiting { from, record, reply, .. }, outcome) in decided {
-                self.decided(from, record, reply, outcome, net);
+                self.complete(from, record, reply, outcome, net);
             }
         }
     }
 
-    fn decided(
+    fn complete(
         &mut self,
-        from: Site,
+        from: Node,
         record: Record,
         reply: Reply<Append>,
         outcome: Append,
@@ -262,29 +246,31 @@ impl Depot {
         let Record { slot, nonce, ref body } = record;
         let bytes = body.len();
         let how = match &outcome {
-            Append::Committed => "won",
+            Append::Committed => "committed",
             Append::Lost => "lost",
             Append::Unknown(_) => "unknown",
             Append::Refused(_) => "refused",
         };
-        net.trace
-            .say(from, format_args!("slot {slot} {how} by {:04x}, {bytes} bytes", nonce.0 as u16));
+        net.trace.record(
+            from,
+            format_args!("slot {slot} {how} by {:04x}, {bytes} bytes", nonce.0 as u16),
+        );
         if matches!(outcome, Append::Committed) {
-            self.ever.push(record);
-            self.ever.sort_by_key(|record| record.slot);
-            self.ever.dedup_by_key(|record| record.slot);
+            self.committed.push(record);
+            self.committed.sort_by_key(|record| record.slot);
+            self.committed.dedup_by_key(|record| record.slot);
         }
-        if reply.is_some() && net.dice.chance(self.odds.unanswered) {
+        if reply.is_some() && net.rng.chance(self.rates.unanswered) {
             net.counts.journal_unanswered += 1;
-            net.trace.say(from, format_args!("and nobody is told of slot {slot}"));
-            self.forgotten.push(Box::new(reply));
+            net.trace.record(from, format_args!("the response for slot {slot} is lost"));
+            self.unanswered.push(Box::new(reply));
         } else {
-            answer(from, reply, outcome, net);
+            respond(from, reply, outcome, net);
         }
     }
 
-    /// Loses the entries from `from` on, as a database does after a failover to a standby that lacked them. Others
-    /// may take their place. How many were lost: what had been trimmed is not.
+    /// Loses the entries from `from` on, like a failover to a lagging standby, and optionally
+    /// replaces them with others. Returns the number lost, which excludes trimmed entries.
     pub(crate) fn forget(&mut self, from: Slot, others: bool) -> usize {
         let other = MemoryJournal::clone(&self.log);
         let read = |from| other.read(from, usize::MAX).now_or_never();
@@ -304,75 +290,75 @@ impl Depot {
     /// The first free slot.
     pub(crate) fn tail(&self) -> Slot {
         if self.is_single {
-            return Slot(self.ever.len() as u64 + 1);
+            return Slot(self.committed.len() as u64 + 1);
         }
         self.log.tail().now_or_never().and_then(Result::ok).unwrap_or_default()
     }
 }
 
-fn answer<T: Send + 'static>(to: Site, reply: Reply<T>, with: T, net: &mut State) {
+fn respond<T: Send + 'static>(to: Node, reply: Reply<T>, value: T, net: &mut State) {
     let Some(reply) = reply else { return };
-    let delay = net.way(JOURNAL, to);
-    // Who asked may be gone.
-    let give = Box::new(move || drop(reply.send(with)));
-    net.after(delay, Event::Journal(Errand::Answer { to, give, tries: 0 }));
+    let delay = net.latency(JOURNAL, to);
+    // The caller may have timed out.
+    let deliver = Box::new(move || drop(reply.send(value)));
+    net.after(delay, Event::Journal(JournalMessage::Response { to, deliver, tries: 0 }));
 }
 
 fn failed() -> JournalError {
     JournalError::Unavailable("the journal does not answer".into())
 }
 
-/// A replica's way to the journal.
+/// A member's client of the simulated journal.
 pub(crate) struct SimJournal {
-    pub(crate) site: Site,
+    pub(crate) node: Node,
     pub(crate) net: Net,
-    pub(crate) depot: Arc<Mutex<Depot>>,
-    /// What this start of the replica knows of the journal.
+    pub(crate) database: Arc<Mutex<Database>>,
+    /// Tracks the entries known to this process.
     client: Arc<MemoryJournal>,
-    /// What was offered before: of that nothing is certain any more.
-    offered: Mutex<std::collections::BTreeSet<(Slot, u128)>>,
+    /// Appends already sent once. A retry must not be reported as refused.
+    sent: Mutex<std::collections::BTreeSet<(Slot, u128)>>,
 }
 
 impl SimJournal {
-    pub(crate) fn new(site: Site, net: &Net, depot: &Arc<Mutex<Depot>>) -> Self {
-        let client = Arc::new(MemoryJournal::clone(&depot.lock().log));
-        let (net, depot) = (net.clone(), Arc::clone(depot));
-        Self { site, net, depot, client, offered: Mutex::default() }
+    pub(crate) fn new(node: Node, net: &Net, database: &Arc<Mutex<Database>>) -> Self {
+        let client = Arc::new(MemoryJournal::clone(&database.lock().log));
+        let (net, database) = (net.clone(), Arc::clone(database));
+        Self { node, net, database, client, sent: Mutex::default() }
     }
 
     fn caller(&self) -> Caller {
-        Caller { site: self.site, client: Arc::clone(&self.client) }
+        Caller { node: self.node, client: Arc::clone(&self.client) }
     }
 
-    fn ask(&self, work: Work) {
+    fn send(&self, operation: Operation) {
         let mut net = self.net.0.lock();
-        if net.effect(self.site) {
-            let delay = net.way(self.site, JOURNAL);
-            let request = Errand::Request { from: self.caller(), work, tries: 0 };
+        if net.effect(self.node) {
+            let delay = net.latency(self.node, JOURNAL);
+            let request = JournalMessage::Request { from: self.caller(), operation, tries: 0 };
             net.after(delay, Event::Journal(request));
         }
     }
 
-    /// Asks, and waits for as long as a replica does.
+    /// Sends a request and waits for the response or the timeout.
     fn wait<T: Send + 'static>(
         &self,
-        work: impl FnOnce(Reply<T>) -> Work,
+        operation: impl FnOnce(Reply<T>) -> Operation,
     ) -> BoxFuture<'static, Option<T>> {
         let (reply, answer) = oneshot::channel();
-        self.ask(work(Some(reply)));
-        async move { timeout(GIVE_UP, answer).await.ok().and_then(Result::ok) }.boxed()
+        self.send(operation(Some(reply)));
+        async move { timeout(REQUEST_TIMEOUT, answer).await.ok().and_then(Result::ok) }.boxed()
     }
 }
 
 impl Journal for SimJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        let again = !self.offered.lock().insert((slot, nonce.0));
-        let answered = self.wait(|reply| Work::Append { slot, nonce, body, again, reply });
+        let retry = !self.sent.lock().insert((slot, nonce.0));
+        let answered = self.wait(|reply| Operation::Append { slot, nonce, body, retry, reply });
         async move { answered.await.unwrap_or_else(|| Append::Unknown(failed())) }.boxed()
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        let answered = self.wait(|reply| Work::Read { from, limit, reply });
+        let answered = self.wait(|reply| Operation::Read { from, limit, reply });
         async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
     }
 
@@ -381,26 +367,26 @@ impl Journal for SimJournal {
     }
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        if ASIDE.get() {
+        if IS_BLOCKING.get() {
             let net = self.net.0.lock();
-            let is_reached = !self.depot.lock().is_down && !net.is_cut(self.site, JOURNAL);
+            let is_reached = !self.database.lock().is_down && !net.is_cut(self.node, JOURNAL);
             return if is_reached { self.client.tail() } else { ready(Err(failed())).boxed() };
         }
-        let answered = self.wait(|reply| Work::Tail { reply });
+        let answered = self.wait(|reply| Operation::Tail { reply });
         async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
     }
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
-        if !ASIDE.get() {
-            let answered = self.wait(|reply| Work::Trim { before, reply });
+        if !IS_BLOCKING.get() {
+            let answered = self.wait(|reply| Operation::Trim { before, reply });
             return async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed();
         }
         let mut net = self.net.0.lock();
-        let mut depot = self.depot.lock();
-        if depot.is_down || net.is_cut(self.site, JOURNAL) || !net.effect(self.site) {
+        let mut database = self.database.lock();
+        if database.is_down || net.is_cut(self.node, JOURNAL) || !net.effect(self.node) {
             return ready(Err(failed())).boxed();
         }
-        depot.request(self.caller(), Work::Trim { before, reply: None }, 0, &mut net);
+        database.request(self.caller(), Operation::Trim { before, reply: None }, 0, &mut net);
         ready(Ok(())).boxed()
     }
 
@@ -413,30 +399,30 @@ impl Journal for SimJournal {
     }
 }
 
-/// A replica's way to the objects.
+/// A member's client of the simulated object store.
 pub(crate) struct SimObjects {
-    pub(crate) site: Site,
+    pub(crate) node: Node,
     pub(crate) net: Net,
-    pub(crate) depot: Arc<Mutex<Depot>>,
+    pub(crate) database: Arc<Mutex<Database>>,
 }
 
 impl SimObjects {
-    /// The objects, once they are reached, if they are.
+    /// Simulates the round trip to the store, which may fail.
     fn reach(&self) -> BoxFuture<'static, Result<Arc<MemoryObjects>, JournalError>> {
-        let (site, net, depot) = (self.site, self.net.clone(), Arc::clone(&self.depot));
+        let (node, net, database) = (self.node, self.net.clone(), Arc::clone(&self.database));
         async move {
-            let way = net.0.lock().way(site, JOURNAL);
-            if !ASIDE.get() {
-                tokio::time::sleep(std::time::Duration::from_nanos(2 * way)).await;
+            let latency = net.0.lock().latency(node, JOURNAL);
+            if !IS_BLOCKING.get() {
+                tokio::time::sleep(std::time::Duration::from_nanos(2 * latency)).await;
             }
             let mut net = net.0.lock();
-            let depot = depot.lock();
-            let cut = net.is_cut(site, JOURNAL) || net.is_cut(JOURNAL, site);
-            let fails = net.dice.chance(depot.odds.other);
-            if cut || fails || depot.is_down || !net.effect(site) {
+            let database = database.lock();
+            let cut = net.is_cut(node, JOURNAL) || net.is_cut(JOURNAL, node);
+            let fails = net.rng.chance(database.rates.other);
+            if cut || fails || database.is_down || !net.effect(node) {
                 return Err(failed());
             }
-            Ok(Arc::clone(&depot.objects))
+            Ok(Arc::clone(&database.objects))
         }
         .boxed()
     }
@@ -447,7 +433,7 @@ impl Objects for SimObjects {
         let name = name.to_owned();
         async move {
             let objects = self.reach().await?;
-            self.net.0.lock().trace.say(self.site, format_args!("keeps object {name}"));
+            self.net.0.lock().trace.record(self.node, format_args!("writes object {name}"));
             objects.put(&name, pieces).await
         }
         .boxed()
@@ -468,7 +454,7 @@ impl Objects for SimObjects {
     }
 }
 
-/// What the journal was told, for a look at the bytes.
-pub(crate) fn bodies(depot: &Mutex<Depot>) -> Vec<(Slot, Bytes)> {
-    depot.lock().ever.iter().map(|record| (record.slot, record.body.clone())).collect()
+/// Returns the slot and body of every entry ever committed.
+pub(crate) fn bodies(database: &Mutex<Database>) -> Vec<(Slot, Bytes)> {
+    database.lock().committed.iter().map(|record| (record.slot, record.body.clone())).collect()
 }

@@ -1,135 +1,127 @@
-//! Mixed versions: replicas that say they can apply less, as the program before this one, are replaced by ones that do
-//! not, and back, and at last forward; learners come by the command that the newest level brought.
+//! Mixed-version clusters. Members are upgraded, rolled back and finally upgraded again, with a
+//! held level standing in for the previous release. Learners are added with the command that the
+//! newest level introduced.
 
 use state::{Command, Level, MemberId};
 
-use super::dice::Dice;
 use super::members::Member;
-use super::{Nanos, SECOND, Site, World};
+use super::rng::Rng;
+use super::{Nanos, Node, SECOND, World, nemesis};
 
-/// The program before this one.
+/// The level of the previous release.
 const HELD: Level = Level::FIRST;
-/// So long after a learner was added it starts.
-const LEARNER_STARTS: Nanos = 2 * SECOND;
-/// Between two attempts to make voters of learners.
-const PROMOTE_AGAIN: Nanos = 2 * SECOND;
+/// The delay between adding a learner and starting it.
+const LEARNER_START_DELAY: Nanos = 2 * SECOND;
+/// The interval between attempts to promote learners.
+const PROMOTE_INTERVAL: Nanos = 2 * SECOND;
 
-/// See the module.
+/// The schedule of upgrades and rollbacks.
 pub(crate) struct Levels {
-    dice: Dice,
+    rng: Rng,
     next: Nanos,
-    /// When learners are made voters again, after all trouble.
+    /// The time of the next promotion attempt after the faults are healed.
     promote_at: Nanos,
-    /// Of a thousand replacements so many go forward: at the beginning, after that, at the end.
+    /// Upgrades per thousand replacements in the early, middle and late phase.
     forward: [u64; 3],
 }
 
 impl Levels {
-    pub(crate) fn new(mut dice: Dice, active: bool) -> Self {
-        let next = if active { dice.below(6 * SECOND) } else { Nanos::MAX };
-        let forward = [dice.between(300, 1000), dice.below(500), dice.between(950, 1000)];
-        Self { dice, next, promote_at: 0, forward }
+    pub(crate) fn new(mut rng: Rng, active: bool) -> Self {
+        let next = if active { rng.below(6 * SECOND) } else { Nanos::MAX };
+        let forward = [rng.between(300, 1000), rng.below(500), rng.between(950, 1000)];
+        Self { rng, next, promote_at: 0, forward }
     }
 
-    /// What a replica starts with.
+    /// Picks the initial level of a member.
     pub(crate) fn draw(&mut self) -> Level {
-        if self.dice.chance(600) { HELD } else { Level::NEWEST }
+        if self.rng.chance(600) { HELD } else { Level::NEWEST }
     }
 
     fn replaced_by(&mut self, now: Nanos, length: Nanos) -> Level {
         let stage = (now * 4 / length.max(1)).min(3);
         let forward = self.forward[[0, 1, 2, 2][stage as usize]];
-        if self.dice.chance(forward) { Level::NEWEST } else { HELD }
+        if self.rng.chance(forward) { Level::NEWEST } else { HELD }
     }
 }
 
-impl World {
-    /// Replaces what is due to be replaced.
-    pub(crate) fn replace_programs(&mut self, now: Nanos) {
-        if now < self.levels.next {
-            return;
-        }
-        self.levels.next = now + self.levels.dice.below(3 * SECOND);
-        if self.levels.dice.chance(200) {
-            return self.change_learners(now);
-        }
-        let at = self.levels.dice.below(self.members.len() as u64) as usize;
-        let level = self.levels.replaced_by(now, self.plan.length.as_nanos() as Nanos);
-        let member = &mut self.members[at];
-        if member.is_removed() || member.spec.level == level {
-            return;
-        }
-        member.spec.level = level;
-        let site = member.site;
-        self.net.0.lock().counts.level_changes += 1;
-        self.say(site, format_args!("is replaced by one of level {level}"));
-        if self.levels.dice.chance(700) {
-            self.terminate(at);
-        } else if self.members[at].is_running() {
-            self.members[at].crash(false);
-            self.members[at].back_at = Some(now + self.levels.dice.below(5 * SECOND));
-        }
+/// Replaces a member or changes the learners, if that is due.
+pub(super) fn step(world: &mut World, now: Nanos) {
+    if now < world.levels.next {
+        return;
     }
-
-    fn change_learners(&mut self, now: Nanos) {
-        if self.levels.dice.chance(300) || self.members.len() >= 7 {
-            return self.promote_learners();
-        }
-        let site = Site(self.members.len() as u8 + 1);
-        let member = MemberId(100 + u64::from(site.0));
-        let peer_urls = vec![super::replica::peer_url(site)];
-        if !self.order(Command::LearnerAdd { member, peer_urls, max_learners: 5 }, true) {
-            return;
-        }
-        let folder = self.folder.path();
-        let mut added = Member::new(site, &self.net, &self.depot, folder, &self.replica_habits);
-        added.back_at = Some(now + LEARNER_STARTS);
-        added.spec.level = self.levels.draw();
-        self.members.push(added);
-        self.office.replicas.lock().push(site);
-        self.say(site, format_args!("joins, as a learner if that may be"));
+    world.levels.next = now + world.levels.rng.below(3 * SECOND);
+    if world.levels.rng.chance(200) {
+        return change_learners(world, now);
     }
-
-    /// Has a replica that runs order a command.
-    fn order(&self, command: Command, counts: bool) -> bool {
-        let mut running = self.members.iter().filter(|member| !member.is_removed());
-        let found = running.find_map(|one| Some((one.site, one.life.as_ref()?, one.engine()?)));
-        let Some((site, life, engine)) = found else { return false };
-        let net = self.net.clone();
-        life.host.spawn(async move {
-            let done = engine.commit(command.clone()).await;
-            let added = matches!(&done, Ok(outcome) if outcome.result.is_ok());
-            let mut net = net.0.lock();
-            net.counts.learners += u64::from(added && counts);
-            net.trace.say(site, format_args!("{command:?} came to {done:?}"));
-        });
-        true
+    let at = world.levels.rng.below(world.members.len() as u64) as usize;
+    let level = world.levels.replaced_by(now, world.plan.length.as_nanos() as Nanos);
+    let member = &mut world.members[at];
+    if member.is_removed() || member.spec.level == level {
+        return;
     }
-
-    fn promote_learners(&self) {
-        let mut engines = self.members.iter().filter_map(Member::engine);
-        let Some(engine) = engines.next() else { return };
-        let cluster = engine.status().cluster;
-        let learners = cluster.members().iter().filter(|(_, member)| member.learner);
-        for member in learners.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.order(Command::MemberPromote { member }, false);
-        }
+    member.spec.level = level;
+    let node = member.node;
+    world.net.0.lock().counts.level_changes += 1;
+    world.record(node, format_args!("is replaced by one of level {level}"));
+    if world.levels.rng.chance(700) {
+        nemesis::terminate(world, at);
+    } else if world.members[at].is_running() {
+        world.members[at].crash(false);
+        world.members[at].restart_at = Some(now + world.levels.rng.below(5 * SECOND));
     }
+}
 
-    /// After all trouble clients are to be served by everybody, and learners refuse most calls.
-    pub(crate) fn promote_all(&mut self) {
-        let now = self.now();
-        if self.kind == super::Kind::Mixed && now >= self.levels.promote_at {
-            self.levels.promote_at = now + PROMOTE_AGAIN;
-            self.promote_learners();
-        }
+fn change_learners(world: &mut World, now: Nanos) {
+    if world.levels.rng.chance(300) || world.members.len() >= 7 {
+        return promote_learners(world);
     }
+    let node = Node(world.members.len() as u8 + 1);
+    let member = MemberId(100 + u64::from(node.0));
+    let peer_urls = vec![super::server::peer_url(node)];
+    if !commit(world, Command::LearnerAdd { member, peer_urls, max_learners: 5 }, true) {
+        return;
+    }
+    let folder = world.folder.path();
+    let mut added = Member::new(node, &world.net, &world.database, folder, &world.server_config);
+    added.restart_at = Some(now + LEARNER_START_DELAY);
+    added.spec.level = world.levels.draw();
+    world.members.push(added);
+    world.workload.endpoints.lock().push(node);
+    world.record(node, format_args!("joins, as a learner if the cluster's level allows it"));
+}
 
-    /// A replica has ended by itself: one that a cluster which has gone up refuses is started as what it is.
-    pub(crate) fn unhold(&mut self, at: usize, why: &str) {
-        if why.contains("start it without --hold-level") {
-            self.members[at].spec.level = Level::NEWEST;
-            self.net.0.lock().counts.held_refused += 1;
-        }
+/// Commits a command through a running member. Returns false if there is none.
+fn commit(world: &World, command: Command, counts: bool) -> bool {
+    let mut running = world.members.iter().filter(|member| !member.is_removed());
+    let found = running.find_map(|one| Some((one.node, one.running.as_ref()?, one.engine()?)));
+    let Some((node, running, engine)) = found else { return false };
+    let net = world.net.clone();
+    running.host.spawn(async move {
+        let done = engine.commit(command.clone()).await;
+        let added = matches!(&done, Ok(outcome) if outcome.result.is_ok());
+        let mut net = net.0.lock();
+        net.counts.learners += u64::from(added && counts);
+        net.trace.record(node, format_args!("{command:?} returned {done:?}"));
+    });
+    true
+}
+
+fn promote_learners(world: &World) {
+    let mut engines = world.members.iter().filter_map(Member::engine);
+    let Some(engine) = engines.next() else { return };
+    let cluster = engine.status().cluster;
+    let learners = cluster.members().iter().filter(|(_, member)| member.learner);
+    for member in learners.map(|(id, _)| *id).collect::<Vec<_>>() {
+        commit(world, Command::MemberPromote { member }, false);
+    }
+}
+
+/// Promotes all learners, because the final checks call every member and learners refuse most
+/// calls.
+pub(super) fn promote_all(world: &mut World) {
+    let now = world.now();
+    if world.kind == super::Kind::Mixed && now >= world.levels.promote_at {
+        world.levels.promote_at = now + PROMOTE_INTERVAL;
+        promote_learners(world);
     }
 }

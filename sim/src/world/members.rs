@@ -1,4 +1,4 @@
-//! The replicas of a world, as machines: up, down, paused; what is left of them when they come back.
+//! The life cycle of a member's machine: start, pause, crash and restart.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,91 +8,89 @@ use engine::Engine;
 use parking_lot::Mutex;
 use state::Level;
 
-use super::dice::Dice;
 use super::host::Host;
-use super::journal::Depot;
+use super::journal::Database;
 use super::net::Net;
-use super::replica::{Habits, Process, Spec};
-use super::{Nanos, SECOND, Site, World, listen};
+use super::rng::Rng;
+use super::server::{Process, ServerConfig, Spec};
+use super::{Nanos, Node, SECOND, World, capture};
 
-/// How long somebody takes to start what has ended by itself.
-const RESTART: Nanos = 2 * SECOND;
+/// The delay before a process that exited is restarted.
+const RESTART_DELAY: Nanos = 2 * SECOND;
 
-/// One replica's machine.
+/// A member's machine, which outlives its processes.
 pub(crate) struct Member {
-    pub(crate) site: Site,
+    pub(crate) node: Node,
     pub(crate) spec: Spec,
-    pub(crate) life: Option<Life>,
-    /// When it is started again.
-    pub(crate) back_at: Option<Nanos>,
-    /// It stands still until then.
+    pub(crate) running: Option<Running>,
+    pub(crate) restart_at: Option<Nanos>,
     pub(crate) paused_until: Option<Nanos>,
-    /// Taken out of the cluster for good.
+    /// Set once the member is removed from the cluster.
     pub(crate) removed: Arc<AtomicBool>,
 }
 
-/// What there is only while a process runs.
-pub(crate) struct Life {
+/// The state of a running process.
+pub(crate) struct Running {
     pub(crate) host: Host,
     pub(crate) process: Process,
 }
 
 impl Member {
     pub(crate) fn new(
-        site: Site,
+        node: Node,
         net: &Net,
-        depot: &Arc<Mutex<Depot>>,
+        database: &Arc<Mutex<Database>>,
         folder: &Path,
-        habits: &Habits,
+        config: &ServerConfig,
     ) -> Self {
         let spec = Spec {
-            site,
+            node,
             net: net.clone(),
-            depot: Arc::clone(depot),
+            database: Arc::clone(database),
             member: None,
             initial_members: Vec::new(),
-            folder: folder.join(site.to_string()),
-            habits: habits.clone(),
+            folder: folder.join(node.to_string()),
+            config: config.clone(),
             skew: Arc::default(),
             level: Level::NEWEST,
             single: None,
         };
-        let (life, back_at, paused_until) = (None, None, None);
-        Self { site, spec, life, back_at, paused_until, removed: Arc::default() }
+        let (running, restart_at, paused_until) = (None, None, None);
+        Self { node, spec, running, restart_at, paused_until, removed: Arc::default() }
     }
 
-    pub(crate) fn start(&mut self, now: Nanos, dice: &mut Dice) {
-        self.spec.net.0.lock().boot(self.site);
-        let host = Host::new(now, dice);
+    pub(crate) fn start(&mut self, now: Nanos, rng: &mut Rng) {
+        self.spec.net.0.lock().boot(self.node);
+        let host = Host::new(now, rng);
         let (process, run) = self.spec.clone().start();
         host.spawn(run);
-        self.life = Some(Life { host, process });
-        (self.back_at, self.paused_until) = (None, None);
+        self.running = Some(Running { host, process });
+        (self.restart_at, self.paused_until) = (None, None);
     }
 
-    /// Ends the process at whatever it was waiting for.
+    /// Kills the process at its current await points.
     pub(crate) fn crash(&mut self, with_machine: bool) {
-        self.spec.net.0.lock().crash(self.site, with_machine);
+        self.spec.net.0.lock().crash(self.node, with_machine);
         self.paused_until = None;
-        if let Some(life) = self.life.take() {
-            self.keep_id(&life.process);
-            listen::at(self.site);
-            drop(life);
+        if let Some(running) = self.running.take() {
+            self.keep_id(&running.process);
+            capture::set_node(self.node);
+            drop(running);
         }
         if let Some(single) = &self.spec.single {
             single.crashed(with_machine);
         }
     }
 
-    /// The id that its directory keeps from its first start on.
+    /// Remembers the member id, as the data directory does from the first start on.
     fn keep_id(&mut self, process: &Process) {
-        if let Some(engine) = &process.outside.lock().engine {
+        if let Some(engine) = &process.state.lock().engine {
             self.spec.member = Some(engine.status().member.0);
         }
     }
 
     pub(crate) fn engine(&self) -> Option<Engine> {
-        self.life.as_ref()?.process.outside.lock().engine.clone()
+        self.running.as_ref()?.process.state.lock().engine.clone()
     }
 
     pub(crate) fn is_removed(&self) -> bool {
@@ -100,63 +98,72 @@ impl Member {
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        self.life.is_some()
+        self.running.is_some()
     }
 }
 
-impl World {
-    /// One replica's share of a millisecond.
-    pub(crate) fn step_member(&mut self, at: usize, now: Nanos) {
-        let member = &mut self.members[at];
-        if member.back_at.is_some_and(|back| back <= now) && member.life.is_none() {
-            self.net.0.lock().trace.say(member.site, format_args!("starts"));
-            member.start(now, &mut self.dice);
-        }
-        if member.paused_until.is_some_and(|until| until > now) {
-            return;
-        }
-        member.paused_until = None;
-        let Some(life) = &mut member.life else { return };
-        listen::at(member.site);
-        let skew = *member.spec.skew.lock();
-        life.process.errands.carry_out(now);
-        let hand = life.process.outside.lock().hand.take();
-        if let Some(mut hand) = hand {
-            self.findings.extend(hand.step(now));
-            life.process.outside.lock().hand = Some(hand);
-        }
-        life.host.step(now, skew);
-        let ended = life.process.outside.lock().ended.take();
-        let is_dead = self.net.0.lock().machine(member.site).is_dead;
-        if is_dead {
-            self.net.0.lock().trace.say(member.site, format_args!("crashes inside a step"));
-            let single = member.spec.single.as_ref();
-            let machine =
-                single.is_some_and(|single| single.takes_machine.swap(false, Ordering::Relaxed));
-            member.crash(machine);
-            let delay = self.dice.below(10 * SECOND);
-            self.members[at].back_at = Some(now + delay);
-        } else if let Some(why) = ended {
-            self.ended(at, &why, now);
-        }
+/// Runs one member for one tick.
+pub(super) fn step(world: &mut World, at: usize, now: Nanos) {
+    let member = &mut world.members[at];
+    if member.restart_at.is_some_and(|back| back <= now) && member.running.is_none() {
+        world.net.0.lock().trace.record(member.node, format_args!("starts"));
+        member.start(now, &mut world.rng);
     }
+    if member.paused_until.is_some_and(|until| until > now) {
+        return;
+    }
+    member.paused_until = None;
+    let Some(running) = &mut member.running else { return };
+    capture::set_node(member.node);
+    let skew = *member.spec.skew.lock();
+    running.process.spawner.run_due(now);
+    let journal_thread = running.process.state.lock().journal_thread.take();
+    if let Some(mut journal_thread) = journal_thread {
+        world.findings.extend(journal_thread.step(now));
+        running.process.state.lock().journal_thread = Some(journal_thread);
+    }
+    running.host.step(now, skew);
+    let ended = running.process.state.lock().ended.take();
+    let is_dead = world.net.0.lock().machine(member.node).is_dead;
+    if is_dead {
+        world.net.0.lock().trace.record(member.node, format_args!("crashes inside a step"));
+        let single = member.spec.single.as_ref();
+        let machine =
+            single.is_some_and(|single| single.crashes_machine.swap(false, Ordering::Relaxed));
+        member.crash(machine);
+        let delay = world.rng.below(10 * SECOND);
+        world.members[at].restart_at = Some(now + delay);
+    } else if let Some(reason) = ended {
+        handle_exit(world, at, &reason, now);
+    }
+}
 
-    /// A process has come to its end by itself.
-    fn ended(&mut self, at: usize, why: &str, now: Nanos) {
-        let member = &mut self.members[at];
-        self.net.0.lock().trace.say(member.site, format_args!("ends: {why}"));
-        let life = member.life.as_ref();
-        let hand = life.and_then(|life| life.process.outside.lock().hand.take());
-        self.findings.extend(hand.map(|hand| hand.finish(now)).into_iter().flatten());
-        member.crash(false);
-        if why.contains("was removed from the cluster") {
-            member.removed.store(true, Ordering::Relaxed);
-            member.back_at = None;
-            let gone = member.site;
-            self.office.replicas.lock().retain(|site| *site != gone);
-        } else if member.back_at.is_none() {
-            member.back_at = Some(now + RESTART);
-        }
-        self.unhold(at, why);
+/// Handles a process that exited by itself.
+fn handle_exit(world: &mut World, at: usize, reason: &str, now: Nanos) {
+    let member = &mut world.members[at];
+    world.net.0.lock().trace.record(member.node, format_args!("ends: {reason}"));
+    let running = member.running.as_ref();
+    let journal_thread =
+        running.and_then(|running| running.process.state.lock().journal_thread.take());
+    world.findings.extend(
+        journal_thread.map(|journal_thread| journal_thread.finish(now)).into_iter().flatten(),
+    );
+    member.crash(false);
+    if reason.contains("was removed from the cluster") {
+        member.removed.store(true, Ordering::Relaxed);
+        member.restart_at = None;
+        let gone = member.node;
+        world.workload.endpoints.lock().retain(|node| *node != gone);
+    } else if member.restart_at.is_none() {
+        member.restart_at = Some(now + RESTART_DELAY);
+    }
+    release_held_level(world, at, reason);
+}
+
+/// Upgrades a member that exited because the cluster's level is above the one it holds.
+fn release_held_level(world: &mut World, at: usize, reason: &str) {
+    if reason.contains("start it without --hold-level") {
+        world.members[at].spec.level = Level::NEWEST;
+        world.net.0.lock().counts.held_refused += 1;
     }
 }

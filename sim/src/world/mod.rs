@@ -1,28 +1,30 @@
-//! A world: replicas, clients, a network and a journal on one thread, moved on a millisecond at a time. All
-//! chance comes from the seed, all time from the world: the same seed is the same run, to the byte.
+//! The simulated world: members, clients, network and journal on one thread, advanced one
+//! millisecond at a time. All randomness comes from the seed and all time is simulated, so a seed
+//! reproduces its run exactly.
 
-mod breakdown;
 mod calls;
+mod capture;
+mod checkpoint_dir;
 mod client;
-mod climate;
 mod counts;
-pub mod dice;
 mod disk;
-mod ending;
 mod entropy;
-mod errands;
-mod forgetting;
-mod hand;
+mod final_checks;
 mod host;
 mod journal;
+mod journal_loss;
+mod journal_message;
+mod journal_thread;
 mod levels;
-mod listen;
 mod members;
 mod nemesis;
 mod net;
-mod replica;
-mod shelf;
+pub mod rng;
+mod scenario;
+mod server;
 mod single;
+mod single_faults;
+mod spawner;
 mod stream;
 mod trace;
 mod truth;
@@ -36,19 +38,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
-use climate::Climate;
 pub use counts::Counts;
-use dice::Dice;
 use host::Host;
-use journal::Depot;
+use journal::Database;
 use levels::Levels;
 use members::Member;
 use nemesis::Nemesis;
-use net::{Event, Net, Ways};
-use single::Single;
+use net::{Event, Links, Net};
+use rng::Rng;
+use scenario::Scenario;
+use single::SingleServer;
 use trace::Trace;
 use watcher::Watcher;
-use workload::{Office, Worker};
+use workload::{Worker, Workload};
 
 use crate::oracle::history::{Positions, Time};
 
@@ -56,27 +58,27 @@ use crate::oracle::history::{Positions, Time};
 pub(crate) type Nanos = u64;
 pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000 * MILLISECOND;
-/// What a world moves on by.
+/// The simulated time of one step.
 const TICK: Nanos = MILLISECOND;
-/// How often replicas are looked at from outside.
+/// The interval at which the members' positions are sampled.
 const SAMPLE: Nanos = 100 * MILLISECOND;
 
-/// The journal's engine.
-pub(crate) const JOURNAL: Site = Site(0);
-/// All clients, where it does not matter which.
-const CLIENTS: Site = Site(10);
+/// The node of the journal's database.
+pub(crate) const JOURNAL: Node = Node(0);
+/// The node for client activity that belongs to no particular client.
+const CLIENTS: Node = Node(10);
 
-/// A machine of a world: the journal's is 0, replicas are 1 to 9, clients from 11 on.
+/// A simulated machine: 0 is the journal, 1 to 9 are members, and clients start at 11.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Site(pub(crate) u8);
+pub(crate) struct Node(pub(crate) u8);
 
-impl Site {
+impl Node {
     fn named(name: &str) -> Option<Self> {
         name.strip_prefix('r')?.parse().ok().map(Self)
     }
 }
 
-impl fmt::Display for Site {
+impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = match self.0 {
             0 => "journal".to_owned(),
@@ -88,35 +90,35 @@ impl fmt::Display for Site {
     }
 }
 
-impl fmt::Debug for Site {
+impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-/// What is to be run.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// All chance comes from it.
+    /// The source of all randomness.
     pub seed: u64,
-    /// How long clients and faults go on, in the world's time.
+    /// The simulated duration of the workload and the faults.
     pub length: Duration,
-    /// Whether to keep the trace's lines.
+    /// Keep the lines of the trace.
     pub readable: bool,
-    /// Whether anything goes wrong at all.
+    /// Inject faults.
     pub faults: bool,
-    /// Which kind of world it is to be; drawn from the seed, if nobody asks for one.
+    /// The kind of deployment; `None` derives it from the seed.
     pub kind: Option<Kind>,
 }
 
-/// The kinds of worlds.
+/// The kinds of simulated deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Replicas of one version that share a journal.
+    /// Members of one version on a shared journal.
     Replicas,
-    /// Replicas that are replaced by ones of another level, forth and back.
+    /// Members that are upgraded and rolled back between levels.
     Mixed,
-    /// One server with the journal in its own files, on a disk that keeps its word.
+    /// One server on the file journal, with a disk that honours syncs.
     Disk,
     /// The same on a disk that lies about syncs.
     Lies,
@@ -124,7 +126,7 @@ pub enum Kind {
 
 impl Kind {
     fn of(plan: &Plan) -> Self {
-        let drawn = match Dice::new(plan.seed, 4).below(20) {
+        let drawn = match Rng::new(plan.seed, 4).below(20) {
             0..4 => Self::Disk,
             4 => Self::Lies,
             5..10 => Self::Mixed,
@@ -139,46 +141,46 @@ impl Kind {
 }
 
 impl Plan {
-    /// A minute of everything.
+    /// A run of one minute with faults.
     #[must_use]
     pub fn of(seed: u64) -> Self {
         Self { seed, length: Duration::from_secs(60), readable: false, faults: true, kind: None }
     }
 }
 
-/// What became of a seed.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Which.
+    /// The seed of the run.
     pub seed: u64,
-    /// What all that happened comes to, and how many events that is.
+    /// The digest of the trace and its number of events.
     pub digest: (u64, u64),
-    /// What was done to the world.
+    /// The injected faults.
     pub counts: Counts,
-    /// What was wrong.
+    /// The violations found.
     pub findings: Vec<String>,
-    /// How much time went by in the world.
+    /// The simulated duration.
     pub simulated: Duration,
-    /// Calls of clients, and those that were answered.
+    /// The number of client calls, and of those with a known outcome.
     pub calls: (u64, u64),
-    /// Events that watches were told.
+    /// The number of events that watches received.
     pub watched: u64,
     /// The readable trace, if it was asked for.
     pub trace: Vec<String>,
 }
 
-/// Runs a seed on a thread of its own, so that nothing is left of the one before.
+/// Runs a seed on a new thread, so that no thread-local state carries over.
 ///
 /// # Panics
-/// If no thread is to be had.
+/// If the thread cannot be started.
 #[must_use]
 pub fn run(plan: Plan) -> Report {
-    listen::once();
+    capture::install_panic_hook();
     let thread = std::thread::Builder::new().name(format!("seed {}", plan.seed));
     let running = thread.spawn(move || {
         entropy::enter(plan.seed);
         let trace = Trace::new(plan.readable);
-        let report = listen::to(&trace, || World::new(plan, trace.clone()).run());
+        let report = capture::with_trace(&trace, || World::new(plan, trace.clone()).run());
         entropy::on_sync(None);
         entropy::leave();
         report
@@ -191,7 +193,7 @@ pub fn run(plan: Plan) -> Report {
             seed: plan.seed,
             digest: (0, 0),
             counts: Counts::default(),
-            findings: vec![format!("the world broke: {text}")],
+            findings: vec![format!("the simulator panicked: {text}")],
             simulated: Duration::ZERO,
             calls: (0, 0),
             watched: 0,
@@ -200,94 +202,94 @@ pub fn run(plan: Plan) -> Report {
     })
 }
 
-/// See the module.
+/// The complete state of a run.
 struct World {
     plan: Plan,
     net: Net,
-    depot: Arc<Mutex<Depot>>,
-    /// Decides in which order those run that can.
-    dice: Dice,
+    database: Arc<Mutex<Database>>,
+    /// Decides the scheduling order.
+    rng: Rng,
     members: Vec<Member>,
     clients: Host,
-    office: Office,
+    workload: Workload,
     nemesis: Nemesis,
     findings: Vec<String>,
-    /// Holds the directories of all replicas.
+    /// Contains the data directories of all members.
     folder: TempDir,
-    replica_habits: replica::Habits,
+    server_config: server::ServerConfig,
     kind: Kind,
-    /// Clients that do nothing but hold leases.
-    holders: u8,
+    /// The number of clients that only hold leases.
+    lease_holders: u8,
     levels: Levels,
 }
 
 impl World {
     fn new(plan: Plan, trace: Trace) -> Self {
-        let mut dice = Dice::new(plan.seed, 1);
-        let climate = Climate::of(&mut Dice::new(plan.seed, 4));
-        let quick = dice.between(50, 1000) * 1_000;
-        let ways = Ways {
-            usual: (quick, quick + dice.between(100, 3000) * 1_000),
-            far: climate.far,
-            held_up: (dice.below(20), dice.between(5, 400) * MILLISECOND),
+        let mut rng = Rng::new(plan.seed, 1);
+        let scenario = Scenario::of(&mut Rng::new(plan.seed, 4));
+        let quick = rng.between(50, 1000) * 1_000;
+        let links = Links {
+            usual: (quick, quick + rng.between(100, 3000) * 1_000),
+            journal_latency: scenario.journal_latency,
+            delayed: (rng.below(20), rng.between(5, 400) * MILLISECOND),
             cut: Default::default(),
             slow: Default::default(),
         };
-        let net = Net(Arc::new(Mutex::new(net::State::new(Dice::new(plan.seed, 2), ways, trace))));
-        let depot = Arc::new(Mutex::new(Depot::default()));
+        let net = Net(Arc::new(Mutex::new(net::State::new(Rng::new(plan.seed, 2), links, trace))));
+        let database = Arc::new(Mutex::new(Database::default()));
         let shared_memory = std::path::Path::new("/dev/shm");
         let folder = if shared_memory.is_dir() {
             tempfile::tempdir_in(shared_memory)
         } else {
             tempfile::tempdir()
         };
-        let folder = folder.expect("a directory for the replicas");
-        let replica_habits = replica::Habits {
+        let folder = folder.expect("a temporary directory");
+        let server_config = server::ServerConfig {
             election_timeout: Duration::from_secs(1),
-            digest_every: Duration::from_millis(dice.between(500, 10_000)),
-            checkpoint_after: dice.between(2, 64) << 10,
-            progress_every: Duration::from_millis(dice.between(500, 5_000)),
-            limits: climate.limits,
+            digest_every: Duration::from_millis(rng.between(500, 10_000)),
+            checkpoint_after: rng.between(2, 64) << 10,
+            progress_every: Duration::from_millis(rng.between(500, 5_000)),
+            limits: scenario.limits,
         };
         let kind = Kind::of(&plan);
-        let count = *dice.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5]);
+        let count = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5]);
         let count = if kind.is_single() { 1 } else { count };
-        let initial_members: Vec<Site> = (1..=count).map(Site).collect();
+        let initial_members: Vec<Node> = (1..=count).map(Node).collect();
         let mut members: Vec<Member> = initial_members
             .iter()
-            .map(|site| Member::new(*site, &net, &depot, folder.path(), &replica_habits))
+            .map(|node| Member::new(*node, &net, &database, folder.path(), &server_config))
             .collect();
         for member in &mut members {
             member.spec.initial_members.clone_from(&initial_members);
         }
         let mixed = kind == Kind::Mixed;
-        let mut levels = Levels::new(Dice::new(plan.seed, 6), mixed && plan.faults);
+        let mut levels = Levels::new(Rng::new(plan.seed, 6), mixed && plan.faults);
         if mixed {
             members.iter_mut().for_each(|member| member.spec.level = levels.draw());
         }
         if kind.is_single() {
-            let luck = (Dice::new(plan.seed, 5), kind == Kind::Lies);
+            let disk = (Rng::new(plan.seed, 5), kind == Kind::Lies);
             let spec = &mut members[0].spec;
-            let single = Single::new(spec.site, &net, &depot, &spec.folder, luck);
+            let single = SingleServer::new(spec.node, &net, &database, &spec.folder, disk);
             spec.single = Some(single);
         }
-        let office = Office::new(&net, initial_members, climate.habits);
-        let clients = Host::new(0, &mut dice);
-        let nemesis = Nemesis::new(Dice::new(plan.seed, 3), climate.troubles, plan.faults);
+        let workload = Workload::new(&net, initial_members, scenario.workload);
+        let clients = Host::new(0, &mut rng);
+        let nemesis = Nemesis::new(Rng::new(plan.seed, 3), scenario.faults, plan.faults);
         let findings = Vec::new();
         Self {
             plan,
             net,
-            depot,
-            dice,
+            database,
+            rng,
             members,
             clients,
-            office,
+            workload,
             nemesis,
             findings,
             folder,
-            holders: climate.holders,
-            replica_habits,
+            lease_holders: scenario.lease_holders,
+            server_config,
             kind,
             levels,
         }
@@ -297,58 +299,80 @@ impl World {
         self.net.0.lock().now
     }
 
-    fn say(&self, site: Site, what: fmt::Arguments<'_>) {
-        self.net.0.lock().trace.say(site, what);
+    fn record(&self, node: Node, what: fmt::Arguments<'_>) {
+        self.net.0.lock().trace.record(node, what);
     }
 
-    /// The one server with a journal of its own, if that is what there is.
-    fn single(&self) -> Option<&Single> {
+    /// The server of a run on the file journal.
+    fn single(&self) -> Option<&SingleServer> {
         self.members[0].spec.single.as_ref()
     }
 
-    /// Whether the server found out a lie of its disk, and there is nothing more to see.
+    /// Returns true if the server rightly refused to start after its disk lost synced data, which
+    /// ends the run.
     fn is_refused(&self) -> bool {
-        self.single().is_some_and(Single::is_refused)
+        self.single().is_some_and(SingleServer::is_refused)
     }
 
     fn run(mut self) -> Report {
         self.net.0.lock().boot(CLIENTS);
         for member in 0..self.members.len() {
-            let delay = self.dice.below(2 * SECOND);
-            self.members[member].back_at = Some(delay);
+            let delay = self.rng.below(2 * SECOND);
+            self.members[member].restart_at = Some(delay);
         }
-        self.hire();
+        self.start_clients();
         let until = self.plan.length.as_nanos() as Nanos;
         while self.now() < until && self.findings.is_empty() && !self.is_refused() {
-            self.trouble();
+            self.step_faults();
             self.tick();
         }
         if self.findings.is_empty() && !self.is_refused() {
-            self.end();
+            final_checks::run(&mut self);
         }
         self.report()
     }
 
-    /// Clients begin their work.
-    fn hire(&mut self) {
-        let workers = self.dice.between(2, 6) as u8;
-        let watchers = self.dice.between(1, 4) as u8;
+    fn start_clients(&mut self) {
+        let workers = self.rng.between(2, 6) as u8;
+        let watchers = self.rng.between(1, 4) as u8;
         let others = workers + watchers;
-        for n in 1..=others + self.holders {
-            let site = Site(CLIENTS.0 + n);
-            self.net.0.lock().boot(site);
-            let dice = Dice::new(self.plan.seed, 1000 + u64::from(n));
+        for n in 1..=others + self.lease_holders {
+            let node = Node(CLIENTS.0 + n);
+            self.net.0.lock().boot(node);
+            let rng = Rng::new(self.plan.seed, 1000 + u64::from(n));
             if n <= workers {
-                self.clients.spawn(Worker::new(&self.office, site, dice).run());
+                self.clients.spawn(Worker::new(&self.workload, node, rng).run());
             } else if n > others {
-                self.clients.spawn(Worker::new(&self.office, site, dice).hold_on());
+                self.clients.spawn(Worker::new(&self.workload, node, rng).hold_leases());
             } else {
-                self.clients.spawn(Watcher::new(&self.office, site, dice).run());
+                self.clients.spawn(Watcher::new(&self.workload, node, rng).run());
             }
         }
     }
 
-    /// Everything that happens in a millisecond.
+    fn run_for(&mut self, duration: Nanos) {
+        let until = self.now() + duration;
+        while self.now() < until && self.findings.is_empty() {
+            self.tick();
+        }
+    }
+
+    /// Heals the faults that have expired, and injects a new one if it is due.
+    fn step_faults(&mut self) {
+        let now = self.now();
+        nemesis::repair_expired(self, now);
+        levels::step(self, now);
+        if !self.nemesis.take_due(now) {
+            return;
+        }
+        if self.kind.is_single() {
+            single_faults::inject(self, now);
+        } else {
+            nemesis::inject(self, now);
+        }
+    }
+
+    /// Advances the simulation by one tick.
     fn tick(&mut self) {
         let now = {
             let mut net = self.net.0.lock();
@@ -360,40 +384,40 @@ impl World {
         entropy::set_time(now, 0);
         self.deliver();
         let mut order: Vec<usize> = (0..=self.members.len()).collect();
-        self.dice.shuffle(&mut order);
+        self.rng.shuffle(&mut order);
         for at in order {
             if at == self.members.len() {
-                listen::at(CLIENTS);
+                capture::set_node(CLIENTS);
                 self.clients.step(now, 0);
             } else {
-                self.step_member(at, now);
+                members::step(self, at, now);
             }
         }
-        listen::at(JOURNAL);
-        self.findings.extend(listen::complaints());
-        self.findings.extend(self.single().map(Single::findings).unwrap_or_default());
+        capture::set_node(JOURNAL);
+        self.findings.extend(capture::take_failures());
+        self.findings.extend(self.single().map(SingleServer::findings).unwrap_or_default());
         if now.is_multiple_of(SAMPLE) {
             self.sample(now);
         }
     }
 
-    /// Notes how far every replica is.
+    /// Records the journal positions of every member.
     fn sample(&self, now: Nanos) {
         for member in &self.members {
             let Some(engine) = member.engine() else { continue };
             let status = engine.status();
             let sample = Positions {
-                member: u32::from(member.site.0),
+                member: u32::from(member.node.0),
                 time: Time(now),
                 applied: status.applied.0,
                 durable: status.durable.0,
-                tail: self.depot.lock().tail().0.saturating_sub(1),
+                tail: self.database.lock().tail().0.saturating_sub(1),
             };
-            self.office.history.lock().positions.push(sample);
+            self.workload.history.lock().positions.push(sample);
         }
     }
 
-    /// Hands out what has arrived.
+    /// Delivers the network events that are due.
     fn deliver(&mut self) {
         let mut wakers = Vec::new();
         {
@@ -401,7 +425,7 @@ impl World {
             while let Some(event) = net.due() {
                 match event {
                     Event::Packet(packet) => net.arrive(packet, &mut wakers),
-                    Event::Journal(errand) => self.depot.lock().arrive(errand, &mut net),
+                    Event::Journal(message) => self.database.lock().arrive(message, &mut net),
                 }
             }
         }
@@ -410,7 +434,7 @@ impl World {
 
     fn report(self) -> Report {
         let net = self.net.0.lock();
-        let history = self.office.history.lock();
+        let history = self.workload.history.lock();
         let answered = history.calls.iter().filter(|call| call.outcome.is_some()).count();
         let responses = history.watches.iter().flat_map(|watch| &watch.responses);
         Report {

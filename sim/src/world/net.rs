@@ -1,5 +1,5 @@
-//! The network: connections between sites, whose bytes arrive late, in order, once, and not at all while a
-//! way is cut; as TCP, what is lost is sent again later. Everything here happens when the world says so.
+//! The simulated network. Like TCP, a connection delivers bytes once and in order after some delay,
+//! and retransmits while a link is cut. Nothing happens between steps of the simulation.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -10,71 +10,68 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::counts::Counts;
-use super::dice::Dice;
-use super::journal::Errand;
+use super::journal_message::JournalMessage;
+use super::rng::Rng;
 use super::trace::Trace;
-use super::{JOURNAL, MILLISECOND, Nanos, SECOND, Site};
+use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND};
 
-/// Bytes that may be on their way in one direction of a connection.
+/// The bytes that may be in flight in one direction of a connection.
 const WINDOW: usize = 256 << 10;
 /// Connections that may wait to be accepted.
 const BACKLOG: usize = 128;
-/// What was lost is sent again after this long, doubled each time up to the longest.
-const AGAIN: Nanos = 200 * MILLISECOND;
-const LONGEST_AGAIN: Nanos = 5 * SECOND;
+/// The first retransmission delay. It doubles up to the maximum.
+const RETRANSMIT_DELAY: Nanos = 200 * MILLISECOND;
+const MAX_RETRANSMIT_DELAY: Nanos = 5 * SECOND;
 
-/// A connection's number, and one of its two ends: 0 is who called.
+/// A connection id and one of its sides; side 0 is the client.
 pub(crate) type End = (u64, usize);
 
-/// What happens at a time.
+/// A scheduled delivery.
 pub(crate) enum Event {
-    /// Something arrives at the other end of a connection.
     Packet(Packet),
-    /// Something arrives at the journal, or an answer of it at a site.
-    Journal(Errand),
+    Journal(JournalMessage),
 }
 
 pub(crate) struct Packet {
     conn: u64,
-    /// Of the end it goes to.
+    /// The receiving side.
     to: usize,
     tries: u32,
-    what: What,
+    payload: Payload,
 }
 
-enum What {
-    Call { port: u16 },
+enum Payload {
+    Connect { port: u16 },
     Accepted,
     Refused,
     Data { number: u64, bytes: Bytes },
     Fin { number: u64 },
-    Taken { bytes: usize },
+    Ack { bytes: usize },
     Reset,
 }
 
-/// How long ways take.
+/// The latencies and partitions of the links between nodes.
 #[derive(Clone, Debug)]
-pub(crate) struct Ways {
-    /// The least and the most of a usual packet.
+pub(crate) struct Links {
+    /// The minimum and maximum latency of a normal packet.
     pub(crate) usual: (Nanos, Nanos),
-    /// What one to or from the journal takes longer.
-    pub(crate) far: (Nanos, Nanos),
-    /// So many of a thousand packets are held up, for at most so long.
-    pub(crate) held_up: (u64, Nanos),
-    /// Nothing gets through in this direction.
-    pub(crate) cut: BTreeSet<(Site, Site)>,
-    /// What a direction takes longer.
-    pub(crate) slow: BTreeMap<(Site, Site), Nanos>,
+    /// The range of the extra latency to or from the journal.
+    pub(crate) journal_latency: (Nanos, Nanos),
+    /// Delayed packets per thousand, and their maximum delay.
+    pub(crate) delayed: (u64, Nanos),
+    /// The directed links that drop everything.
+    pub(crate) cut: BTreeSet<(Node, Node)>,
+    /// The extra latency of directed links.
+    pub(crate) slow: BTreeMap<(Node, Node), Nanos>,
 }
 
-/// One machine.
 #[derive(Default)]
 pub(crate) struct Machine {
-    /// Whether it answers at all.
+    /// False after a machine crash: packets get no response.
     pub(crate) is_up: bool,
-    /// Whether its process has come to its end inside a step: nothing it does has an effect any more.
+    /// The process crashed within a step, so its further actions have no effect.
     pub(crate) is_dead: bool,
-    /// So many effects more, and it dies.
+    /// The number of effects after which the process crashes.
     pub(crate) dies_after: Option<u64>,
     listeners: BTreeMap<u16, Listener>,
 }
@@ -87,41 +84,41 @@ struct Listener {
 
 struct Conn {
     ends: [Side; 2],
-    /// What ends the wait of who called.
-    answered: Option<oneshot::Sender<bool>>,
+    /// Completes the client's connect.
+    connected: Option<oneshot::Sender<bool>>,
 }
 
-/// One end of a connection, with what arrived there.
+/// One side of a connection and its buffers.
 struct Side {
-    site: Site,
-    /// Whether a process has it.
-    is_held: bool,
+    node: Node,
+    /// A process has this side open.
+    is_open: bool,
     next: u64,
-    early: BTreeMap<u64, What>,
+    out_of_order: BTreeMap<u64, Payload>,
     inbox: VecDeque<Bytes>,
     at_end: bool,
     is_reset: bool,
     reader: Option<Waker>,
-    /// Numbers given to what was sent.
+    /// The next sequence number to send.
     sent: u64,
-    on_the_way: usize,
+    in_flight: usize,
     has_finished: bool,
     writer: Option<Waker>,
 }
 
 impl Side {
-    fn new(site: Site) -> Self {
+    fn new(node: Node) -> Self {
         Self {
-            site,
-            is_held: true,
+            node,
+            is_open: true,
             next: 0,
-            early: BTreeMap::new(),
+            out_of_order: BTreeMap::new(),
             inbox: VecDeque::new(),
             at_end: false,
             is_reset: false,
             reader: None,
             sent: 0,
-            on_the_way: 0,
+            in_flight: 0,
             has_finished: false,
             writer: None,
         }
@@ -143,41 +140,42 @@ impl std::fmt::Debug for Net {
     }
 }
 
-/// See the module.
+/// The connections, machines and scheduled events, and the simulated clock.
 pub(crate) struct State {
     pub(crate) now: Nanos,
-    pub(crate) dice: Dice,
-    pub(crate) ways: Ways,
+    pub(crate) rng: Rng,
+    pub(crate) links: Links,
     pub(crate) trace: Trace,
     pub(crate) counts: Counts,
     events: BTreeMap<(Nanos, u64), Event>,
-    numbered: u64,
+    last_id: u64,
     conns: BTreeMap<u64, Conn>,
-    machines: BTreeMap<Site, Machine>,
+    machines: BTreeMap<Node, Machine>,
 }
 
 impl State {
-    pub(crate) fn new(dice: Dice, ways: Ways, trace: Trace) -> Self {
+    pub(crate) fn new(rng: Rng, links: Links, trace: Trace) -> Self {
         Self {
             now: 0,
-            dice,
-            ways,
+            rng,
+            links,
             trace,
             counts: Counts::default(),
             events: BTreeMap::new(),
-            numbered: 0,
+            last_id: 0,
             conns: BTreeMap::new(),
             machines: BTreeMap::new(),
         }
     }
 
-    pub(crate) fn machine(&mut self, site: Site) -> &mut Machine {
-        self.machines.entry(site).or_default()
+    pub(crate) fn machine(&mut self, node: Node) -> &mut Machine {
+        self.machines.entry(node).or_default()
     }
 
-    /// One thing that a process does and others may notice; false if it is dead and nobody does.
-    pub(crate) fn effect(&mut self, site: Site) -> bool {
-        let machine = self.machine(site);
+    /// Counts an externally visible action of a process, which is a possible crash point. Returns
+    /// false if the process has crashed.
+    pub(crate) fn effect(&mut self, node: Node) -> bool {
+        let machine = self.machine(node);
         if let Some(left) = &mut machine.dies_after {
             *left = left.saturating_sub(1);
             machine.is_dead |= *left == 0;
@@ -185,133 +183,140 @@ impl State {
         !machine.is_dead
     }
 
-    /// Has something happen after `delay`.
+    /// Schedules an event.
     pub(crate) fn after(&mut self, delay: Nanos, event: Event) {
-        self.numbered += 1;
-        self.events.insert((self.now + delay, self.numbered), event);
+        self.last_id += 1;
+        self.events.insert((self.now + delay, self.last_id), event);
     }
 
-    /// What happens by now, in order.
+    /// Takes the next event that is due.
     pub(crate) fn due(&mut self) -> Option<Event> {
         let first = self.events.first_entry()?;
         (first.key().0 <= self.now).then(|| first.remove())
     }
 
-    /// How long it takes from one site to another, this time.
-    pub(crate) fn way(&mut self, from: Site, to: Site) -> Nanos {
-        let Ways { usual, far, held_up, slow, .. } = &self.ways;
-        let mut takes = self.dice.between(usual.0, usual.1);
-        if far.1 > 0 && [from, to].contains(&JOURNAL) {
-            takes += self.dice.between(far.0, far.1);
+    /// Picks the latency of one packet.
+    pub(crate) fn latency(&mut self, from: Node, to: Node) -> Nanos {
+        let Links { usual, journal_latency, delayed, slow, .. } = &self.links;
+        let mut delay = self.rng.between(usual.0, usual.1);
+        if journal_latency.1 > 0 && [from, to].contains(&JOURNAL) {
+            delay += self.rng.between(journal_latency.0, journal_latency.1);
         }
-        takes += slow.get(&(from, to)).copied().unwrap_or_default();
-        if self.dice.chance(held_up.0) {
-            self.counts.packets_held_up += 1;
-            takes += self.dice.below(held_up.1);
+        delay += slow.get(&(from, to)).copied().unwrap_or_default();
+        if self.rng.chance(delayed.0) {
+            self.counts.packets_delayed += 1;
+            delay += self.rng.below(delayed.1);
         }
-        takes
+        delay
     }
 
-    pub(crate) fn is_cut(&self, from: Site, to: Site) -> bool {
-        self.ways.cut.contains(&(from, to))
+    pub(crate) fn is_cut(&self, from: Node, to: Node) -> bool {
+        self.links.cut.contains(&(from, to))
     }
 
-    /// When what did not get through is sent again.
-    pub(crate) fn again(&mut self, tries: u32) -> Nanos {
-        let pause = (AGAIN << tries.min(10)).min(LONGEST_AGAIN);
+    /// Counts a lost packet and picks the delay of its retransmission.
+    pub(crate) fn retransmit_delay(&mut self, tries: u32) -> Nanos {
+        let pause = (RETRANSMIT_DELAY << tries.min(10)).min(MAX_RETRANSMIT_DELAY);
         self.counts.packets_lost += 1;
-        pause + self.dice.below(pause / 4)
+        pause + self.rng.below(pause / 4)
     }
 
-    fn send(&mut self, conn: u64, to: usize, what: What) {
+    fn send(&mut self, conn: u64, to: usize, payload: Payload) {
         let Some(found) = self.conns.get(&conn) else { return };
-        let (source, target) = (found.ends[1 - to].site, found.ends[to].site);
-        let delay = self.way(source, target);
-        self.after(delay, Event::Packet(Packet { conn, to, tries: 0, what }));
+        let (source, target) = (found.ends[1 - to].node, found.ends[to].node);
+        let delay = self.latency(source, target);
+        self.after(delay, Event::Packet(Packet { conn, to, tries: 0, payload }));
     }
 
-    /// A packet arrives, or is lost.
+    /// Delivers, retransmits or drops a packet.
     pub(crate) fn arrive(&mut self, packet: Packet, wakers: &mut Vec<Waker>) {
-        let Packet { conn, to, tries, what } = packet;
+        let Packet { conn, to, tries, payload } = packet;
         let Some(found) = self.conns.get(&conn) else { return };
-        let (source, target) = (found.ends[1 - to].site, found.ends[to].site);
+        let (source, target) = (found.ends[1 - to].node, found.ends[to].node);
         if self.is_cut(source, target) || !self.machine(target).is_up {
-            // Whoever is to send it again must still be there.
+            // Only a running machine retransmits.
             if self.machine(source).is_up {
-                let pause = self.again(tries);
-                self.after(pause, Event::Packet(Packet { conn, to, tries: tries + 1, what }));
+                let pause = self.retransmit_delay(tries);
+                self.after(pause, Event::Packet(Packet { conn, to, tries: tries + 1, payload }));
             }
             return;
         }
-        self.note(conn, to, &what);
-        match what {
-            What::Call { port } => self.called(conn, target, port, wakers),
-            What::Accepted => self.answer(conn, true),
-            What::Refused => {
-                self.answer(conn, false);
+        self.trace_packet(conn, to, &payload);
+        match payload {
+            Payload::Connect { port } => self.handle_connect(conn, target, port, wakers),
+            Payload::Accepted => self.complete_connect(conn, true),
+            Payload::Refused => {
+                self.complete_connect(conn, false);
                 self.conns.remove(&conn);
             }
-            What::Reset => self.reset(conn, to, wakers),
-            What::Taken { bytes } => {
+            Payload::Reset => self.reset(conn, to, wakers),
+            Payload::Ack { bytes } => {
                 if let Some(found) = self.conns.get_mut(&conn) {
                     let side = &mut found.ends[to];
-                    side.on_the_way = side.on_the_way.saturating_sub(bytes);
+                    side.in_flight = side.in_flight.saturating_sub(bytes);
                     wakers.extend(side.writer.take());
                 }
             }
-            What::Data { number, .. } | What::Fin { number } => {
-                self.take(conn, to, number, what, wakers);
+            Payload::Data { number, .. } | Payload::Fin { number } => {
+                self.take(conn, to, number, payload, wakers);
             }
         }
     }
 
-    fn note(&self, conn: u64, to: usize, what: &What) {
-        let (kind, number, bytes) = match what {
-            What::Call { port } => (1, u64::from(*port), &[][..]),
-            What::Accepted => (2, 0, &[][..]),
-            What::Refused => (3, 0, &[][..]),
-            What::Data { number, bytes } => (4, *number, &bytes[..]),
-            What::Fin { number } => (5, *number, &[][..]),
-            What::Taken { bytes } => (6, *bytes as u64, &[][..]),
-            What::Reset => (7, 0, &[][..]),
+    fn trace_packet(&self, conn: u64, to: usize, payload: &Payload) {
+        let (kind, number, bytes) = match payload {
+            Payload::Connect { port } => (1, u64::from(*port), &[][..]),
+            Payload::Accepted => (2, 0, &[][..]),
+            Payload::Refused => (3, 0, &[][..]),
+            Payload::Data { number, bytes } => (4, *number, &bytes[..]),
+            Payload::Fin { number } => (5, *number, &[][..]),
+            Payload::Ack { bytes } => (6, *bytes as u64, &[][..]),
+            Payload::Reset => (7, 0, &[][..]),
         };
         self.trace.sum(&[conn, to as u64, kind, number], bytes);
     }
 
-    fn called(&mut self, conn: u64, target: Site, port: u16, wakers: &mut Vec<Waker>) {
+    fn handle_connect(&mut self, conn: u64, target: Node, port: u16, wakers: &mut Vec<Waker>) {
         let listener = self.machine(target).listeners.get_mut(&port);
         match listener.filter(|listener| listener.waiting.len() < BACKLOG) {
             Some(listener) => {
                 listener.waiting.push_back(conn);
                 wakers.extend(listener.waker.take());
-                self.send(conn, 0, What::Accepted);
+                self.send(conn, 0, Payload::Accepted);
             }
-            None => self.send(conn, 0, What::Refused),
+            None => self.send(conn, 0, Payload::Refused),
         }
     }
 
-    fn answer(&mut self, conn: u64, accepted: bool) {
+    fn complete_connect(&mut self, conn: u64, accepted: bool) {
         let found = self.conns.get_mut(&conn);
-        if let Some(answered) = found.and_then(|found| found.answered.take()) {
-            // Who called may have given up.
-            let _gave_up = answered.send(accepted);
+        if let Some(connected) = found.and_then(|found| found.connected.take()) {
+            // The client may have timed out.
+            let _gave_up = connected.send(accepted);
         }
     }
 
-    fn take(&mut self, conn: u64, to: usize, number: u64, what: What, wakers: &mut Vec<Waker>) {
+    fn take(
+        &mut self,
+        conn: u64,
+        to: usize,
+        number: u64,
+        payload: Payload,
+        wakers: &mut Vec<Waker>,
+    ) {
         let Some(found) = self.conns.get_mut(&conn) else { return };
         let side = &mut found.ends[to];
-        if !side.is_held {
-            // Nobody has this end any more.
-            return self.send(conn, 1 - to, What::Reset);
+        if !side.is_open {
+            // This side is closed.
+            return self.send(conn, 1 - to, Payload::Reset);
         }
         if number >= side.next {
-            side.early.insert(number, what);
+            side.out_of_order.insert(number, payload);
         }
-        while let Some(what) = side.early.remove(&side.next) {
+        while let Some(payload) = side.out_of_order.remove(&side.next) {
             side.next += 1;
-            match what {
-                What::Data { bytes, .. } => side.inbox.push_back(bytes),
+            match payload {
+                Payload::Data { bytes, .. } => side.inbox.push_back(bytes),
                 _ => side.at_end = true,
             }
             wakers.extend(side.reader.take());
@@ -324,49 +329,48 @@ impl State {
             side.is_reset = true;
             side.wake(wakers);
         }
-        self.answer(conn, false);
+        self.complete_connect(conn, false);
     }
 
-    /// Who is called at a port of a site.
-    pub(crate) fn listen(&mut self, site: Site, port: u16) {
-        self.machine(site).listeners.insert(port, Listener::default());
+    pub(crate) fn listen(&mut self, node: Node, port: u16) {
+        self.machine(node).listeners.insert(port, Listener::default());
     }
 
-    /// The next who called.
-    pub(crate) fn accept(&mut self, site: Site, port: u16, waker: &Waker) -> Option<(End, Site)> {
+    /// Accepts the next pending connection, or registers `waker`.
+    pub(crate) fn accept(&mut self, node: Node, port: u16, waker: &Waker) -> Option<(End, Node)> {
         loop {
-            let listener = self.machine(site).listeners.get_mut(&port)?;
+            let listener = self.machine(node).listeners.get_mut(&port)?;
             let Some(conn) = listener.waiting.pop_front() else {
                 listener.waker = Some(waker.clone());
                 return None;
             };
-            // Who called may have given up, and nobody may have held this end since a crash.
+            // The connection is gone if the client gave up and this side was closed by a crash.
             if let Some(found) = self.conns.get(&conn) {
-                return Some(((conn, 1), found.ends[0].site));
+                return Some(((conn, 1), found.ends[0].node));
             }
         }
     }
 
-    /// Calls a port of a site; true comes back once it is accepted.
+    /// Starts to connect. The receiver yields true if the connection is accepted.
     pub(crate) fn call(
         &mut self,
-        from: Site,
-        to: Site,
+        from: Node,
+        to: Node,
         port: u16,
     ) -> (End, oneshot::Receiver<bool>) {
-        self.numbered += 1;
-        let conn = self.numbered;
-        let (answered, answer) = oneshot::channel();
+        self.last_id += 1;
+        let conn = self.last_id;
+        let (connected, answer) = oneshot::channel();
         let ends = [Side::new(from), Side::new(to)];
-        self.conns.insert(conn, Conn { ends, answered: Some(answered) });
+        self.conns.insert(conn, Conn { ends, connected: Some(connected) });
         if self.effect(from) {
-            self.send(conn, 1, What::Call { port });
+            self.send(conn, 1, Payload::Connect { port });
         }
         ((conn, 0), answer)
     }
 
-    /// What has arrived at this end, at most `most` bytes.
-    pub(crate) fn read(&mut self, (conn, at): End, most: usize, waker: &Waker) -> Read {
+    /// Reads at most `limit` received bytes.
+    pub(crate) fn read(&mut self, (conn, at): End, limit: usize, waker: &Waker) -> Read {
         let Some(found) = self.conns.get_mut(&conn) else { return Read::Reset };
         let side = &mut found.ends[at];
         if side.is_reset {
@@ -379,17 +383,18 @@ impl State {
             side.reader = Some(waker.clone());
             return Read::Pending;
         };
-        if bytes.len() > most {
-            side.inbox.push_front(bytes.split_off(most));
+        if bytes.len() > limit {
+            side.inbox.push_front(bytes.split_off(limit));
         }
-        let site = side.site;
-        if self.effect(site) {
-            self.send(conn, 1 - at, What::Taken { bytes: bytes.len() });
+        let node = side.node;
+        if self.effect(node) {
+            self.send(conn, 1 - at, Payload::Ack { bytes: bytes.len() });
         }
         Read::Bytes(bytes)
     }
 
-    /// Sends as many bytes as there is room for; `None` if there is none at present.
+    /// Sends as many bytes as the window allows. Returns `None` if it is full and `Some(None)` if
+    /// the connection is closed.
     pub(crate) fn write(
         &mut self,
         (conn, at): End,
@@ -401,87 +406,81 @@ impl State {
         if side.is_reset || side.has_finished {
             return Some(None);
         }
-        let room = WINDOW.saturating_sub(side.on_the_way).min(bytes.len());
+        let room = WINDOW.saturating_sub(side.in_flight).min(bytes.len());
         if room == 0 && !bytes.is_empty() {
             side.writer = Some(waker.clone());
             return None;
         }
         let number = side.sent;
-        let site = side.site;
+        let node = side.node;
         side.sent += 1;
-        side.on_the_way += room;
-        if self.effect(site) {
+        side.in_flight += room;
+        if self.effect(node) {
             let bytes = Bytes::copy_from_slice(&bytes[..room]);
-            self.send(conn, 1 - at, What::Data { number, bytes });
+            self.send(conn, 1 - at, Payload::Data { number, bytes });
         }
         Some(Some(room))
     }
 
-    /// Says that nothing more comes from this end.
+    /// Shuts down the sending direction.
     pub(crate) fn finish(&mut self, (conn, at): End) {
         let Some(found) = self.conns.get_mut(&conn) else { return };
         let side = &mut found.ends[at];
         if side.is_reset || std::mem::replace(&mut side.has_finished, true) {
             return;
         }
-        let (number, site) = (side.sent, side.site);
+        let (number, node) = (side.sent, side.node);
         side.sent += 1;
-        if self.effect(site) {
-            self.send(conn, 1 - at, What::Fin { number });
+        if self.effect(node) {
+            self.send(conn, 1 - at, Payload::Fin { number });
         }
     }
 
-    /// Nobody has this end any more.
     pub(crate) fn close(&mut self, end: End) {
         self.finish(end);
         let (conn, at) = end;
         let Some(found) = self.conns.get_mut(&conn) else { return };
-        found.ends[at].is_held = false;
-        if !found.ends[1 - at].is_held {
+        found.ends[at].is_open = false;
+        if !found.ends[1 - at].is_open {
             self.conns.remove(&conn);
         }
     }
 
-    /// The process of a site is gone; if its machine is not, that says so on every connection.
-    pub(crate) fn crash(&mut self, site: Site, with_machine: bool) {
-        let machine = self.machine(site);
+    /// Kills the process of a node. If the machine survives, it resets the process's connections.
+    pub(crate) fn crash(&mut self, node: Node, with_machine: bool) {
+        let machine = self.machine(node);
         machine.is_up = !with_machine;
         machine.listeners.clear();
         machine.is_dead = true;
         machine.dies_after = None;
-        let of_site = |(conn, found): (&u64, &Conn)| {
-            let held = |at: usize| found.ends[at].site == site && found.ends[at].is_held;
+        let of_node = |(conn, found): (&u64, &Conn)| {
+            let held = |at: usize| found.ends[at].node == node && found.ends[at].is_open;
             [held(0).then_some((*conn, 0)), held(1).then_some((*conn, 1))]
         };
-        let ends: Vec<End> = self.conns.iter().flat_map(of_site).flatten().collect();
+        let ends: Vec<End> = self.conns.iter().flat_map(of_node).flatten().collect();
         for (conn, at) in ends {
             if !with_machine {
-                self.send(conn, 1 - at, What::Reset);
+                self.send(conn, 1 - at, Payload::Reset);
             }
             if let Some(found) = self.conns.get_mut(&conn) {
-                found.ends[at].is_held = false;
-                if !found.ends[1 - at].is_held {
+                found.ends[at].is_open = false;
+                if !found.ends[1 - at].is_open {
                     self.conns.remove(&conn);
                 }
             }
         }
     }
 
-    /// The machine runs, and a process on it.
-    pub(crate) fn boot(&mut self, site: Site) {
-        let machine = self.machine(site);
+    /// Starts the machine and a process on it.
+    pub(crate) fn boot(&mut self, node: Node) {
+        let machine = self.machine(node);
         (machine.is_up, machine.is_dead, machine.dies_after) = (true, false, None);
     }
 }
 
-/// What a read finds.
 pub(crate) enum Read {
-    /// This.
     Bytes(Bytes),
-    /// Nothing more will come.
     End,
-    /// Nothing yet.
     Pending,
-    /// The connection is broken.
     Reset,
 }

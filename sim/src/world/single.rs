@@ -1,5 +1,6 @@
-//! One server on the file journal, over a simulated disk: how it is opened, and what is found there held against what
-//! was shown before. On a disk that keeps its word all of that is there; on one that lies a beginning of it is.
+//! One server on the file journal over a simulated disk. Each start checks the recovered log
+//! against all acknowledged entries: it must hold all of them, or a prefix if the disk lies about
+//! syncs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,161 +18,160 @@ use journal::{
 };
 use parking_lot::Mutex;
 
-use super::dice::Dice;
+use super::checkpoint_dir::CheckpointDir;
 use super::disk::SimDisk;
-use super::hand::Hand;
-use super::journal::Depot;
+use super::journal::Database;
+use super::journal_thread::JournalThread;
 use super::net::Net;
-use super::shelf::Shelf;
-use super::truth::{number, replay};
-use super::{Nanos, Site, entropy};
+use super::rng::Rng;
+use super::truth::{pack_digest, replay};
+use super::{Nanos, Node, entropy};
 
-/// Where the journal is on its disk.
+/// The journal's directory on the simulated disk.
 const FOLDER: &str = "/data";
 const READ: usize = 1 << 20;
 
-/// What a process has told its journal, and was told by it.
+/// The appends of the current process.
 #[derive(Default)]
-struct Told {
-    /// Slot, nonce and bytes.
-    offered: BTreeMap<(Slot, u128), Bytes>,
-    /// Won, but something before it not yet.
-    early: BTreeMap<Slot, Record>,
+struct Appends {
+    /// The body of each append by slot and nonce.
+    submitted: BTreeMap<(Slot, u128), Bytes>,
+    /// Committed entries whose predecessor has not been reported as committed yet.
+    out_of_order: BTreeMap<Slot, Record>,
 }
 
-/// What stays of the server's machine while processes come and go.
+/// The server's machine, which outlives its processes.
 #[derive(Clone)]
-pub(crate) struct Single {
+pub(crate) struct SingleServer {
     pub(crate) disk: SimDisk,
-    site: Site,
+    node: Node,
     net: Net,
-    depot: Arc<Mutex<Depot>>,
-    shelf: Arc<Mutex<Shelf>>,
-    told: Arc<Mutex<Told>>,
+    database: Arc<Mutex<Database>>,
+    checkpoint_dir: Arc<Mutex<CheckpointDir>>,
+    appends: Arc<Mutex<Appends>>,
     segment_bytes: u64,
-    /// Whether the next death inside a step takes the machine along.
-    pub(crate) takes_machine: Arc<AtomicBool>,
-    /// What was wrong with what was found.
+    /// The next crash within a step is a machine crash.
+    pub(crate) crashes_machine: Arc<AtomicBool>,
+    /// Violations found during recovery.
     findings: Arc<Mutex<Vec<String>>>,
-    /// A start was refused, as is right where something durable was lost.
+    /// The server rightly refused to start because synced data was lost.
     refused: Arc<AtomicBool>,
 }
 
-impl Single {
+impl SingleServer {
     pub(crate) fn new(
-        site: Site,
+        node: Node,
         net: &Net,
-        depot: &Arc<Mutex<Depot>>,
+        database: &Arc<Mutex<Database>>,
         folder: &Path,
-        (mut dice, lies): (Dice, bool),
+        (mut rng, lies): (Rng, bool),
     ) -> Self {
-        depot.lock().is_single = true;
-        let segment_bytes = *dice.pick(&[8 << 10, 16 << 10, 64 << 10, 256 << 10]);
-        let disk = SimDisk::new(site, net, dice, lies);
-        let shelf = Shelf::new(folder.join("checkpoints"), disk.clone());
-        let shelf = Arc::new(Mutex::new(shelf));
-        let decides = Arc::clone(&shelf);
-        entropy::on_sync(Some(Box::new(move |file| decides.lock().sync(file))));
+        database.lock().is_single = true;
+        let segment_bytes = *rng.pick(&[8 << 10, 16 << 10, 64 << 10, 256 << 10]);
+        let disk = SimDisk::new(node, net, rng, lies);
+        let checkpoint_dir = CheckpointDir::new(folder.join("checkpoints"), disk.clone());
+        let checkpoint_dir = Arc::new(Mutex::new(checkpoint_dir));
+        let handler = Arc::clone(&checkpoint_dir);
+        entropy::on_sync(Some(Box::new(move |file| handler.lock().sync(file))));
         Self {
             disk,
-            site,
+            node,
             net: net.clone(),
-            depot: Arc::clone(depot),
-            shelf,
-            told: Arc::default(),
+            database: Arc::clone(database),
+            checkpoint_dir,
+            appends: Arc::default(),
             segment_bytes,
-            takes_machine: Arc::default(),
+            crashes_machine: Arc::default(),
             findings: Arc::default(),
             refused: Arc::default(),
         }
     }
 
-    /// What was wrong, since the last time.
+    /// Takes the violations found since the last call.
     pub(crate) fn findings(&self) -> Vec<String> {
         std::mem::take(&mut self.findings.lock())
     }
 
-    /// Whether a start was refused for good, by right.
     pub(crate) fn is_refused(&self) -> bool {
         self.refused.load(Ordering::Relaxed)
     }
 
-    fn found(&self, what: String) {
-        self.findings.lock().push(format!("{}: {what}", self.site));
+    fn report(&self, what: String) {
+        self.findings.lock().push(format!("{}: {what}", self.node));
     }
 
-    /// The process is gone, and with it the machine or not.
     pub(crate) fn crashed(&self, with_machine: bool) {
         self.disk.killed();
         if with_machine {
             self.disk.power_lost();
-            self.shelf.lock().power_lost();
+            self.checkpoint_dir.lock().power_lost();
             let mut net = self.net.0.lock();
             net.counts.power_losses += 1;
-            net.trace.say(self.site, format_args!("loses what was not synced"));
+            net.trace.record(self.node, format_args!("loses what was not synced"));
         }
     }
 
-    /// Opens the journal; with it comes the hand that does its work.
+    /// Opens the journal and starts its thread.
     ///
     /// # Errors
-    /// Why there is no journal.
-    pub(crate) fn open(&self) -> Result<(Arc<dyn Journal>, Hand), String> {
-        let (net, site) = (self.net.clone(), self.site);
+    /// If the journal cannot be opened or read.
+    pub(crate) fn open(&self) -> Result<(Arc<dyn Journal>, JournalThread), String> {
+        let (net, node) = (self.net.clone(), self.node);
         let options = FileOptions {
             segment_bytes: self.segment_bytes,
             retry_full: Duration::from_millis(500),
-            // The process ends, as the server's does, before it tells anybody anything.
+            // Like the real server, abort before any response is sent.
             on_fault: Arc::new(move |what| {
                 let mut net = net.0.lock();
-                net.trace.say(site, format_args!("the disk failed: {what}"));
-                net.machine(site).is_dead = true;
+                net.trace.record(node, format_args!("the disk failed: {what}"));
+                net.machine(node).is_dead = true;
             }),
             ..FileOptions::default()
         };
         let disk = Arc::new(self.disk.clone());
         let opened = journal::file::ManualDriver::open(disk, &PathBuf::from(FOLDER), options);
-        let (journal, by_hand, opening) = opened.map_err(|error| {
+        let (journal, driver, opening) = opened.map_err(|error| {
             if matches!(error, JournalError::Damaged(_) | JournalError::Occupied(_)) {
                 self.refuse(&error.to_string());
             }
             format!("the journal does not open: {error}")
         })?;
-        self.look(&journal, &opening)?;
+        self.check_recovered_log(&journal, &opening)?;
         let due = Arc::new(AtomicBool::new(false));
         let trace = self.net.0.lock().trace.clone();
-        let hand = Hand::new(self.site, by_hand, Arc::clone(&due), trace);
-        let (depot, told) = (Arc::clone(&self.depot), Arc::clone(&self.told));
-        Ok((Arc::new(Recording { journal, due, depot, told }), hand))
+        let journal_thread = JournalThread::new(self.node, driver, Arc::clone(&due), trace);
+        let (database, appends) = (Arc::clone(&self.database), Arc::clone(&self.appends));
+        Ok((Arc::new(Recording { journal, due, database, appends }), journal_thread))
     }
 
-    /// A start was refused: right only where a lie was found out.
-    pub(crate) fn refuse(&self, why: &str) {
-        self.net.0.lock().trace.say(self.site, format_args!("start refused: {why}"));
+    /// Records a refused start, which is a violation unless the disk lost synced data.
+    pub(crate) fn refuse(&self, reason: &str) {
+        self.net.0.lock().trace.record(self.node, format_args!("start refused: {reason}"));
         if self.disk.has_lost() {
             self.net.0.lock().counts.starts_refused += 1;
             self.refused.store(true, Ordering::Relaxed);
         } else {
-            self.found(format!("a start is refused, though the disk kept its word: {why}"));
+            self.report(format!("start refused although the disk lost no synced data: {reason}"));
         }
     }
 
-    /// Why the engine did not open: whether that is damage, or passes.
-    pub(crate) fn not_opened(&self, why: &str) {
-        let passes = ["unavailable", "full", "(os error"].iter().any(|word| why.contains(word));
-        let is_dead = self.net.0.lock().machine(self.site).is_dead;
-        if !passes && !is_dead {
-            self.refuse(why);
+    /// Treats a failure to open the engine as a refused start, unless it is transient.
+    pub(crate) fn not_opened(&self, reason: &str) {
+        let is_transient =
+            ["unavailable", "full", "(os error"].iter().any(|word| reason.contains(word));
+        let is_dead = self.net.0.lock().machine(self.node).is_dead;
+        if !is_transient && !is_dead {
+            self.refuse(reason);
         }
     }
 
-    /// Holds what the journal shows against all that it showed before.
-    fn look(&self, journal: &FileJournal, opening: &Opening) -> Result<(), String> {
+    /// Checks the recovered log against all earlier appends.
+    fn check_recovered_log(&self, journal: &FileJournal, opening: &Opening) -> Result<(), String> {
         let records = read_all(journal, opening)?;
-        let Told { offered, .. } = std::mem::take(&mut *self.told.lock());
-        let mut depot = self.depot.lock();
-        let ever = &mut depot.ever;
-        let last = ever.last().map_or(Slot(0), |record| record.slot);
+        let Appends { submitted, .. } = std::mem::take(&mut *self.appends.lock());
+        let mut database = self.database.lock();
+        let committed = &mut database.committed;
+        let last = committed.last().map_or(Slot(0), |record| record.slot);
         {
             let mut net = self.net.0.lock();
             net.counts.opens += 1;
@@ -179,65 +179,66 @@ impl Single {
             let Opening { first, tail, cut, .. } = opening;
             let cut = cut.as_ref().map(|cut| cut.bytes);
             let sum = format_args!("opens its journal, {first} to {tail}, cut {cut:?}");
-            net.trace.say(self.site, sum);
+            net.trace.record(self.node, sum);
         }
         if opening.tail <= last {
-            let lost = format!("slots {} to {last} were durable and are not there", opening.tail);
+            let lost = format!("slots {} to {last} were durable and are missing", opening.tail);
             if self.disk.has_lost() {
-                self.net.0.lock().counts.beginnings += 1;
+                self.net.0.lock().counts.prefix_recoveries += 1;
             } else {
-                self.found(lost);
+                self.report(lost);
             }
-            ever.retain(|record| record.slot < opening.tail);
+            committed.retain(|record| record.slot < opening.tail);
         }
         for record in records {
             let slot = record.slot;
-            let known = ever.get((slot.0 - 1) as usize);
-            let is_right = match known {
+            let known = committed.get((slot.0 - 1) as usize);
+            let is_valid = match known {
                 Some(known) => *known == record,
-                None => offered.get(&(slot, record.nonce.0)) == Some(&record.body),
+                None => submitted.get(&(slot, record.nonce.0)) == Some(&record.body),
             };
-            if !is_right {
-                self.found(format!("slot {slot} holds what was not offered there last"));
+            if !is_valid {
+                self.report(format!("slot {slot} differs from the last entry appended to it"));
             }
             match known {
-                None if slot.0 == ever.len() as u64 + 1 => ever.push(record),
-                None => self.found(format!("the slots before {slot} are not there")),
+                None if slot.0 == committed.len() as u64 + 1 => committed.push(record),
+                None => self.report(format!("the slots before {slot} are not there")),
                 Some(_) => {}
             }
         }
         Ok(())
     }
 
-    /// Holds the state that was recovered against the journal, replayed.
+    /// Checks the recovered state against the replayed journal.
     pub(crate) async fn check(self, engine: Engine) {
-        let asked = engine.inspect(|state| (state.position(), state.digest())).await;
-        let Ok((position, digest)) = asked else { return };
+        let result = engine.inspect(|state| (state.position(), state.digest())).await;
+        let Ok((position, digest)) = result else { return };
         let bodies: Vec<_> = {
-            let depot = self.depot.lock();
-            let known = depot.ever.iter().filter(|record| record.slot.0 <= position.0);
+            let database = self.database.lock();
+            let known = database.committed.iter().filter(|record| record.slot.0 <= position.0);
             known.map(|record| (record.slot, record.body.clone())).collect()
         };
         match replay(&bodies) {
             Ok(replayed) if replayed.position != position.0 => {
-                self.found(format!("the state is at slot {position}, but not all before it won"));
+                self.report(format!(
+                    "the state is at slot {position}, but not all earlier slots were committed"
+                ));
             }
-            Ok(replayed) if number(replayed.digest) != number(digest) => {
-                self.found(format!("the state at slot {position} is not the journal's"));
+            Ok(replayed) if pack_digest(replayed.digest) != pack_digest(digest) => {
+                self.report(format!("the state at slot {position} is not the journal's"));
             }
             Ok(_) => {}
-            Err(why) => self.found(format!("the journal cannot be replayed: {why}")),
+            Err(reason) => self.report(format!("the journal cannot be replayed: {reason}")),
         }
     }
 
-    /// The disk does as it should from now on.
     pub(crate) fn heal(&self) {
-        self.disk.trouble(|troubles| *troubles = Default::default());
+        self.disk.set_faults(|faults| *faults = Default::default());
     }
 
-    /// When a trouble that lasts so long is over.
-    pub(crate) fn until(&self, lasts: Nanos) -> Nanos {
-        self.net.0.lock().now + lasts
+    /// Returns the end time of a fault that starts now.
+    pub(crate) fn until(&self, duration: Nanos) -> Nanos {
+        self.net.0.lock().now + duration
     }
 }
 
@@ -255,33 +256,35 @@ fn read_all(journal: &FileJournal, opening: &Opening) -> Result<Vec<Record>, Str
     Ok(records)
 }
 
-/// Notes what is offered, and what has won.
+/// A journal wrapper that records appends and commits.
 struct Recording {
     journal: FileJournal,
     due: Arc<AtomicBool>,
-    depot: Arc<Mutex<Depot>>,
-    told: Arc<Mutex<Told>>,
+    database: Arc<Mutex<Database>>,
+    appends: Arc<Mutex<Appends>>,
 }
 
 impl Recording {
-    fn won(&self, record: Record) {
-        let (mut told, mut depot) = (self.told.lock(), self.depot.lock());
-        told.early.insert(record.slot, record);
-        while let Some(record) = told.early.remove(&Slot(depot.ever.len() as u64 + 1)) {
-            depot.ever.push(record);
+    fn record_commit(&self, record: Record) {
+        let (mut appends, mut database) = (self.appends.lock(), self.database.lock());
+        appends.out_of_order.insert(record.slot, record);
+        while let Some(record) =
+            appends.out_of_order.remove(&Slot(database.committed.len() as u64 + 1))
+        {
+            database.committed.push(record);
         }
     }
 }
 
 impl Journal for Recording {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        self.told.lock().offered.insert((slot, nonce.0), body.clone());
+        self.appends.lock().submitted.insert((slot, nonce.0), body.clone());
         let append = self.journal.append(slot, nonce, body.clone());
         self.due.store(true, Ordering::Relaxed);
         async move {
             let outcome = append.await;
             if matches!(outcome, Append::Committed) {
-                self.won(Record { slot, nonce, body });
+                self.record_commit(Record { slot, nonce, body });
             }
             outcome
         }

@@ -1,4 +1,4 @@
-//! Ends of connections as processes have them, and how they come by them.
+//! Streams, listeners and dialers on the simulated network, as the server and the clients use them.
 
 use std::fmt;
 use std::io;
@@ -12,10 +12,10 @@ use meridian::peers::Network;
 use meridian::serve::{Arrival, Arrivals, ByteStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::Site;
+use super::Node;
 use super::net::{End, Net, Read};
 
-/// One end of a connection; closed with this.
+/// One side of a connection. Dropping it closes that side.
 pub(crate) struct Stream {
     net: Net,
     end: End,
@@ -75,30 +75,30 @@ impl AsyncWrite for Stream {
     }
 }
 
-/// A port of a site that is listened on.
+/// A listening port.
 pub(crate) struct Port {
     net: Net,
-    site: Site,
+    node: Node,
     port: u16,
 }
 
 impl Port {
-    pub(crate) fn listen(net: &Net, site: Site, port: u16) -> Self {
-        net.0.lock().listen(site, port);
-        Self { net: net.clone(), site, port }
+    pub(crate) fn listen(net: &Net, node: Node, port: u16) -> Self {
+        net.0.lock().listen(node, port);
+        Self { net: net.clone(), node, port }
     }
 }
 
 impl fmt::Debug for Port {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.site, self.port)
+        write!(f, "{}:{}", self.node, self.port)
     }
 }
 
 impl Arrivals for Port {
     fn next(&self) -> BoxFuture<'_, io::Result<Arrival>> {
         poll_fn(|cx| {
-            let accepted = self.net.0.lock().accept(self.site, self.port, cx.waker());
+            let accepted = self.net.0.lock().accept(self.node, self.port, cx.waker());
             let Some((end, from)) = accepted else { return Poll::Pending };
             let stream: Box<dyn ByteStream> = Box::new(Stream { net: self.net.clone(), end });
             Poll::Ready(Ok((stream, Some((Ipv4Addr::new(10, 0, 0, from.0), 1).into()))))
@@ -107,19 +107,19 @@ impl Arrivals for Port {
     }
 }
 
-/// The network as one site sees it.
+/// Opens connections from one node.
 #[derive(Clone, Debug)]
-pub(crate) struct Outlet {
+pub(crate) struct NodeNetwork {
     pub(crate) net: Net,
-    pub(crate) site: Site,
+    pub(crate) node: Node,
 }
 
-impl Outlet {
+impl NodeNetwork {
     pub(crate) fn call(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
-        let Some(to) = Site::named(host) else {
+        let Some(to) = Node::named(host) else {
             return futures::future::ready(Err(io::ErrorKind::NotFound.into())).boxed();
         };
-        let (end, answer) = self.net.0.lock().call(self.site, to, port);
+        let (end, answer) = self.net.0.lock().call(self.node, to, port);
         let stream = Stream { net: self.net.clone(), end };
         async move {
             match answer.await {
@@ -131,7 +131,7 @@ impl Outlet {
     }
 }
 
-impl Network for Outlet {
+impl Network for NodeNetwork {
     fn connect(
         &self,
         host: &str,

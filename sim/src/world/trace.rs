@@ -1,17 +1,17 @@
-//! The trace: all that leaves a process and all that happens to it, in order. Always summed up, so that two
-//! runs can be held against one another; kept as lines where somebody wants to read them.
+//! The ordered trace of everything that processes send and receive. It is always hashed, so that
+//! runs can be compared, and kept as text on request.
 
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::Site;
+use super::Node;
 
-/// Lines that are kept at most; the oldest go first.
-const MOST_LINES: usize = 2_000_000;
+/// The maximum number of lines kept; the oldest are dropped.
+const MAX_LINES: usize = 2_000_000;
 
-/// A cheap handle.
+/// A shared handle to the trace of a run.
 #[derive(Clone)]
 pub(crate) struct Trace(Arc<Mutex<Inner>>);
 
@@ -34,7 +34,7 @@ impl Trace {
         self.0.lock().now = now;
     }
 
-    /// Sums up something that is too much to read.
+    /// Adds an event to the digest only.
     pub(crate) fn sum(&self, numbers: &[u64], bytes: &[u8]) {
         let mut inner = self.0.lock();
         inner.events += 1;
@@ -52,34 +52,34 @@ impl Trace {
         inner.sum = sum;
     }
 
-    /// Sums up something and keeps the line.
-    pub(crate) fn say(&self, site: Site, what: fmt::Arguments<'_>) {
+    /// Adds an event to the digest and to the text.
+    pub(crate) fn record(&self, node: Node, what: fmt::Arguments<'_>) {
         let text = what.to_string();
-        self.sum(&[u64::from(site.0)], text.as_bytes());
-        self.keep(site, &text);
+        self.sum(&[u64::from(node.0)], text.as_bytes());
+        self.keep(node, &text);
     }
 
-    /// Keeps a line that counts for nothing: what a process logs.
-    pub(crate) fn remark(&self, site: Site, text: &str) {
-        self.keep(site, text);
+    /// Adds a process's log line to the text only.
+    pub(crate) fn log(&self, node: Node, text: &str) {
+        self.keep(node, text);
     }
 
     pub(crate) fn readable(&self) -> bool {
         self.0.lock().lines.is_some()
     }
 
-    fn keep(&self, site: Site, text: &str) {
+    fn keep(&self, node: Node, text: &str) {
         let mut inner = self.0.lock();
         let now = inner.now;
         let Some(lines) = &mut inner.lines else { return };
-        if lines.len() == MOST_LINES {
+        if lines.len() == MAX_LINES {
             lines.pop_front();
         }
         let (seconds, rest) = (now / 1_000_000_000, now / 1_000_000 % 1000);
-        lines.push_back(format!("{seconds:4}.{rest:03} {site:>7} {text}"));
+        lines.push_back(format!("{seconds:4}.{rest:03} {node:>7} {text}"));
     }
 
-    /// What it all comes to, and how many events that is.
+    /// Returns the digest and the number of events.
     #[must_use]
     pub(crate) fn digest(&self) -> (u64, u64) {
         let inner = self.0.lock();

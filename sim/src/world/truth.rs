@@ -1,4 +1,4 @@
-//! What is true: the journal, replayed by a machine of its own from the first slot on.
+//! Computes the ground truth by replaying the whole journal on a fresh state machine.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,20 @@ use state::{Cluster, Command, Digest, Entry, KvRef, Position, State};
 
 use crate::oracle::history::{Event, EventKind, Kv, LeaseId, Log, Revision};
 
-/// What replaying gives.
 pub(crate) struct Replayed {
-    /// Of the whole state at its end.
+    /// The last slot replayed.
     pub(crate) position: u64,
     pub(crate) digest: Digest,
-    /// All events that ever were.
+    /// All events, including compacted ones.
     pub(crate) log: Log,
-    /// Who belongs to the cluster, and who was taken out of it.
+    /// The final membership, including removed members.
     pub(crate) cluster: Cluster,
     /// How often the cluster's level rose.
     pub(crate) raises: u64,
 }
 
 impl Replayed {
-    /// The keys that name a lease at the end, in words.
+    /// Lists the keys that are still attached to a lease.
     pub(crate) fn attached(&self) -> Option<String> {
         let mut newest = BTreeMap::new();
         for event in &self.log.events {
@@ -35,12 +34,12 @@ impl Replayed {
     }
 }
 
-/// Replays every record that ever was.
+/// Replays the entries from slot 1.
 ///
 /// # Errors
-/// A record that cannot be read, or is missing.
+/// If an entry is missing or invalid.
 pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
-    let (mut exact, mut whole) = (State::new(), State::new());
+    let (mut exact, mut uncompacted) = (State::new(), State::new());
     let mut events = Vec::new();
     let mut raises = 0;
     for (at, (slot, body)) in bodies.iter().enumerate() {
@@ -48,43 +47,46 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
             return Err(format!("the journal has no slot {} but slot {slot}", at + 1));
         }
         let mut entry = Entry::decode(body).map_err(|error| format!("slot {slot}: {error}"))?;
-        for_all(&exact, &entry).map_err(|why| format!("slot {slot}: {why}"))?;
+        check_level(&exact, &entry).map_err(|reason| format!("slot {slot}: {reason}"))?;
         let level = exact.cluster().level();
         exact.apply(Position(slot.0), &entry);
         raises += u64::from(exact.cluster().level() > level);
-        // What is never compacted keeps all events.
+        // The second state skips compactions, so that it keeps all events.
         entry.commands.retain(|command| !matches!(command.bare(), Command::Compact { .. }));
         entry.origins.clear();
-        let before = whole.revision();
-        whole.apply(Position(slot.0), &entry);
-        let view = whole.view();
+        let before = uncompacted.revision();
+        uncompacted.apply(Position(slot.0), &entry);
+        let view = uncompacted.view();
         let from = state::Revision(before.0 + 1);
-        if whole.revision() >= from {
+        if uncompacted.revision() >= from {
             let new = view.events(from).map_err(|refusal| format!("slot {slot}: {refusal:?}"))?;
-            events.extend(new.map(|event| told(&event)));
+            events.extend(new.map(|event| to_event(&event)));
         }
-        if exact.revision() != whole.revision() {
+        if exact.revision() != uncompacted.revision() {
             return Err(format!("slot {slot}: compaction changed a revision"));
         }
     }
-    let (from, to) = (Revision(2), Revision(whole.revision().0));
+    let (from, to) = (Revision(2), Revision(uncompacted.revision().0));
     let log = Log { member: 0, from, to, events };
     let cluster = exact.cluster().clone();
     Ok(Replayed { position: exact.position().0, digest: exact.digest(), log, cluster, raises })
 }
 
-/// Whether all who read the journal could apply the entry where it stands, those that are away included.
-fn for_all(before: &State, entry: &Entry) -> Result<(), String> {
+/// Checks that every member, running or not, supports the level of the entry.
+fn check_level(before: &State, entry: &Entry) -> Result<(), String> {
     let cluster = before.cluster();
     let Some((id, lowest)) = cluster.lowest() else { return Ok(()) };
-    let (takes, most) = (entry.level(), cluster.level().max(lowest.level));
-    if takes <= most {
+    let (required, supported) = (entry.level(), cluster.level().max(lowest.level));
+    if required <= supported {
         return Ok(());
     }
-    Err(format!("takes level {takes}, and {} ({:x}) goes up to {most}", lowest.name, id.0))
+    Err(format!(
+        "requires level {required}, but {} ({:x}) supports only {supported}",
+        lowest.name, id.0
+    ))
 }
 
-fn told(event: &KvRef<'_>) -> Event {
+fn to_event(event: &KvRef<'_>) -> Event {
     let kind = if event.tombstone { EventKind::Delete } else { EventKind::Put };
     let mod_revision = Revision(event.mod_revision.0);
     let kv = Kv { key: event.key.to_vec(), mod_revision, ..Kv::default() };
@@ -101,12 +103,12 @@ fn told(event: &KvRef<'_>) -> Event {
     Event { kind, kv, prev: None }
 }
 
-/// One number of a digest.
-pub(crate) fn number(digest: Digest) -> u64 {
+/// Packs a digest into one number.
+pub(crate) fn pack_digest(digest: Digest) -> u64 {
     u64::from(digest.keys) << 32 | u64::from(digest.rest)
 }
 
-/// Digests of replicas that stand at the same place and differ.
+/// Returns a violation unless all positions and digests are equal.
 pub(crate) fn differing(digests: &BTreeMap<String, (u64, u64)>) -> Option<String> {
     let mut all = digests.values();
     let first = all.next()?;

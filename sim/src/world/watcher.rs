@@ -1,5 +1,5 @@
-//! Clients that watch: from now on or from the past, here and there, and on with the next replica where a
-//! stream breaks off, as etcd's client does.
+//! Watch clients. They start at current, past or future revisions and, like etcd's client, resume
+//! at another member when a stream breaks.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -8,149 +8,149 @@ use std::time::Duration;
 use meridian::wire::etcdserverpb as pb;
 use tonic::Status;
 
-use super::Site;
+use super::Node;
 use super::calls::{bounds, event};
 use super::client::Client;
-use super::dice::Dice;
-use super::replica::moment;
-use super::stream::Outlet;
-use super::workload::Office;
+use super::rng::Rng;
+use super::server::to_time;
+use super::stream::NodeNetwork;
+use super::workload::Workload;
 use crate::oracle::history::{KeyRange, Revision, Watch, WatchResponse};
 
-const PATIENCE: Duration = Duration::from_secs(5);
-/// The longest a watch goes on before its client wants another.
-const LONGEST: Duration = Duration::from_secs(60);
-/// A stream that says nothing is asked how far it is after so many of these, and left after as many more.
-const MOMENT: Duration = Duration::from_millis(200);
-const SILENCE: u32 = 15;
-/// Of a thousand watches so many are asked how far they are as they begin, and after so many of a thousand messages.
-const AT_ONCE: u64 = 200;
-const NOW_AND_THEN: u64 = 40;
-/// What is quiet for so long has arrived everywhere.
-const LAST_MOMENTS: u32 = 50;
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The time after which a broken watch is replaced instead of resumed.
+const MAX_DURATION: Duration = Duration::from_secs(60);
+/// After `SILENT_POLLS` polls without a response the client requests progress, and after as many more it
+/// reconnects.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SILENT_POLLS: u32 = 15;
+/// Progress requests per thousand watch creations, and per thousand responses.
+const PROGRESS_ON_CREATE: u64 = 200;
+const PROGRESS_ON_RESPONSE: u64 = 40;
+/// After this many polls without events at the end of a run, all events must have arrived.
+const FINAL_POLLS: u32 = 50;
 
 type Replies = tonic::Streaming<pb::WatchResponse>;
 type Requests = tokio::sync::mpsc::Sender<pb::WatchRequest>;
 
-/// One of them.
 pub(crate) struct Watcher {
-    office: Office,
-    site: Site,
-    dice: Dice,
-    clients: BTreeMap<Site, Client>,
-    /// The longest it takes for a message, in milliseconds, before it reads the next.
-    takes: u64,
-    /// What it lets come before it has read it.
+    workload: Workload,
+    node: Node,
+    rng: Rng,
+    clients: BTreeMap<Node, Client>,
+    /// The maximum delay after each response, in milliseconds.
+    delay: u64,
+    /// The HTTP/2 stream window.
     window: Option<u32>,
 }
 
-/// How a stream came to its end.
 enum Ended {
-    /// It broke off: another goes on.
+    /// The stream failed, and the watch should be resumed.
     Broken,
-    /// Nothing more is to come.
+    /// The watch was cancelled or the run is over.
     Over,
 }
 
 impl Watcher {
-    pub(crate) fn new(office: &Office, site: Site, mut dice: Dice) -> Self {
-        let (takes, window) = *dice.pick(&[(0, None), (0, None), (50, Some(2_000)), (900, None)]);
-        Self { office: office.clone(), site, dice, clients: BTreeMap::new(), takes, window }
+    pub(crate) fn new(workload: &Workload, node: Node, mut rng: Rng) -> Self {
+        let (delay, window) = *rng.pick(&[(0, None), (0, None), (50, Some(2_000)), (900, None)]);
+        Self { workload: workload.clone(), node, rng, clients: BTreeMap::new(), delay, window }
     }
 
-    /// Watches until everything is quiet.
+    /// Watches until the run is over.
     pub(crate) async fn run(mut self) {
-        self.office.watching.fetch_add(1, Ordering::Relaxed);
-        while self.office.last().is_none() {
-            let watch = self.draw();
+        self.workload.watching.fetch_add(1, Ordering::Relaxed);
+        while self.workload.last().is_none() {
+            let watch = self.random_watch();
             self.follow(watch).await;
-            tokio::time::sleep(Duration::from_millis(self.dice.between(1, 500))).await;
+            tokio::time::sleep(Duration::from_millis(self.rng.between(1, 500))).await;
         }
-        self.office.watching.fetch_sub(1, Ordering::Relaxed);
+        self.workload.watching.fetch_sub(1, Ordering::Relaxed);
     }
 
-    fn draw(&mut self) -> Watch {
-        let key = format!("k{:02}", self.dice.below(self.office.habits.keys)).into_bytes();
-        let range = match self.dice.below(3) {
+    fn random_watch(&mut self) -> Watch {
+        let key = format!("k{:02}", self.rng.below(self.workload.config.keys)).into_bytes();
+        let range = match self.rng.below(3) {
             0 => KeyRange { key, end: Vec::new() },
             _ => KeyRange { key: b"k".to_vec(), end: b"l".to_vec() },
         };
-        let newest = *self.office.newest.lock();
-        let start = match self.dice.below(5) {
-            0 => newest - self.dice.below(60) as i64,
-            1 => newest + self.dice.below(4) as i64,
-            // The oldest that there still is.
-            2 => self.office.compacted.load(Ordering::Relaxed),
+        let newest = *self.workload.newest.lock();
+        let start = match self.rng.below(5) {
+            0 => newest - self.rng.below(60) as i64,
+            1 => newest + self.rng.below(4) as i64,
+            // The oldest readable revision.
+            2 => self.workload.compacted.load(Ordering::Relaxed),
             _ => 0,
         };
         Watch {
-            client: u32::from(self.site.0),
+            client: u32::from(self.node.0),
             range,
             start: Revision(start.max(0)),
-            prev_kv: self.dice.chance(300),
-            no_put: self.dice.chance(80),
-            no_delete: self.dice.chance(80),
-            fragment: self.dice.chance(300),
-            wide: self.office.habits.wide,
+            prev_kv: self.rng.chance(300),
+            no_put: self.rng.chance(80),
+            no_delete: self.rng.chance(80),
+            fragment: self.rng.chance(300),
+            unlimited_queues: self.workload.config.unlimited_queues,
             ..Watch::default()
         }
     }
 
-    /// Watches from one replica after the other.
+    /// Runs one watch, resuming it at random members.
     async fn follow(&mut self, mut watch: Watch) {
-        let until = tokio::time::Instant::now() + LONGEST;
-        while self.office.last().is_none() && tokio::time::Instant::now() < until {
-            let replica = {
-                let replicas = self.office.replicas.lock();
-                self.dice.pick_or(&replicas, Site(1))
+        let until = tokio::time::Instant::now() + MAX_DURATION;
+        while self.workload.last().is_none() && tokio::time::Instant::now() < until {
+            let member = {
+                let endpoints = self.workload.endpoints.lock();
+                self.rng.pick_or(&endpoints, Node(1))
             };
-            (watch.id, watch.endpoint) = (self.office.number(), u32::from(replica.0));
-            watch.begin = moment(self.office.now());
+            (watch.id, watch.endpoint) = (self.workload.next_id(), u32::from(member.0));
+            watch.begin = to_time(self.workload.now());
             watch.responses.clear();
-            self.office.say(
-                self.site,
+            self.workload.record(
+                self.node,
                 format_args!(
-                    "#{} watches at {replica} from {} {:?}",
+                    "#{} watches at {member} from {} {:?}",
                     watch.id, watch.start.0, watch.range
                 ),
             );
-            let ended = self.listen(replica, &mut watch).await;
+            let ended = self.watch_at(member, &mut watch).await;
             let Watch { id, ref responses, .. } = watch;
-            let next = resumed(&watch);
-            let heard = !responses.is_empty();
-            self.office.say(self.site, format_args!("#{id} is over, goes on at {next:?}"));
-            self.office.history.lock().watches.push(watch.clone());
+            let next = resume_revision(&watch);
+            let received = !responses.is_empty();
+            self.workload.record(self.node, format_args!("#{id} ended, resumes at {next:?}"));
+            self.workload.history.lock().watches.push(watch.clone());
             match (ended, next) {
-                (Ok(Ended::Over), _) => match given_up(&watch) {
+                (Ok(Ended::Over), _) => match compacted_at(&watch) {
                     Some(oldest) => (watch.start, watch.resumes) = (oldest, Some(id)),
                     None => return,
                 },
                 (_, Some(next)) => (watch.start, watch.resumes) = (next, Some(id)),
-                (_, None) if heard => return,
+                (_, None) if received => return,
                 (_, None) => {}
             }
-            tokio::time::sleep(Duration::from_millis(self.dice.between(1, 300))).await;
+            tokio::time::sleep(Duration::from_millis(self.rng.between(1, 300))).await;
         }
     }
 
-    async fn listen(&mut self, replica: Site, watch: &mut Watch) -> Result<Ended, Status> {
-        let outlet = Outlet { net: self.office.net.clone(), site: self.site };
-        let client = || Client::with_window(&outlet, replica, self.window);
-        let client = self.clients.entry(replica).or_insert_with(client);
+    async fn watch_at(&mut self, member: Node, watch: &mut Watch) -> Result<Ended, Status> {
+        let network = NodeNetwork { net: self.workload.net.clone(), node: self.node };
+        let client = || Client::with_window(&network, member, self.window);
+        let client = self.clients.entry(member).or_insert_with(client);
         let (requests, mut replies) = {
-            let talk = client.talk("/etcdserverpb.Watch/Watch", PATIENCE);
-            // etcd's server answers the call with the first response, and so does ours: ask at once.
-            tokio::pin!(talk);
-            talk.await?
+            let open_stream = client.open_stream("/etcdserverpb.Watch/Watch", TIMEOUT);
+            // Like etcd, the server answers the call with its first response, so send the request
+            // at once.
+            tokio::pin!(open_stream);
+            open_stream.await?
         };
         send(&requests, create(watch)).await?;
-        if self.dice.chance(AT_ONCE) {
-            send(&requests, how_far()).await?;
+        if self.rng.chance(PROGRESS_ON_CREATE) {
+            send(&requests, progress_request()).await?;
         }
-        self.hear(&requests, &mut replies, watch).await
+        self.receive(&requests, &mut replies, watch).await
     }
 
-    async fn hear(
+    async fn receive(
         &mut self,
         requests: &Requests,
         replies: &mut Replies,
@@ -158,18 +158,18 @@ impl Watcher {
     ) -> Result<Ended, Status> {
         let (mut silent, mut quiet) = (0, 0);
         loop {
-            if let Some(last) = self.office.last()
-                && quiet > LAST_MOMENTS
+            if let Some(last) = self.workload.last()
+                && quiet > FINAL_POLLS
             {
                 watch.settled = watch.responses.first().map(|_| last);
                 return Ok(Ended::Over);
             }
-            let Ok(reply) = tokio::time::timeout(MOMENT, replies.message()).await else {
+            let Ok(reply) = tokio::time::timeout(POLL_INTERVAL, replies.message()).await else {
                 silent += 1;
-                quiet += u32::from(self.office.last().is_some());
-                if silent == SILENCE {
-                    send(requests, how_far()).await?;
-                } else if silent > 2 * SILENCE {
+                quiet += u32::from(self.workload.last().is_some());
+                if silent == SILENT_POLLS {
+                    send(requests, progress_request()).await?;
+                } else if silent > 2 * SILENT_POLLS {
                     return Ok(Ended::Broken);
                 }
                 continue;
@@ -183,19 +183,19 @@ impl Watcher {
             if over {
                 return Ok(Ended::Over);
             }
-            if self.takes > 0 && self.office.last().is_none() {
-                let takes = Duration::from_millis(self.dice.below(self.takes));
-                tokio::time::sleep(takes).await;
+            if self.delay > 0 && self.workload.last().is_none() {
+                let delay = Duration::from_millis(self.rng.below(self.delay));
+                tokio::time::sleep(delay).await;
             }
-            if self.dice.chance(NOW_AND_THEN) {
-                send(requests, how_far()).await?;
+            if self.rng.chance(PROGRESS_ON_RESPONSE) {
+                send(requests, progress_request()).await?;
             }
         }
     }
 
     fn take(&mut self, reply: &pb::WatchResponse) -> WatchResponse {
         let response = WatchResponse {
-            time: moment(self.office.now()),
+            time: to_time(self.workload.now()),
             revision: Revision(reply.header.as_ref().map_or(0, |header| header.revision)),
             created: reply.created,
             canceled: reply.canceled,
@@ -203,31 +203,31 @@ impl Watcher {
             fragment: reply.fragment,
             events: reply.events.iter().map(event).collect(),
         };
-        self.office.seen(response.revision);
-        self.office.say(self.site, format_args!("is told {response:?}"));
+        self.workload.seen(response.revision);
+        self.workload.record(self.node, format_args!("receives {response:?}"));
         response
     }
 }
 
-/// Where a watch that broke off goes on, if it got so far as to know.
-fn resumed(watch: &Watch) -> Option<Revision> {
+/// Returns the revision at which a broken watch resumes, if it received a response.
+fn resume_revision(watch: &Watch) -> Option<Revision> {
     let first = watch.responses.first()?;
-    // Fragments are one message, which is nothing as long as its end is missing.
+    // Fragments count only once the last one has arrived.
     let whole = watch.responses.iter().rposition(|response| !response.fragment)?;
-    let told = watch.responses[..=whole].iter().flat_map(|response| &response.events);
-    let told = told.map(|event| event.kv.mod_revision).max();
-    let behind = |revision: Revision| Revision(revision.0 + 1);
-    let begun = if watch.start.0 > 0 { watch.start } else { behind(first.revision) };
-    Some(told.map_or(begun, behind))
+    let delivered = watch.responses[..=whole].iter().flat_map(|response| &response.events);
+    let delivered = delivered.map(|event| event.kv.mod_revision).max();
+    let after = |revision: Revision| Revision(revision.0 + 1);
+    let begun = if watch.start.0 > 0 { watch.start } else { after(first.revision) };
+    Some(delivered.map_or(begun, after))
 }
 
-/// Where a watch that a compaction ended can go on.
-fn given_up(watch: &Watch) -> Option<Revision> {
+/// Returns the revision at which a watch cancelled by compaction can resume.
+fn compacted_at(watch: &Watch) -> Option<Revision> {
     let last = watch.responses.last()?;
     Some(last.compact_revision).filter(|oldest| oldest.0 > 0)
 }
 
-fn how_far() -> pb::watch_request::RequestUnion {
+fn progress_request() -> pb::watch_request::RequestUnion {
     pb::watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {})
 }
 

@@ -1,14 +1,14 @@
-//! An exact search for an order that explains a small history: Wing and Gong's, with what was
-//! visited remembered. It knows nothing of how the oracle goes about it.
+//! An exhaustive linearizability search for small histories (Wing and Gong, with memoization). It
+//! shares no logic with the oracle.
 
 use std::collections::BTreeSet;
 
 use super::store::Store;
-use crate::oracle::history::{Call, Event, History, Truth};
+use crate::oracle::history::{Call, Event, GroundTruth, History};
 
-/// Whether there is an order of the calls, in keeping with real time, in which a store gives every
-/// reply that was given and ends up with the truth.
-pub(super) fn explainable(history: &History, truth: &Truth) -> bool {
+/// Returns true if some order of the calls respects real time, reproduces every reply and ends in
+/// the ground truth.
+pub(super) fn is_linearizable(history: &History, truth: &GroundTruth) -> bool {
     assert!(history.calls.len() <= 64, "too many calls to search");
     let [log] = truth.logs.as_slice() else { panic!("one log") };
     let mut search = Search { calls: &history.calls, truth: &log.events, visited: BTreeSet::new() };
@@ -18,7 +18,7 @@ pub(super) fn explainable(history: &History, truth: &Truth) -> bool {
 struct Search<'a> {
     calls: &'a [Call],
     truth: &'a [Event],
-    /// Calls done, and the revision they led to: the rest follows from these.
+    /// The set of completed calls and the resulting revision, which determine the rest.
     visited: BTreeSet<(u64, i64)>,
 }
 
@@ -28,24 +28,24 @@ impl Search<'_> {
         {
             return false;
         }
-        let left = |place: &usize| done & (1 << *place) == 0;
+        let left = |index: &usize| done & (1 << *index) == 0;
         let answered: Vec<usize> = (0..self.calls.len())
             .filter(left)
-            .filter(|place| self.calls[*place].outcome.is_some())
+            .filter(|index| self.calls[*index].outcome.is_some())
             .collect();
         if answered.is_empty() && store.events.len() == self.truth.len() {
             return true;
         }
-        let first_end = answered.iter().filter_map(|place| self.calls[*place].end).min();
-        for place in (0..self.calls.len()).filter(left) {
-            let call = &self.calls[place];
+        let first_end = answered.iter().filter_map(|index| self.calls[*index].end).min();
+        for index in (0..self.calls.len()).filter(left) {
+            let call = &self.calls[index];
             if first_end.is_some_and(|end| end < call.begin) {
                 continue;
             }
             let mut next = store.clone();
             let outcome = next.apply(&call.op, 0);
-            let told = call.outcome.as_ref().is_none_or(|told| *told == outcome);
-            if told && self.from(done | (1 << place), &next) {
+            let matches = call.outcome.as_ref().is_none_or(|recorded| *recorded == outcome);
+            if matches && self.from(done | (1 << index), &next) {
                 return true;
             }
         }

@@ -1,27 +1,27 @@
-//! The oracle on trial: right histories are accepted, wrong ones are not, and an exact search
-//! agrees.
+//! Tests of the oracle: it accepts valid histories, rejects invalid ones and agrees with an
+//! exhaustive search.
 
 mod agreement;
-mod draw;
 mod exact;
+mod generate;
 mod mutations;
 mod planted;
 mod script;
 mod store;
 
-use super::{Finding, judge};
-use draw::{Shape, draw};
+use super::{Finding, check};
+use generate::{Shape, generate};
 
 #[test]
-fn right_histories_are_accepted() {
+fn valid_histories_are_accepted() {
     for seed in 0..200 {
         let shape = Shape { clients: 6, keys: 8, steps: 3000, all: true };
-        let (history, truth) = draw(seed, shape);
-        let findings = judge(&history, &truth);
-        assert!(findings.is_empty(), "seed {seed}:\n{}", told(&findings));
+        let (history, truth) = generate(seed, shape);
+        let findings = check(&history, &truth);
+        assert!(findings.is_empty(), "seed {seed}:\n{}", describe(&findings));
     }
 }
 
-fn told(findings: &[Finding]) -> String {
+fn describe(findings: &[Finding]) -> String {
     findings.iter().map(|finding| format!("{finding}\n")).collect()
 }

@@ -1,27 +1,27 @@
-//! One field of a right history altered at random: what contradicts a guarantee must be found, and
-//! what a client merely does not know must not be.
+//! Mutates one field of a valid history. The oracle must report violations, but not unknown
+//! outcomes.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom};
 use rand::{Rng, SeedableRng};
 
-use super::draw::{Shape, draw};
-use super::told;
+use super::describe;
+use super::generate::{Shape, generate};
+use crate::oracle::check;
 use crate::oracle::effect;
 use crate::oracle::finding::Findings;
 use crate::oracle::history::{
-    Call, History, Kv, Op, Outcome, Refusal, Reply, Revision, Time, Truth, WatchResponse,
+    Call, GroundTruth, History, Kv, Op, Outcome, Refusal, Reply, Revision, Time, WatchResponse,
 };
-use crate::oracle::judge;
 use crate::oracle::timeline::Timeline;
 
 const SHAPE: Shape = Shape { clients: 6, keys: 6, steps: 900, all: true };
 const SEEDS: u64 = 60;
 
-/// Alters something; `None` if there was nothing to alter.
-type Mutation = fn(&mut History, &mut Truth, &mut StdRng) -> Option<()>;
+/// Returns `None` if the history has nothing to mutate.
+type Mutation = fn(&mut History, &mut GroundTruth, &mut StdRng) -> Option<()>;
 
-/// What is altered, how, and which share (in percent) must be found at least.
+/// The name, function and minimum detection rate in percent of each mutation.
 const MUTATIONS: [(&str, Mutation, u32); 14] = [
     ("a key in a page", key_in_page, 100),
     ("a key left out of a page", key_left_out, 100),
@@ -44,9 +44,9 @@ fn pick<'a>(
     random: &mut StdRng,
     fits: impl Fn(&Call) -> bool,
 ) -> Option<&'a mut Call> {
-    let places: Vec<usize> =
-        (0..history.calls.len()).filter(|place| fits(&history.calls[*place])).collect();
-    Some(&mut history.calls[*places.choose(random)?])
+    let indices: Vec<usize> =
+        (0..history.calls.len()).filter(|index| fits(&history.calls[*index])).collect();
+    Some(&mut history.calls[*indices.choose(random)?])
 }
 
 fn has_keys(call: &Call) -> bool {
@@ -64,7 +64,7 @@ fn reply(call: &mut Call) -> Option<&mut Reply> {
     }
 }
 
-fn spoil(kv: &mut Kv, random: &mut StdRng) {
+fn corrupt(kv: &mut Kv, random: &mut StdRng) {
     match random.random_range(0..6) {
         0 => kv.value.push(b'!'),
         1 => kv.version += 1,
@@ -75,20 +75,20 @@ fn spoil(kv: &mut Kv, random: &mut StdRng) {
     }
 }
 
-fn key_in_page(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn key_in_page(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let Reply::Range { kvs, .. } = reply(pick(history, random, has_keys)?)? else { return None };
-    let place = random.random_range(0..kvs.len());
-    spoil(&mut kvs[place], random);
+    let index = random.random_range(0..kvs.len());
+    corrupt(&mut kvs[index], random);
     Some(())
 }
 
-fn key_left_out(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn key_left_out(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let Reply::Range { kvs, .. } = reply(pick(history, random, has_keys)?)? else { return None };
     kvs.remove(random.random_range(0..kvs.len()));
     Some(())
 }
 
-fn count(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn count(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let Reply::Range { count, more, .. } = reply(pick(history, random, has_keys)?)? else {
         return None;
     };
@@ -100,7 +100,7 @@ fn count(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()
     Some(())
 }
 
-fn branch(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn branch(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let txn =
         |call: &Call| matches!(call.outcome, Some(Outcome::Done { reply: Reply::Txn { .. }, .. }));
     let Reply::Txn { succeeded, .. } = reply(pick(history, random, txn)?)? else { return None };
@@ -108,7 +108,11 @@ fn branch(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<(
     Some(())
 }
 
-fn revision_of_write(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn revision_of_write(
+    history: &mut History,
+    _: &mut GroundTruth,
+    random: &mut StdRng,
+) -> Option<()> {
     let Some(Outcome::Done { revision, .. }) = &mut pick(history, random, wrote)?.outcome else {
         return None;
     };
@@ -116,7 +120,7 @@ fn revision_of_write(history: &mut History, _: &mut Truth, random: &mut StdRng) 
     Some(())
 }
 
-fn stale(history: &mut History, truth: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn stale(history: &mut History, truth: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let timeline = Timeline::build(truth, &mut Findings::default());
     let newest = |call: &Call| {
         let linearizable =
@@ -132,73 +136,73 @@ fn stale(history: &mut History, truth: &mut Truth, random: &mut StdRng) -> Optio
     Some(())
 }
 
-fn refused(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn refused(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let call = pick(history, random, wrote)?;
     call.outcome = Some(Outcome::Refused(Refusal::Other("busy".to_owned())));
     Some(())
 }
 
-/// A watch's messages, and which of them has events.
+/// Picks a watch response with events. Returns the watch's responses and its index.
 fn with_events<'a>(
     history: &'a mut History,
     random: &mut StdRng,
 ) -> Option<(&'a mut Vec<WatchResponse>, usize)> {
-    let mut places = Vec::new();
+    let mut indices = Vec::new();
     for (watch, seen) in history.watches.iter().enumerate() {
-        for (place, response) in seen.responses.iter().enumerate() {
+        for (index, response) in seen.responses.iter().enumerate() {
             if !response.events.is_empty() {
-                places.push((watch, place));
+                indices.push((watch, index));
             }
         }
     }
-    let (watch, place) = *places.choose(random)?;
-    Some((&mut history.watches[watch].responses, place))
+    let (watch, index) = *indices.choose(random)?;
+    Some((&mut history.watches[watch].responses, index))
 }
 
-fn event_left_out(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
-    let (responses, place) = with_events(history, random)?;
-    let events = &mut responses[place].events;
+fn event_left_out(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
+    let (responses, index) = with_events(history, random)?;
+    let events = &mut responses[index].events;
     events.remove(random.random_range(0..events.len()));
     if events.is_empty() {
-        responses.remove(place);
+        responses.remove(index);
     }
     Some(())
 }
 
-fn event_twice(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
-    let (responses, place) = with_events(history, random)?;
-    let events = &mut responses[place].events;
+fn event_twice(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
+    let (responses, index) = with_events(history, random)?;
+    let events = &mut responses[index].events;
     let event = random.random_range(0..events.len());
     events.insert(event, events[event].clone());
     Some(())
 }
 
-fn event_altered(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
-    let (responses, place) = with_events(history, random)?;
-    let events = &mut responses[place].events;
+fn event_altered(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
+    let (responses, index) = with_events(history, random)?;
+    let events = &mut responses[index].events;
     let event = random.random_range(0..events.len());
-    spoil(&mut events[event].kv, random);
+    corrupt(&mut events[event].kv, random);
     Some(())
 }
 
-fn messages_swapped(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
-    let (responses, place) = with_events(history, random)?;
-    let other = responses.get(place + 1).filter(|other| !other.events.is_empty())?;
+fn messages_swapped(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
+    let (responses, index) = with_events(history, random)?;
+    let other = responses.get(index + 1).filter(|other| !other.events.is_empty())?;
     let (events, revision) = (other.events.clone(), other.revision);
-    responses[place + 1].events = std::mem::replace(&mut responses[place].events, events);
-    responses[place + 1].revision = revision.max(responses[place].revision);
-    responses[place].revision = responses[place + 1].revision;
+    responses[index + 1].events = std::mem::replace(&mut responses[index].events, events);
+    responses[index + 1].revision = revision.max(responses[index].revision);
+    responses[index].revision = responses[index + 1].revision;
     Some(())
 }
 
-fn truth_altered(_: &mut History, truth: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn truth_altered(_: &mut History, truth: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let log = truth.logs.choose_mut(random)?;
-    let place = random.random_range(0..log.events.len());
-    log.events[place].kv.value.push(b'!');
+    let index = random.random_range(0..log.events.len());
+    log.events[index].kv.value.push(b'!');
     Some(())
 }
 
-fn truth_cut(_: &mut History, truth: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn truth_cut(_: &mut History, truth: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let newest = truth.logs.iter().map(|log| log.to.0).max()?;
     let to = newest - random.random_range(5..20);
     for log in &mut truth.logs {
@@ -208,26 +212,26 @@ fn truth_cut(_: &mut History, truth: &mut Truth, random: &mut StdRng) -> Option<
     Some(())
 }
 
-fn moved(history: &mut History, _: &mut Truth, random: &mut StdRng) -> Option<()> {
+fn moved(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let later = history.calls[history.calls.len() * 3 / 4].begin;
     let call = pick(history, random, |call| wrote(call) && call.begin.0 * 2 < later.0)?;
-    let long = call.end?.0 - call.begin.0;
-    (call.begin, call.end) = (later, Some(Time(later.0 + long)));
+    let duration = call.end?.0 - call.begin.0;
+    (call.begin, call.end) = (later, Some(Time(later.0 + duration)));
     Some(())
 }
 
 #[test]
-fn what_is_altered_is_found() {
+fn mutations_are_detected() {
     let mut table = String::new();
     let mut missed = Vec::new();
     for (name, mutation, least) in MUTATIONS {
         let (mut done, mut found) = (0, 0);
         for seed in 0..SEEDS {
-            let (mut history, mut truth) = draw(seed, SHAPE);
+            let (mut history, mut truth) = generate(seed, SHAPE);
             let mut random = StdRng::seed_from_u64(seed);
             if mutation(&mut history, &mut truth, &mut random).is_some() {
                 done += 1;
-                found += u32::from(!judge(&history, &truth).is_empty());
+                found += u32::from(!check(&history, &truth).is_empty());
             }
         }
         table += &format!("{name}: {found} of {done}\n");
@@ -240,16 +244,16 @@ fn what_is_altered_is_found() {
 }
 
 #[test]
-fn what_is_forgotten_is_not_held_against_anybody() {
+fn unknown_outcomes_are_not_violations() {
     for seed in 0..SEEDS {
-        let (mut history, truth) = draw(seed, SHAPE);
+        let (mut history, truth) = generate(seed, SHAPE);
         let mut random = StdRng::seed_from_u64(seed);
         for call in &mut history.calls {
             if random.random_bool(0.2) {
                 call.outcome = None;
             }
         }
-        let findings = judge(&history, &truth);
-        assert!(findings.is_empty(), "seed {seed}:\n{}", told(&findings));
+        let findings = check(&history, &truth);
+        assert!(findings.is_empty(), "seed {seed}:\n{}", describe(&findings));
     }
 }

@@ -1,56 +1,61 @@
-//! Every check finds what is planted for it, and names it.
+//! Each check detects a violation planted for it and names the right invariant.
 
-use super::script::{call, keys, put, right};
+use super::describe;
+use super::script::{call, keys, put, valid_history};
 use super::store::deletion;
-use super::told;
 use crate::oracle::history::{
-    Event, EventKind, History, Kv, LeaseId, Op, Outcome, Refusal, Reply, Revision, Time, Truth,
-    Watch, WatchResponse,
+    Event, EventKind, GroundTruth, History, Kv, LeaseId, Op, Outcome, Refusal, Reply, Revision,
+    Time, Watch, WatchResponse,
 };
-use crate::oracle::{invariant, judge};
+use crate::oracle::{check, invariant};
 
 #[test]
-fn the_script_is_right() {
-    let (history, truth) = right();
-    let findings = judge(&history, &truth);
-    assert!(findings.is_empty(), "{}", told(&findings));
+fn scripted_history_is_valid() {
+    let (history, truth) = valid_history();
+    let findings = check(&history, &truth);
+    assert!(findings.is_empty(), "{}", describe(&findings));
 }
 
-/// Plants something; a finding must name the promise and have the words.
-fn planted(promise: &str, words: &str, plant: impl FnOnce(&mut History, &mut Truth)) {
-    let (mut history, mut truth) = right();
+/// Applies `plant` and expects a finding of this invariant that contains `expected`.
+fn assert_detected(
+    violated: &str,
+    expected: &str,
+    plant: impl FnOnce(&mut History, &mut GroundTruth),
+) {
+    let (mut history, mut truth) = valid_history();
     plant(&mut history, &mut truth);
-    let findings = judge(&history, &truth);
-    let named =
-        findings.iter().any(|finding| finding.invariant == promise && finding.text.contains(words));
-    assert!(named, "[{promise}] {words}: not found in\n{}", told(&findings));
+    let findings = check(&history, &truth);
+    let named = findings
+        .iter()
+        .any(|finding| finding.invariant == violated && finding.text.contains(expected));
+    assert!(named, "[{violated}] {expected}: not found in\n{}", describe(&findings));
 }
 
-fn done(history: &mut History, place: usize) -> (&mut Revision, &mut Reply) {
-    match &mut history.calls[place].outcome {
+fn done(history: &mut History, index: usize) -> (&mut Revision, &mut Reply) {
+    match &mut history.calls[index].outcome {
         Some(Outcome::Done { revision, reply }) => (revision, reply),
         other => panic!("{other:?} is not done"),
     }
 }
 
-fn page(history: &mut History, place: usize) -> (&mut Vec<Kv>, &mut i64, &mut bool) {
-    match done(history, place).1 {
+fn page(history: &mut History, index: usize) -> (&mut Vec<Kv>, &mut i64, &mut bool) {
+    match done(history, index).1 {
         Reply::Range { kvs, count, more } => (kvs, count, more),
         other => panic!("{other:?} is no page"),
     }
 }
 
-fn refuse(history: &mut History, place: usize, refusal: Refusal) {
-    history.calls[place].outcome = Some(Outcome::Refused(refusal));
+fn refuse(history: &mut History, index: usize, refusal: Refusal) {
+    history.calls[index].outcome = Some(Outcome::Refused(refusal));
 }
 
-fn answer(history: &mut History, place: usize, revision: i64, reply: Reply) {
+fn answer(history: &mut History, index: usize, revision: i64, reply: Reply) {
     let revision = Revision(revision);
-    history.calls[place].outcome = Some(Outcome::Done { revision, reply });
+    history.calls[index].outcome = Some(Outcome::Done { revision, reply });
 }
 
-/// One more revision, at every member.
-fn also(truth: &mut Truth, key: &str, value: &str, created: i64, version: i64) {
+/// Appends a revision to every member's log.
+fn append_put(truth: &mut GroundTruth, key: &str, value: &str, created: i64, version: i64) {
     let (key, value) = (key.as_bytes().to_vec(), value.as_bytes().to_vec());
     for log in &mut truth.logs {
         log.to.0 += 1;
@@ -61,7 +66,7 @@ fn also(truth: &mut Truth, key: &str, value: &str, created: i64, version: i64) {
     }
 }
 
-fn cut(truth: &mut Truth, to: i64) {
+fn truncate(truth: &mut GroundTruth, to: i64) {
     for log in &mut truth.logs {
         log.to = Revision(to);
         log.events.retain(|event| event.kv.mod_revision.0 <= to);
@@ -70,19 +75,19 @@ fn cut(truth: &mut Truth, to: i64) {
 
 #[test]
 fn revisions() {
-    planted(invariant::REVISIONS, "revision 6 was given to", |history, _| {
+    assert_detected(invariant::REVISIONS, "revision 6 was given to", |history, _| {
         done(history, call::PUT_D).0.0 = 6;
     });
-    planted(invariant::REVISIONS, "no event for revisions 7 to 7", |_, truth| {
+    assert_detected(invariant::REVISIONS, "no event for revisions 7 to 7", |_, truth| {
         for log in &mut truth.logs {
             log.events.retain(|event| event.kv.mod_revision.0 != 7);
         }
     });
-    planted(invariant::KEPT, "revision 12 was shown", |_, truth| cut(truth, 11));
-    planted(invariant::RECORD, "no events of revision 9", |_, truth| {
+    assert_detected(invariant::DURABILITY, "revision 12 was shown", |_, truth| truncate(truth, 11));
+    assert_detected(invariant::RECORD, "no events of revision 9", |_, truth| {
         truth.logs.remove(1);
         let mut behind = truth.logs[0].clone();
-        cut(truth, 8);
+        truncate(truth, 8);
         behind.from = Revision(10);
         behind.events.retain(|event| event.kv.mod_revision.0 > 9);
         truth.logs.push(behind);
@@ -91,22 +96,34 @@ fn revisions() {
 
 #[test]
 fn real_time() {
-    planted(invariant::REAL_TIME, "it took effect at 4, but before it began, 5", |history, _| {
-        let (kvs, ..) = page(history, call::RANGE_ALL);
-        kvs[0] =
-            Kv { value: b"1".to_vec(), mod_revision: Revision(2), version: 1, ..kvs[0].clone() };
-        done(history, call::RANGE_ALL).0.0 = 4;
-    });
-    planted(invariant::REAL_TIME, "it took effect at 2, but before it began, 6", |history, _| {
-        let (begin, end) = (history.calls[call::PAGE].begin, history.calls[call::PAGE].end);
-        (history.calls[call::PUT_A].begin, history.calls[call::PUT_A].end) = (begin, end);
-        history.calls[call::PUT_D].end = end;
-    });
-    planted(invariant::REAL_TIME, "which began after that was seen", |history, _| {
+    assert_detected(
+        invariant::REAL_TIME,
+        "it took effect at 4, but before it began, 5",
+        |history, _| {
+            let (kvs, ..) = page(history, call::RANGE_ALL);
+            kvs[0] = Kv {
+                value: b"1".to_vec(),
+                mod_revision: Revision(2),
+                version: 1,
+                ..kvs[0].clone()
+            };
+            done(history, call::RANGE_ALL).0.0 = 4;
+        },
+    );
+    assert_detected(
+        invariant::REAL_TIME,
+        "it took effect at 2, but before it began, 6",
+        |history, _| {
+            let (begin, end) = (history.calls[call::PAGE].begin, history.calls[call::PAGE].end);
+            (history.calls[call::PUT_A].begin, history.calls[call::PUT_A].end) = (begin, end);
+            history.calls[call::PUT_D].end = end;
+        },
+    );
+    assert_detected(invariant::REAL_TIME, "which began after that was seen", |history, _| {
         let seen = history.calls[call::RANGE_G].end.unwrap();
         history.calls[call::UNKNOWN].begin = Time(seen.0 + 1);
     });
-    planted(invariant::REAL_TIME, "which began after that was seen", |history, _| {
+    assert_detected(invariant::REAL_TIME, "which began after that was seen", |history, _| {
         // A watch saw it first.
         history.calls[call::RANGE_G].outcome = None;
         let seen = history.watches[0].responses.last().unwrap().time;
@@ -116,19 +133,21 @@ fn real_time() {
 
 #[test]
 fn replies() {
-    let exact = |words: &str, plant: fn(&mut History)| {
-        planted(invariant::EXACT, words, |history, _| plant(history));
+    let exact = |expected: &str, plant: fn(&mut History)| {
+        assert_detected(invariant::EXACT, expected, |history, _| plant(history));
     };
     exact("(a=wrong v2", |history| page(history, call::RANGE_ALL).0[0].value = b"wrong".to_vec());
     exact("v3 created 2", |history| page(history, call::RANGE_ALL).0[0].version = 3);
     exact("created 1 ", |history| page(history, call::RANGE_ALL).0[0].create_revision.0 = 1);
-    exact("written 4) is not", |history| page(history, call::RANGE_ALL).0[0].mod_revision.0 = 4);
+    exact("written 4) is unexpected", |history| {
+        page(history, call::RANGE_ALL).0[0].mod_revision.0 = 4
+    });
     exact("lease 7) is missing", |history| page(history, call::RANGE_ALL).0[1].lease.0 = 8);
     exact("the order must be", |history| page(history, call::RANGE_ALL).0.reverse());
     exact("(c=3", |history| drop(page(history, call::RANGE_ALL).0.pop()));
     exact("count must be 3, is 2", |history| *page(history, call::PAGE).1 = 2);
     exact("more must be true", |history| *page(history, call::PAGE).2 = false);
-    exact("is not so", |history| {
+    exact("is unexpected", |history| {
         let more = page(history, call::PAGE).0[0].clone();
         page(history, call::PAGE).0.push(more);
         page(history, call::PAGE).0[1].key = b"x".to_vec();
@@ -145,27 +164,29 @@ fn replies() {
 }
 
 #[test]
-fn a_lost_swap_that_says_it_won() {
-    let won = |history: &mut History, _: &mut Truth| {
+fn failed_compare_reported_as_success_is_detected() {
+    let won = |history: &mut History, _: &mut GroundTruth| {
         let replies = vec![Reply::Put { prev: None }];
         answer(history, call::CAS_LOST, 5, Reply::Txn { succeeded: true, replies });
     };
-    planted(invariant::REVISIONS, "revision 5 was given to", won);
-    planted(invariant::ONCE, "but revision 5 holds", won);
+    assert_detected(invariant::REVISIONS, "revision 5 was given to", won);
+    assert_detected(invariant::ONCE, "but revision 5 holds", won);
 }
 
 #[test]
 fn once() {
-    let once = |words: &str, plant: fn(&mut History, &mut Truth)| {
-        planted(invariant::ONCE, words, plant);
+    let once = |expected: &str, plant: fn(&mut History, &mut GroundTruth)| {
+        assert_detected(invariant::ONCE, expected, plant);
     };
-    once("which took effect at another revision already", |_, truth| also(truth, "g", "9", 12, 2));
-    once("which was told another revision", |_, truth| also(truth, "d", "6", 7, 2));
+    once("which took effect at another revision already", |_, truth| {
+        append_put(truth, "g", "9", 12, 2)
+    });
+    once("which returned another revision", |_, truth| append_put(truth, "d", "6", 7, 2));
     once("which was refused", |history, _| {
         refuse(history, call::UNKNOWN, Refusal::Other("no space".to_owned()));
     });
-    once("nobody asked for that", |_, truth| also(truth, "z", "11", 13, 1));
-    once("which does not come to that", |history, _| {
+    once("no request explains it", |_, truth| append_put(truth, "z", "11", 13, 1));
+    once("which has a different effect", |history, _| {
         let success = vec![put("g", "9", 0), put("i", "12", 0)];
         let op = Op::Txn { compares: vec![], success, failure: vec![] };
         history.calls[call::UNKNOWN].op = op;
@@ -173,7 +194,7 @@ fn once() {
     once("but revision 7 holds", |history, _| {
         history.calls[call::PUT_D].op = put("d", "other", 0);
     });
-    once("nobody asked for that", |_, truth| {
+    once("no request explains it", |_, truth| {
         for log in &mut truth.logs {
             log.to.0 += 1;
             log.events.push(deletion(b"d", log.to));
@@ -183,15 +204,15 @@ fn once() {
 
 #[test]
 fn compaction() {
-    let found = |words: &str, plant: fn(&mut History)| {
-        planted(invariant::COMPACTION, words, |history, _| plant(history));
+    let found = |expected: &str, plant: fn(&mut History)| {
+        assert_detected(invariant::COMPACTION, expected, |history, _| plant(history));
     };
     found("3 had been compacted before", |history| {
         let (kvs, count, more) = (vec![], 0, false);
         answer(history, call::READ_BELOW, 6, Reply::Range { kvs, count, more });
     });
     found("only 3 can have been", |history| refuse(history, call::READ_PAST, Refusal::Compacted));
-    found("no revision of the past", |history| refuse(history, call::PAGE, Refusal::Compacted));
+    found("no past revision", |history| refuse(history, call::PAGE, Refusal::Compacted));
     found("but 6 had been seen", |history| refuse(history, call::READ_PAST, Refusal::Future));
     found("3 was compacted already", |history| {
         let again = history.calls[call::COMPACT].clone();
@@ -203,8 +224,8 @@ fn compaction() {
 
 #[test]
 fn leases() {
-    let found = |words: &str, plant: fn(&mut History, &mut Truth)| {
-        planted(invariant::LEASES, words, plant);
+    let found = |expected: &str, plant: fn(&mut History, &mut GroundTruth)| {
+        assert_detected(invariant::LEASES, expected, plant);
     };
     found("the end of lease 7, which was early", |history, _| {
         let call = &mut history.calls[call::KEEP_ALIVE];
@@ -221,7 +242,7 @@ fn leases() {
             event.kv.lease = LeaseId(7);
         }
     });
-    found("nobody had granted it", |history, _| {
+    found("it was never granted", |history, _| {
         history.calls[call::GRANT_8].op = Op::Other("defragment".to_owned());
     });
     found("at 10 its keys are left", |history, _| done(history, call::REVOKE).0.0 = 10);
@@ -234,7 +255,7 @@ fn leases() {
         answer(history, call::KEEP_ALIVE, 6, Reply::KeepAlive { ttl: 0 });
     });
     found("it lives until", |history, _| refuse(history, call::PUT_C, Refusal::LeaseNotFound));
-    found("gives it longer", |history, _| {
+    found("implies a longer TTL", |history, _| {
         history.calls[call::DELETE_NONE].op = Op::TimeToLive { id: LeaseId(7) };
         answer(history, call::DELETE_NONE, 5, Reply::TimeToLive { ttl: 2, granted: 5 });
     });
@@ -249,7 +270,7 @@ fn leases() {
         answer(history, call::GRANT_7, 2, Reply::Grant { id: LeaseId(7), ttl: 4 });
     });
     found("should be gone", |history, truth| {
-        cut(truth, 7);
+        truncate(truth, 7);
         truth.read_at = Time(60_000_000_000);
         history.watches.clear();
     });
@@ -257,11 +278,11 @@ fn leases() {
 
 #[test]
 fn watches() {
-    let found = |words: &str, plant: fn(&mut Vec<Watch>)| {
-        planted(invariant::WATCHES, words, |history, _| plant(&mut history.watches));
+    let found = |expected: &str, plant: fn(&mut Vec<Watch>)| {
+        assert_detected(invariant::WATCHES, expected, |history, _| plant(&mut history.watches));
     };
     let at = |revision: usize| revision - 1;
-    assert_eq!(at(2), 1, "the response of a revision stands behind the one that says created");
+    assert_eq!(at(2), 1, "events follow the created response");
     found("expected put b", |watches| drop(watches[0].responses.remove(2)));
     found("again", |watches| {
         let again = watches[0].responses[2].clone();
@@ -278,19 +299,19 @@ fn watches() {
     found("must show nothing", |watches| {
         watches[0].responses[6].events[0].prev = watches[0].responses[4].events[0].prev.clone();
     });
-    found("a notice ahead of", |watches| {
+    found("progress ahead of", |watches| {
         let notice = WatchResponse { revision: Revision(6), ..WatchResponse::default() };
         watches[0].responses.insert(5, notice);
     });
-    found("a notice behind 12", |watches| {
+    found("progress behind 12", |watches| {
         watches[0].responses.last_mut().unwrap().revision = Revision(11);
     });
     found("needs only 3", |watches| watches[1].start = Revision(3));
-    found("nobody had asked for a compaction at 4", |watches| {
+    found("no client had requested a compaction at 4", |watches| {
         watches[1].responses[1].compact_revision = Revision(4);
     });
     found("was up to date at 2", |watches| {
-        (watches[1].wide, watches[1].responses[0].revision) = (true, Revision(1));
+        (watches[1].unlimited_queues, watches[1].responses[0].revision) = (true, Revision(1));
     });
     found("expected", |watches| watches[0].no_delete = true);
     found("is before the start, 3", |watches| watches[0].start = Revision(3));
@@ -300,12 +321,12 @@ fn watches() {
     found("expected put d=6", |watches| {
         watches[0].responses[6].events[0].kv.value = b"7".to_vec();
     });
-    found("it was over", |watches| {
+    found("it was already cancelled", |watches| {
         watches[1].responses.push(WatchResponse::default());
     });
     found("says created", |watches| drop(watches[0].responses.remove(0)));
     found("never created", |watches| watches[0].responses.clear());
-    found("a notice before the start", |watches| {
+    found("progress before the start", |watches| {
         watches[1].start = Revision(20);
         watches[1].responses[1] = WatchResponse { revision: Revision(12), ..Default::default() };
     });
@@ -320,7 +341,7 @@ fn watches() {
 
 #[test]
 fn members() {
-    planted(invariant::AGREEMENT, "revision 7 is", |_, truth| {
+    assert_detected(invariant::AGREEMENT, "revision 7 is", |_, truth| {
         truth.logs[1]
             .events
             .iter_mut()
@@ -330,11 +351,17 @@ fn members() {
             .value
             .push(1);
     });
-    planted(invariant::AGREEMENT, "HashKV of member 1", |_, truth| truth.hashes[1].hash = 3);
-    planted(invariant::DIGESTS, "at position 5", |history, _| history.digests[1].digest = 3);
-    planted(invariant::POSITIONS, "applied 7", |history, _| history.positions[1].applied = 7);
-    planted(invariant::POSITIONS, "tail 5", |history, _| history.positions[1].tail = 5);
-    planted(invariant::EXACT, "version must be 2", |_, truth| {
+    assert_detected(invariant::AGREEMENT, "HashKV of member 1", |_, truth| {
+        truth.hashes[1].hash = 3
+    });
+    assert_detected(invariant::DIGESTS, "at position 5", |history, _| {
+        history.digests[1].digest = 3
+    });
+    assert_detected(invariant::POSITIONS, "applied 7", |history, _| {
+        history.positions[1].applied = 7
+    });
+    assert_detected(invariant::POSITIONS, "tail 5", |history, _| history.positions[1].tail = 5);
+    assert_detected(invariant::EXACT, "version must be 2", |_, truth| {
         for log in &mut truth.logs {
             log.events.iter_mut().find(|event| event.kv.value == b"4").unwrap().kv.version = 1;
         }

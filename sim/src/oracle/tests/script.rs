@@ -1,14 +1,15 @@
-//! One right history written by hand, in which everything occurs once; tests spoil it.
+//! A scripted valid history with every kind of operation, for tests to corrupt.
 
 use super::store::Store;
 use crate::oracle::history::{
-    Call, Compare, DigestAt, Event, HashAt, History, KeyRange, LeaseId, Limits, Log, Op, Outcome,
-    Positions, Put, Range, Relation, Revision, Target, Time, Truth, Watch, WatchResponse,
+    Call, Compare, DigestAt, Event, GroundTruth, HashAt, History, KeyRange, LeaseId,
+    LeaseTolerance, Log, Op, Outcome, Positions, Put, Range, Relation, Revision, Target, Time,
+    Watch, WatchResponse,
 };
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// The calls, by what they are.
+/// The indices of the calls.
 pub(super) mod call {
     pub(in crate::oracle) const PUT_A: usize = 0;
     pub(in crate::oracle) const GRANT_7: usize = 1;
@@ -106,8 +107,8 @@ fn calls(script: &mut Script) {
     script.record(put("h", "10", 0), None);
 }
 
-/// A watch that sees everything, one response a revision, a notice at the end; one that was
-/// compacted away.
+/// Adds a watch with one response per revision and a final progress notification, and one cancelled
+/// by compaction.
 fn watches(script: &mut Script) {
     let mut all =
         Watch { range: keys("a", "z"), start: Revision(2), prev_kv: true, ..Watch::default() };
@@ -128,23 +129,24 @@ fn watches(script: &mut Script) {
     all.responses.push(WatchResponse { time, revision, ..WatchResponse::default() });
     all.settled = Some(revision);
     let begin = Time(script.now);
-    let mut gone = Watch { id: 1, begin, settled: None, responses: vec![], ..all.clone() };
+    let mut compacted = Watch { id: 1, begin, settled: None, responses: vec![], ..all.clone() };
     let created = WatchResponse { time, revision, ..created };
     let canceled = WatchResponse { time, canceled: true, ..WatchResponse::default() };
     let compact_revision = Revision(3);
-    gone.responses = vec![created, WatchResponse { compact_revision, ..canceled }];
-    script.history.watches = vec![all, gone];
+    compacted.responses = vec![created, WatchResponse { compact_revision, ..canceled }];
+    script.history.watches = vec![all, compacted];
 }
 
-/// The history and its truth.
-pub(super) fn right() -> (History, Truth) {
-    let history =
-        History { limits: Limits { early: 0, late: Some(2_000_000_000) }, ..History::default() };
+pub(super) fn valid_history() -> (History, GroundTruth) {
+    let history = History {
+        limits: LeaseTolerance { early: 0, late: Some(2_000_000_000) },
+        ..History::default()
+    };
     let mut script = Script { store: Store::new(), history, now: 10 * MILLISECOND };
     calls(&mut script);
     watches(&mut script);
     let (time, to) = (Time(script.now), Revision(script.store.revision()));
-    let mut truth = Truth { read_at: time, ..Truth::default() };
+    let mut truth = GroundTruth { read_at: time, ..GroundTruth::default() };
     for member in 0..2 {
         let (applied, durable, tail) = (5, 6, 7);
         script.history.positions.push(Positions { member, time, applied, durable, tail });

@@ -1,5 +1,5 @@
-//! A tiny store to check the oracle with: every state kept whole, nothing shared with the oracle's
-//! own reckoning.
+//! A minimal store for testing the oracle. It keeps a full copy of every state and shares no logic
+//! with the oracle.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,13 @@ use crate::oracle::history::{
 
 type Keys = BTreeMap<Vec<u8>, Kv>;
 
-/// The store, and every state it ever had.
 #[derive(Clone, Debug)]
 pub(super) struct Store {
     /// `states[r]` is the state at revision r; 0 and 1 are empty.
     pub(super) states: Vec<Keys>,
     pub(super) events: Vec<Event>,
     pub(super) compacted: i64,
-    /// Lease, seconds, when its time is up.
+    /// The TTL in seconds and the deadline of each lease.
     pub(super) leases: BTreeMap<LeaseId, (i64, u64)>,
 }
 
@@ -35,7 +34,7 @@ impl Store {
         self.states.last().unwrap()
     }
 
-    /// Carries out a request on the newest state.
+    /// Executes a request on the newest state.
     pub(super) fn apply(&mut self, op: &Op, now: u64) -> Outcome {
         match op {
             Op::Compact { revision } => self.compact(revision.0),
@@ -69,16 +68,16 @@ impl Store {
         }
     }
 
-    /// Answers a range from the state of a member that has not heard of more than `at`.
+    /// Answers a range like a member that has applied only revision `at`.
     pub(super) fn read_at(&self, range: &Range, at: i64) -> Outcome {
-        let asked = if range.revision.0 > 0 { range.revision.0 } else { at };
-        if asked > at {
+        let requested = if range.revision.0 > 0 { range.revision.0 } else { at };
+        if requested > at {
             return Outcome::Refused(Refusal::Future);
         }
-        if asked < self.compacted && range.revision.0 > 0 {
+        if requested < self.compacted && range.revision.0 > 0 {
             return Outcome::Refused(Refusal::Compacted);
         }
-        let reply = page(&self.states[asked as usize], range);
+        let reply = page(&self.states[requested as usize], range);
         Outcome::Done { revision: Revision(at), reply }
     }
 

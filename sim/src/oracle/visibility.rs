@@ -1,35 +1,35 @@
-//! When revisions came to be, as far as clients could see: each was there by the time somebody saw
-//! it, and not before whoever made it, or read without it, had begun.
+//! Bounds the time at which each revision was committed: no later than its first observation, and
+//! no earlier than the begin of its write or of a linearizable read that did not see it.
 
-use super::Case;
+use super::Context;
 use super::effect;
 use super::finding::{Findings, invariant};
 use super::history::{Call, History, Op, Outcome, Revision, Time};
 
 /// Bounds on the time of each revision.
 #[derive(Debug, Default)]
-pub(super) struct Sight {
-    /// By time: the greatest revision anybody had seen by then, and who.
+pub(super) struct Visibility {
+    /// By time: the highest revision observed so far, and its observer.
     seen: Vec<(Time, Revision, Witness)>,
-    /// By revision: the earliest time somebody saw it or a later one.
+    /// By revision: the first time at which it or a later one was observed.
     by: Vec<(Revision, Time)>,
-    /// By revision: the latest time at which it or an earlier one surely was not there.
+    /// By revision: the last time at which it certainly did not exist.
     not_before: Vec<(Revision, Time)>,
 }
 
-/// Who saw a revision.
+/// The call or watch that observed a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Witness {
-    /// A call, by its place in the history.
+    /// An index into `History::calls`.
     Call(usize),
-    /// A watch, by its place in the history.
+    /// An index into `History::watches`.
     Watch(usize),
 }
 
-impl Sight {
-    /// Takes every reply and every message of a watch for what it says.
+impl Visibility {
+    /// Derives the bounds from all responses, assuming that they are correct.
     pub(super) fn of(history: &History) -> Self {
-        let mut seen = sightings(history);
+        let mut seen = observations(history);
         let mut by: Vec<_> = seen.iter().map(|(time, revision, _)| (*revision, *time)).collect();
         by.sort_by(|left, right| right.cmp(left));
         let mut earliest = Time(u64::MAX);
@@ -40,41 +40,41 @@ impl Sight {
         by.reverse();
         seen.sort_by_key(|(time, revision, _)| (*time, *revision));
         let mut greatest = None;
-        for sighting in &mut seen {
-            let (_, revision, witness) = *sighting;
+        for observation in &mut seen {
+            let (_, revision, witness) = *observation;
             let (revision, witness) = match greatest {
                 Some((known, by)) if known >= revision => (known, by),
                 _ => (revision, witness),
             };
             greatest = Some((revision, witness));
-            (sighting.1, sighting.2) = (revision, witness);
+            (observation.1, observation.2) = (revision, witness);
         }
         Self { seen, by, not_before: lower_bounds(history) }
     }
 
-    /// The greatest revision that anybody had seen before `time`.
+    /// Returns the highest revision observed before `time`.
     pub(super) fn before(&self, time: Time) -> Option<(Revision, Witness)> {
         let upto = self.seen.partition_point(|(seen, ..)| *seen < time);
         self.seen.get(upto.checked_sub(1)?).map(|(_, revision, witness)| (*revision, *witness))
     }
 
-    /// When a revision was there at the latest: the first time that anybody saw it or a later one.
-    pub(super) fn at_the_latest(&self, revision: Revision) -> Option<Time> {
+    /// Returns the first time at which this or a later revision was observed.
+    pub(super) fn committed_by(&self, revision: Revision) -> Option<Time> {
         let from = self.by.partition_point(|(seen, _)| *seen < revision);
         self.by.get(from).map(|(_, time)| *time)
     }
 
-    /// The latest time at which a revision was surely not there yet.
-    pub(super) fn at_the_earliest(&self, revision: Revision) -> Time {
+    /// Returns the last time at which the revision certainly did not exist.
+    pub(super) fn absent_until(&self, revision: Revision) -> Time {
         let upto = self.not_before.partition_point(|(absent, _)| *absent <= revision);
         let last = upto.checked_sub(1).and_then(|last| self.not_before.get(last));
         last.map_or(Time(0), |(_, time)| *time)
     }
 
-    /// Finds revisions that were shown and are not in the truth.
-    pub(super) fn judge(&self, case: &Case<'_>, findings: &mut Findings) {
-        let end = case.timeline.newest();
-        for call in &case.history.calls {
+    /// Reports observed revisions that are missing from the ground truth.
+    pub(super) fn check(&self, context: &Context<'_>, findings: &mut Findings) {
+        let end = context.timeline.newest();
+        for call in &context.history.calls {
             if let Some(Outcome::Done { revision, .. }) = &call.outcome
                 && revision.0 < 1
                 && !matches!(call.op, Op::Other(_))
@@ -82,19 +82,21 @@ impl Sight {
                 findings.add(invariant::EXACT, format!("{call}; no store has this revision"));
             }
         }
-        for (time, revision, witness) in sightings(case.history) {
+        for (time, revision, witness) in observations(context.history) {
             if revision > end {
-                let who = witness.name(case.history);
+                let observer = witness.name(context.history);
                 let shown = format!("revision {revision} was shown at {time}");
-                findings
-                    .add(invariant::KEPT, format!("{shown}, but the truth ends at {end}: {who}"));
+                findings.add(
+                    invariant::DURABILITY,
+                    format!("{shown}, but the truth ends at {end}: {observer}"),
+                );
             }
         }
     }
 
-    /// Finds a call that does not see (or, if it changed something, does not come behind) what was
-    /// seen before.
-    pub(super) fn judge_order(
+    /// Returns a violation if a read misses, or a write does not follow, a revision observed before
+    /// the call began.
+    pub(super) fn check_order(
         &self,
         call: &Call,
         at: Revision,
@@ -102,49 +104,51 @@ impl Sight {
         history: &History,
     ) -> Option<String> {
         let (seen, witness) = self.before(call.begin)?;
-        let behind = if wrote { at <= seen } else { at < seen };
-        behind.then(|| {
-            let who = witness.name(history);
-            format!("{call}; it took effect at {at}, but before it began, {seen} was seen by {who}")
+        let is_stale = if wrote { at <= seen } else { at < seen };
+        is_stale.then(|| {
+            let observer = witness.name(history);
+            format!(
+                "{call}; it took effect at {at}, but before it began, {seen} was seen by {observer}"
+            )
         })
     }
 }
 
 impl Witness {
-    /// The witness in words.
     pub(super) fn name(self, history: &History) -> String {
         match self {
-            Self::Call(place) => history.calls[place].to_string(),
-            Self::Watch(place) => history.watches[place].to_string(),
+            Self::Call(index) => history.calls[index].to_string(),
+            Self::Watch(index) => history.watches[index].to_string(),
         }
     }
 }
 
-fn sightings(history: &History) -> Vec<(Time, Revision, Witness)> {
+fn observations(history: &History) -> Vec<(Time, Revision, Witness)> {
     let mut found = Vec::new();
-    for (place, call) in history.calls.iter().enumerate() {
+    for (index, call) in history.calls.iter().enumerate() {
         if let (Some(end), Some(Outcome::Done { revision, .. })) = (call.end, &call.outcome) {
-            found.push((end, *revision, Witness::Call(place)));
+            found.push((end, *revision, Witness::Call(index)));
         }
     }
-    for (place, watch) in history.watches.iter().enumerate() {
+    for (index, watch) in history.watches.iter().enumerate() {
         for response in &watch.responses {
             let events = response.events.iter().map(|event| event.kv.mod_revision);
             let revision = events.fold(response.revision, Revision::max);
-            found.push((response.time, revision, Witness::Watch(place)));
+            found.push((response.time, revision, Witness::Watch(index)));
         }
     }
     found
 }
 
-/// A write that took a revision had begun before it; so had a read that saw only the one before it.
+/// A revision is committed after the begin of its write, and of any linearizable read that returned
+/// its predecessor.
 fn lower_bounds(history: &History) -> Vec<(Revision, Time)> {
     let mut bounds = Vec::new();
     for call in &history.calls {
         let Some(Outcome::Done { revision, reply }) = &call.outcome else { continue };
         if effect::changed(&call.op, reply) {
             bounds.push((*revision, call.begin));
-        } else if effect::reads_the_newest(&call.op) {
+        } else if effect::is_linearizable(&call.op) {
             bounds.push((Revision(revision.0 + 1), call.begin));
         }
     }

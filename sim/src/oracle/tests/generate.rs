@@ -1,70 +1,71 @@
-//! Draws right histories: clients whose calls overlap, some never hearing the end of them, watches
-//! that lag, leases that run out, compactions.
+//! Generates valid histories with overlapping calls, unknown outcomes, lagging watches, expiring
+//! leases and compactions.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::store::{Store, inside};
 use crate::oracle::history::{
-    Call, Compare, DigestAt, Event, EventKind, HashAt, History, KeyRange, LeaseId, Limits, Log, Op,
-    Outcome, Positions, Put, Range, Relation, Revision, Target, Time, Truth, Watch, WatchResponse,
+    Call, Compare, DigestAt, Event, EventKind, GroundTruth, HashAt, History, KeyRange, LeaseId,
+    LeaseTolerance, Log, Op, Outcome, Positions, Put, Range, Relation, Revision, Target, Time,
+    Watch, WatchResponse,
 };
 
-/// What a history is made of.
+/// The parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shape {
     pub(super) clients: u32,
     pub(super) keys: u32,
     pub(super) steps: u32,
-    /// Whether there are leases, watches, compactions and reads from the past; otherwise only puts,
-    /// deletes, ranges and transactions.
+    /// Adds leases, watches, compactions and historical reads to puts, deletes, ranges and
+    /// transactions.
     pub(super) all: bool,
 }
 
-/// Draws a history and its truth.
-pub(super) fn draw(seed: u64, shape: Shape) -> (History, Truth) {
-    let mut world = World {
+/// Generates a history and its ground truth.
+pub(super) fn generate(seed: u64, shape: Shape) -> (History, GroundTruth) {
+    let mut generator = Generator {
         random: StdRng::seed_from_u64(seed),
         shape,
         store: Store::new(),
         now: 1_000_000,
         history: History {
-            limits: Limits { early: 0, late: Some(3_000_000_000) },
+            limits: LeaseTolerance { early: 0, late: Some(3_000_000_000) },
             ..History::default()
         },
         running: (0..shape.clients).map(|_| None).collect(),
-        ghosts: Vec::new(),
+        timed_out: Vec::new(),
         lag: vec![1, 1, 1],
         open: Vec::new(),
     };
     for _ in 0..shape.steps {
-        world.step();
+        generator.step();
     }
-    world.finish()
+    generator.finish()
 }
 
-/// A call under way: its place in the history, and whether it took effect.
+/// A call in flight: its index in the history, and its outcome once it has taken effect.
 struct Running {
     call: usize,
     outcome: Option<Outcome>,
 }
 
-struct World {
+struct Generator {
     random: StdRng,
     shape: Shape,
     store: Store,
     now: u64,
     history: History,
     running: Vec<Option<Running>>,
-    /// Calls given up by their clients that may still take effect.
-    ghosts: Vec<usize>,
-    /// The revision each member has heard of.
+    /// Calls that timed out and may still take effect.
+    timed_out: Vec<usize>,
+    /// The revision that each member has applied.
     lag: Vec<i64>,
-    /// Watches that go on, by place, and the next revision each needs.
+    /// The index and next revision of each open watch.
     open: Vec<(usize, i64)>,
 }
 
-impl World {
+impl Generator {
     fn chance(&mut self, percent: u32) -> bool {
         self.random.random_range(0..100) < percent
     }
@@ -78,13 +79,13 @@ impl World {
         self.expire();
         for member in 0..self.lag.len() {
             if self.chance(50) {
-                let heard = self.lag[member];
-                self.lag[member] = heard + self.below(self.store.revision() - heard + 1);
+                let applied = self.lag[member];
+                self.lag[member] = applied + self.below(self.store.revision() - applied + 1);
             }
         }
-        if !self.ghosts.is_empty() && self.chance(20) {
-            let ghost = self.below(self.ghosts.len() as i64) as usize;
-            let call = self.ghosts.swap_remove(ghost);
+        if !self.timed_out.is_empty() && self.chance(20) {
+            let chosen = self.below(self.timed_out.len() as i64) as usize;
+            let call = self.timed_out.swap_remove(chosen);
             if self.chance(60) {
                 let op = self.history.calls[call].op.clone();
                 self.store.apply(&op, self.now);
@@ -99,7 +100,7 @@ impl World {
             Some(Running { call, outcome: None }) => self.effect(client, call),
             Some(Running { call, outcome }) => {
                 self.history.calls[call].end = Some(Time(self.now));
-                // A client that does not hear what happened.
+                // Sometimes the response is lost.
                 self.history.calls[call].outcome = outcome.filter(|_| !self.chance(5));
             }
         }
@@ -126,14 +127,14 @@ impl World {
         self.running[client] = Some(Running { call: id as usize, outcome: None });
     }
 
-    fn effect(&mut self, client: usize, place: usize) {
+    fn effect(&mut self, client: usize, index: usize) {
         if self.chance(4) {
-            // Given up before it took effect, if it ever will.
-            self.history.calls[place].end = Some(Time(self.now));
-            self.ghosts.push(place);
+            // The client times out; the call may take effect later.
+            self.history.calls[index].end = Some(Time(self.now));
+            self.timed_out.push(index);
             return;
         }
-        let call = &self.history.calls[place];
+        let call = &self.history.calls[index];
         let outcome = match &call.op {
             Op::Range(range) if range.serializable => {
                 self.store.read_at(range, self.lag[call.endpoint as usize])
@@ -141,7 +142,7 @@ impl World {
             Op::Range(range) => self.store.read_at(range, self.store.revision()),
             op => self.store.apply(&op.clone(), self.now),
         };
-        self.running[client] = Some(Running { call: place, outcome: Some(outcome) });
+        self.running[client] = Some(Running { call: index, outcome: Some(outcome) });
     }
 
     fn key(&mut self) -> Vec<u8> {
@@ -227,15 +228,15 @@ impl World {
         } else if !self.open.is_empty() {
             let which = self.below(self.open.len() as i64) as usize;
             if self.chance(3) {
-                let (place, _) = self.open.swap_remove(which);
-                self.open_watch(Some(place));
+                let (index, _) = self.open.swap_remove(which);
+                self.open_watch(Some(index));
             } else {
                 self.deliver(which, false);
             }
         }
     }
 
-    /// Opens a watch, or goes on with one that broke.
+    /// Opens a new watch or resumes a broken one.
     fn open_watch(&mut self, resumed: Option<usize>) {
         let current = self.store.revision();
         let mut watch = Watch { id: self.history.watches.len() as u64, ..Watch::default() };
@@ -245,9 +246,9 @@ impl World {
         watch.no_delete = self.chance(10);
         let some = current + 3 - self.below(20);
         watch.start = Revision(if self.chance(60) { some.max(0) } else { 0 });
-        if let Some(place) = resumed {
-            let next = needed(&self.history.watches[place]);
-            watch = Watch { responses: vec![], ..self.history.watches[place].clone() };
+        if let Some(index) = resumed {
+            let next = resume_revision(&self.history.watches[index]);
+            watch = Watch { responses: vec![], ..self.history.watches[index].clone() };
             (watch.start, watch.resumes) = (Revision(next), Some(watch.id));
             watch.id = self.history.watches.len() as u64;
         }
@@ -259,9 +260,9 @@ impl World {
         self.history.watches.push(watch);
     }
 
-    /// Delivers some of what is due, or a notice if nothing is.
+    /// Delivers some pending events, or a progress notification if there are none.
     fn deliver(&mut self, which: usize, all: bool) {
-        let (place, next) = self.open[which];
+        let (index, next) = self.open[which];
         let current = self.store.revision();
         let mut response = WatchResponse {
             time: Time(self.now),
@@ -272,22 +273,22 @@ impl World {
             response.canceled = true;
             response.revision = Revision(0);
             response.compact_revision = Revision(self.store.compacted);
-            self.history.watches[place].responses.push(response);
+            self.history.watches[index].responses.push(response);
             self.open.swap_remove(which);
             return;
         }
         let upto = if all { current } else { next - 1 + self.below(current - next + 2) };
-        response.events = self.events(place, next, upto);
-        let early = self.history.watches[place].start.0 > current;
+        response.events = self.events(index, next, upto);
+        let early = self.history.watches[index].start.0 > current;
         if response.events.is_empty() && (all || upto < current || early) {
             return;
         }
         self.open[which].1 = (upto + 1).max(next);
-        self.history.watches[place].responses.push(response);
+        self.history.watches[index].responses.push(response);
     }
 
-    fn events(&self, place: usize, from: i64, upto: i64) -> Vec<Event> {
-        let watch = &self.history.watches[place];
+    fn events(&self, index: usize, from: i64, upto: i64) -> Vec<Event> {
+        let watch = &self.history.watches[index];
         let wanted = |event: &&Event| {
             let revision = event.kv.mod_revision.0;
             let filtered = match event.kind {
@@ -306,13 +307,13 @@ impl World {
         shown.collect()
     }
 
-    fn finish(mut self) -> (History, Truth) {
+    fn finish(mut self) -> (History, GroundTruth) {
         self.now += 1_000_000;
         while !self.open.is_empty() {
-            let place = self.open[0].0;
+            let index = self.open[0].0;
             self.deliver(0, true);
-            if self.open.first().is_some_and(|open| open.0 == place) {
-                self.history.watches[place].settled = Some(Revision(self.store.revision()));
+            if self.open.first().is_some_and(|open| open.0 == index) {
+                self.history.watches[index].settled = Some(Revision(self.store.revision()));
                 self.open.remove(0);
             }
         }
@@ -342,16 +343,16 @@ impl World {
             hash: 99,
         };
         let hashes = (0..3).map(hash).collect();
-        (self.history, Truth { read_at: Time(self.now), logs, hashes })
+        (self.history, GroundTruth { read_at: Time(self.now), logs, hashes })
     }
 }
 
-/// From where on a client goes on with a watch.
-fn needed(watch: &Watch) -> i64 {
-    let told = |response: &WatchResponse| match response.events.last() {
+/// The revision at which a client resumes a watch.
+fn resume_revision(watch: &Watch) -> i64 {
+    let next_after = |response: &WatchResponse| match response.events.last() {
         Some(event) => event.kv.mod_revision.0 + 1,
         None => response.revision.0 + 1,
     };
-    let first = if watch.start.0 > 0 { watch.start.0 } else { told(&watch.responses[0]) };
-    watch.responses[1..].iter().map(told).fold(first, i64::max)
+    let first = if watch.start.0 > 0 { watch.start.0 } else { next_after(&watch.responses[0]) };
+    watch.responses[1..].iter().map(next_after).fold(first, i64::max)
 }

@@ -1,4 +1,4 @@
-//! One replica: the server itself, as `main` runs it, on a host of the world.
+//! Runs the real server on a simulated host, wired up as `main` does it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use engine::replication::{ClusterOptions, LocalMember};
 use engine::{Clock, Engine, Options, Parts, Tasks};
 use meridian::grpc::Settings;
 use meridian::http::Access;
-use meridian::observe::metrics::Settings as Measured;
+use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::observe::store::StoreMetrics;
 use meridian::peers::{Dialer, PeerClient, PeerService};
 use meridian::rpc::maintenance::VERSION;
@@ -19,74 +19,73 @@ use state::{Level, MemberId, Timestamp};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use super::climate::Limits as Narrow;
-use super::errands::SimErrands;
-use super::hand::Hand;
-use super::journal::{Depot, SimJournal, SimObjects};
+use super::journal::{Database, SimJournal, SimObjects};
+use super::journal_thread::JournalThread;
 use super::net::Net;
-use super::single::Single;
-use super::stream::{Outlet, Port};
-use super::{MILLISECOND, Nanos, Site, entropy};
+use super::scenario::ServerLimits;
+use super::single::SingleServer;
+use super::spawner::SimSpawner;
+use super::stream::{NodeNetwork, Port};
+use super::{MILLISECOND, Nanos, Node, entropy};
 
-/// Of every cluster here.
+/// The id of every simulated cluster.
 pub(crate) const CLUSTER: u64 = 0xc1;
-const CLIENTS: u16 = 2379;
-const PEERS: u16 = 2380;
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
 const DRAIN: Duration = Duration::from_millis(500);
-/// As `main` does it.
-const HANDING_OVER: Duration = Duration::from_secs(1);
-const HAND_OVER_AGAIN: Duration = Duration::from_millis(50);
+/// The same values as in `main`.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+const TRANSFER_RETRY: Duration = Duration::from_millis(50);
 
-/// What a replica is started with.
+/// The inputs for starting a member.
 #[derive(Clone)]
 pub(crate) struct Spec {
-    pub(crate) site: Site,
+    pub(crate) node: Node,
     pub(crate) net: Net,
-    pub(crate) depot: Arc<Mutex<Depot>>,
+    pub(crate) database: Arc<Mutex<Database>>,
     /// The id of an earlier start.
     pub(crate) member: Option<u64>,
-    /// Of the first start of all.
-    pub(crate) initial_members: Vec<Site>,
+    /// The members with which the cluster was bootstrapped.
+    pub(crate) initial_members: Vec<Node>,
     pub(crate) folder: PathBuf,
-    pub(crate) habits: Habits,
-    /// What its wall clock is off by, in nanoseconds.
+    pub(crate) config: ServerConfig,
+    /// The offset of its wall clock, in nanoseconds.
     pub(crate) skew: Arc<Mutex<i64>>,
-    /// What it says it can apply.
+    /// The level that it advertises.
     pub(crate) level: Level,
-    /// Its disk, if the journal is its own.
-    pub(crate) single: Option<Single>,
+    /// Set if the server runs on the file journal.
+    pub(crate) single: Option<SingleServer>,
 }
 
-/// What is the same for all replicas of a world.
+/// The settings shared by all members of a run.
 #[derive(Clone, Debug)]
-pub(crate) struct Habits {
+pub(crate) struct ServerConfig {
     pub(crate) election_timeout: Duration,
     pub(crate) digest_every: Duration,
     pub(crate) checkpoint_after: u64,
     pub(crate) progress_every: Duration,
-    pub(crate) limits: Narrow,
+    pub(crate) limits: ServerLimits,
 }
 
-/// What is seen of a replica from outside.
+/// The state that a process exposes to the simulation.
 #[derive(Default)]
-pub(crate) struct Outside {
-    /// Once it has started.
+pub(crate) struct ProcessState {
+    /// Set once the engine is open.
     pub(crate) engine: Option<Engine>,
-    /// Why its process has ended, if it has.
+    /// The reason why the process exited.
     pub(crate) ended: Option<String>,
-    /// What does the work of the file journal.
-    pub(crate) hand: Option<Hand>,
+    pub(crate) journal_thread: Option<JournalThread>,
 }
 
-/// One that runs.
+/// A handle to a running server process.
 pub(crate) struct Process {
-    pub(crate) outside: Arc<Mutex<Outside>>,
-    pub(crate) errands: SimErrands,
-    /// Asks it to stop.
+    pub(crate) state: Arc<Mutex<ProcessState>>,
+    pub(crate) spawner: SimSpawner,
+    /// The equivalent of SIGTERM.
     pub(crate) terminate: Option<oneshot::Sender<()>>,
 }
 
-/// The world's time, and a wall clock that may be wrong.
+/// Simulated time, with a wall clock that may be skewed.
 struct SimClock {
     net: Net,
     skew: Arc<Mutex<i64>>,
@@ -104,54 +103,54 @@ impl Clock for SimClock {
 }
 
 impl Spec {
-    /// The process that is to run; polled on its host.
+    /// Returns the process handle and the future that its host must run.
     pub(crate) fn start(self) -> (Process, impl Future<Output = ()> + Send + 'static) {
-        let outside = Arc::new(Mutex::new(Outside::default()));
-        let errands = SimErrands::new(self.site, &self.net);
+        let state = Arc::new(Mutex::new(ProcessState::default()));
+        let spawner = SimSpawner::new(self.node, &self.net);
         let (terminate, terminated) = oneshot::channel();
         let process = Process {
-            outside: Arc::clone(&outside),
-            errands: errands.clone(),
+            state: Arc::clone(&state),
+            spawner: spawner.clone(),
             terminate: Some(terminate),
         };
         let run = async move {
-            let why = match self.run(&outside, errands, terminated).await {
-                Ok(why) => why.to_owned(),
-                Err(why) => format!("error: {why}"),
+            let reason = match self.run(&state, spawner, terminated).await {
+                Ok(reason) => reason.to_owned(),
+                Err(reason) => format!("error: {reason}"),
             };
-            outside.lock().ended = Some(why);
+            state.lock().ended = Some(reason);
         };
         (process, run)
     }
 
     async fn run(
         self,
-        outside: &Mutex<Outside>,
-        errands: SimErrands,
+        state: &Mutex<ProcessState>,
+        spawner: SimSpawner,
         terminated: oneshot::Receiver<()>,
     ) -> Result<&'static str, String> {
-        let ports = [(CLIENTS, Traffic::All), (PEERS, Traffic::Peers)];
+        let ports = [(CLIENT_PORT, Traffic::All), (PEER_PORT, Traffic::Peers)];
         let ports = if self.single.is_some() { &ports[..1] } else { &ports[..] };
         let listeners = ports.iter().map(|(port, traffic)| Listener {
-            socket: Socket::Other(Box::new(Port::listen(&self.net, self.site, *port))),
+            socket: Socket::Other(Box::new(Port::listen(&self.net, self.node, *port))),
             traffic: *traffic,
             encryption: Encryption::Plaintext,
         });
-        let metrics = Arc::new(Services::metrics(Measured::default()));
-        let mut parts = self.parts(errands, Arc::clone(&metrics.store));
+        let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
+        let mut parts = self.parts(spawner, Arc::clone(&metrics.store));
         if let Some(single) = &self.single {
-            let (journal, hand) = single.open()?;
-            outside.lock().hand = Some(hand);
+            let (journal, journal_thread) = single.open()?;
+            state.lock().journal_thread = Some(journal_thread);
             (parts.journal, parts.cluster, parts.member) = (journal, None, MemberId(1));
         }
         let opened = Engine::open(parts).await.map_err(|error| error.to_string());
-        let (engine, tasks) = opened.inspect_err(|why| {
-            self.single.iter().for_each(|single| single.not_opened(why));
+        let (engine, tasks) = opened.inspect_err(|reason| {
+            self.single.iter().for_each(|single| single.not_opened(reason));
         })?;
         if let Some(single) = self.single.clone() {
             tokio::spawn(single.check(engine.clone()));
         }
-        outside.lock().engine = Some(engine.clone());
+        state.lock().engine = Some(engine.clone());
         let services = Services::of(ServiceParts {
             engine: engine.clone(),
             identity: self.identity(&engine),
@@ -171,49 +170,49 @@ impl Spec {
             gateway: false,
             drain: DRAIN,
         };
-        Ok(live(engine, tasks, parts, listeners.collect(), terminated).await)
+        Ok(serve_until_stopped(engine, tasks, parts, listeners.collect(), terminated).await)
     }
 
-    fn parts(&self, errands: SimErrands, observer: Arc<StoreMetrics>) -> Parts {
-        let Self { site, net, depot, .. } = self;
-        let outlet = Outlet { net: net.clone(), site: *site };
-        let dialer = Dialer::on(Arc::new(outlet));
+    fn parts(&self, spawner: SimSpawner, observer: Arc<StoreMetrics>) -> Parts {
+        let Self { node, net, database, .. } = self;
+        let network = NodeNetwork { net: net.clone(), node: *node };
+        let dialer = Dialer::on(Arc::new(network));
         let local = LocalMember {
             member: self.member.map(MemberId),
-            name: site.to_string(),
-            peer_urls: vec![peer_url(*site)],
-            client_urls: vec![client_url(*site)],
+            name: node.to_string(),
+            peer_urls: vec![peer_url(*node)],
+            client_urls: vec![client_url(*node)],
             version: VERSION,
         };
         let initial_members = self.initial_members.iter();
         let initial_members =
-            initial_members.map(|site| (MemberId(u64::from(site.0)), vec![peer_url(*site)]));
-        let objects = SimObjects { site: *site, net: net.clone(), depot: Arc::clone(depot) };
-        let limits = self.habits.limits;
+            initial_members.map(|node| (MemberId(u64::from(node.0)), vec![peer_url(*node)]));
+        let objects = SimObjects { node: *node, net: net.clone(), database: Arc::clone(database) };
+        let limits = self.config.limits;
         let watch = engine::watch::Options {
-            progress_interval: self.habits.progress_every,
+            progress_interval: self.config.progress_every,
             max_response_bytes: limits.response_bytes,
             max_queued_responses: limits.queued_responses,
             max_queued_bytes: limits.queued_bytes,
             ..engine::watch::Options::default()
         };
         Parts {
-            journal: Arc::new(SimJournal::new(*site, net, depot)),
+            journal: Arc::new(SimJournal::new(*node, net, database)),
             checkpoints: Some(self.folder.join("checkpoints")),
             clock: Arc::new(SimClock { net: net.clone(), skew: Arc::clone(&self.skew) }),
-            spawner: Arc::new(errands),
+            spawner: Arc::new(spawner),
             member: MemberId(0),
             cluster: Some(ClusterOptions {
                 peers: Arc::new(PeerClient::new(CLUSTER, dialer, Handle::current())),
                 objects: Arc::new(objects),
                 local,
                 initial_members: initial_members.collect(),
-                digest_every: self.habits.digest_every,
-                election_timeout: self.habits.election_timeout,
+                digest_every: self.config.digest_every,
+                election_timeout: self.config.election_timeout,
             }),
             observer,
             options: Options {
-                checkpoint_after: self.habits.checkpoint_after,
+                checkpoint_after: self.config.checkpoint_after,
                 level: self.level,
                 eager_bytes: limits.eager_bytes,
                 max_batch_bytes: limits.batch_bytes,
@@ -228,69 +227,69 @@ impl Spec {
         Identity {
             cluster_id: CLUSTER,
             member_id: engine.status().member.0,
-            name: self.site.to_string(),
-            client_urls: vec![client_url(self.site)],
-            peer_urls: vec![peer_url(self.site)],
+            name: self.node.to_string(),
+            client_urls: vec![client_url(self.node)],
+            peer_urls: vec![peer_url(self.node)],
         }
     }
 }
 
-pub(crate) fn peer_url(site: Site) -> String {
-    format!("http://{site}:{PEERS}")
+pub(crate) fn peer_url(node: Node) -> String {
+    format!("http://{node}:{PEER_PORT}")
 }
 
-pub(crate) fn client_url(site: Site) -> String {
-    format!("http://{site}:{CLIENTS}")
+pub(crate) fn client_url(node: Node) -> String {
+    format!("http://{node}:{CLIENT_PORT}")
 }
 
-/// Serves until asked to stop or the writer ends; says which.
-async fn live(
+/// Serves until terminated or until the commit loop ends, and returns which.
+async fn serve_until_stopped(
     engine: Engine,
     tasks: Tasks,
     parts: serve::Parts,
     listeners: Vec<Listener>,
     terminated: oneshot::Receiver<()>,
 ) -> &'static str {
-    let (writer_ended, mut writer) = oneshot::channel::<()>();
-    let writing = tokio::spawn(async move {
+    let (loop_running, mut loop_ended) = oneshot::channel::<()>();
+    let commit_loop = tokio::spawn(async move {
         tasks.commit_loop.await;
-        drop(writer_ended);
+        drop(loop_running);
     });
     let watches = tokio::spawn(tasks.watches);
     let compactor = tokio::spawn(tasks.compactor);
-    let mut why = "error: the writer ended";
+    let mut reason = "error: the commit loop ended";
     let shutdown = async {
         tokio::select! {
-            Ok(()) = terminated => why = "terminated",
-            _ = &mut writer => {}
+            Ok(()) = terminated => reason = "terminated",
+            _ = &mut loop_ended => {}
         }
-        hand_over(&engine).await;
+        transfer_leadership(&engine).await;
     };
-    // It never fails at present.
+    // `serve` currently never fails.
     drop(serve::serve(parts, listeners, shutdown).await);
     engine.stop();
-    if writing.await.is_err() {
-        why = "error: the writer's task died";
+    if commit_loop.await.is_err() {
+        reason = "error: the commit loop panicked";
     }
     watches.abort();
     compactor.abort();
-    why
+    reason
 }
 
-async fn hand_over(engine: &Engine) {
+async fn transfer_leadership(engine: &Engine) {
     let status = engine.status();
     if status.cluster.members().len() < 2 || status.leader != status.member {
         return;
     }
-    let handed = tokio::time::timeout(HANDING_OVER, async {
+    let handed = tokio::time::timeout(TRANSFER_TIMEOUT, async {
         while engine.cluster().transfer_leadership(None).await.is_err() {
-            tokio::time::sleep(HAND_OVER_AGAIN).await;
+            tokio::time::sleep(TRANSFER_RETRY).await;
         }
     });
     drop(handed.await);
 }
 
-/// A moment in the world.
-pub(crate) fn moment(now: Nanos) -> crate::oracle::history::Time {
+/// Converts simulated time to the oracle's type.
+pub(crate) fn to_time(now: Nanos) -> crate::oracle::history::Time {
     crate::oracle::history::Time(now)
 }

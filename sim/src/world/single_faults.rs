@@ -1,0 +1,76 @@
+//! Faults for a single server on the file journal: process and machine crashes at any write or
+//! sync, and a full, slow or failing disk.
+
+use std::sync::atomic::Ordering;
+
+use super::{MILLISECOND, Nanos, SECOND, World, nemesis};
+
+pub(super) fn inject(world: &mut World, now: Nanos) {
+    match world.nemesis.rng.below(100) {
+        0..40 => crash(world, now),
+        40..48 => nemesis::pause(world, 0, now),
+        48..54 => nemesis::cut_links(world, 0),
+        54..60 => nemesis::jump_clock(world, 0),
+        60..68 => nemesis::terminate(world, 0),
+        _ if world.kind == super::Kind::Lies => crash(world, now),
+        _ => inject_disk_fault(world),
+    }
+}
+
+fn crash(world: &mut World, now: Nanos) {
+    if !world.members[0].is_running() {
+        return;
+    }
+    let Some(single) = world.single().cloned() else { return };
+    let node = world.members[0].node;
+    let rng = &mut world.nemesis.rng;
+    let back = now + rng.between(MILLISECOND, 8 * SECOND);
+    let (machine, inside) = (rng.chance(500), rng.chance(600));
+    if inside {
+        let (effects, at_disk) = (rng.between(1, 60), rng.chance(600));
+        single.crashes_machine.store(machine, Ordering::Relaxed);
+        let mut net = world.net.0.lock();
+        net.counts.crashes_inside += 1;
+        net.trace.record(
+            node,
+            format_args!("will crash after {effects} effects, disk: {at_disk}, machine: {machine}"),
+        );
+        if at_disk {
+            single.disk.set_faults(|faults| faults.crash_after = Some(effects / 4));
+        } else {
+            net.machine(node).dies_after = Some(effects);
+        }
+        return;
+    }
+    world.record(node, format_args!("crashes, machine: {machine}"));
+    world.members[0].crash(machine);
+    world.members[0].restart_at = Some(back);
+    let mut net = world.net.0.lock();
+    *(if machine { &mut net.counts.machine_crashes } else { &mut net.counts.crashes }) += 1;
+}
+
+fn inject_disk_fault(world: &mut World) {
+    let Some(single) = world.single().cloned() else { return };
+    let rng = &mut world.nemesis.rng;
+    let duration = rng.between(100 * MILLISECOND, 12 * SECOND);
+    let (until, some) = (single.until(duration), rng.below(40));
+    let slowest = rng.between(50 * MILLISECOND, 5 * SECOND);
+    let kind = rng.below(6);
+    let what = match kind {
+        0 | 1 => "is full",
+        2 => "is slow",
+        3 => "fails a sync soon",
+        4 => "fails a write soon",
+        _ => "fails reads",
+    };
+    let node = world.members[0].node;
+    world.record(node, format_args!("disk {what}, {} ms, {some}", duration / MILLISECOND));
+    world.net.0.lock().counts.disk_slow += u64::from(kind == 2);
+    single.disk.set_faults(|faults| match kind {
+        0 | 1 => faults.full = until,
+        2 => faults.slow = (until, slowest),
+        3 => faults.sync = Some(some),
+        4 => faults.write = Some(some),
+        _ => faults.reads = until,
+    });
+}
