@@ -1,16 +1,16 @@
-//! What an account says of itself: its regions, which of them take writes, how consistent reads are. Judged
-//! here, by rules that need no network.
+//! Parses an account's regions and consistency level, and decides if they are safe for a journal.
+//! No I/O.
 
 use serde::Deserialize;
 
 use crate::failure::{Failure, Kind};
 
-/// How consistent the account's reads are, by the service's words.
+/// The supported consistency levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Consistency {
     /// Every read sees what was acknowledged before, in every region.
     Strong,
-    /// Other regions lag, by so many versions or seconds at most; the write region does not.
+    /// Other regions lag by a bounded number of versions or seconds; the write region does not.
     Bounded {
         /// Versions of an item.
         versions: u64,
@@ -58,11 +58,11 @@ struct Policy {
 }
 
 impl Account {
-    /// Reads the account's document and judges it. An emulator's consistency is not asked for: it has one
-    /// copy of everything.
+    /// Parses and validates the account document. An emulator has one copy of the data, so its
+    /// consistency level is ignored.
     ///
     /// # Errors
-    /// [`Kind::Unsafe`] when what is acknowledged could be lost or contradicted, and what to change.
+    /// [`Kind::Unsafe`], with the remedy, if acknowledged writes could be missed or contradicted.
     pub(crate) fn read(json: &[u8], emulator: bool) -> Result<Self, Failure> {
         let unsafe_ = |what: String| Failure::new(Kind::Unsafe, what);
         let document: Document = serde_json::from_slice(json).map_err(|why| {
@@ -89,7 +89,7 @@ impl Account {
         Ok(Self { consistency, write_region: write.name.clone(), regions })
     }
 
-    /// Whether a region's loss can take along what was acknowledged.
+    /// Returns true if losing a region can lose acknowledged writes.
     pub(crate) fn may_lose(&self) -> bool {
         self.consistency != Consistency::Strong && self.regions.len() > 1
     }
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn bounded_staleness_reads_where_it_writes() {
+    fn bounded_staleness_reads_only_in_the_write_region() {
         let both = ["West Europe", "North Europe"];
         let json = document("BoundedStaleness", &both[..1], &both, false);
         let account = Account::read(&json, false).expect("bounded");
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_lose_or_contradict_is_refused() {
+    fn weak_consistency_and_multi_region_writes_are_refused() {
         let one = ["West Europe"];
         for level in ["Session", "ConsistentPrefix", "Eventual"] {
             let refused = Account::read(&document(level, &one, &one, false), false);

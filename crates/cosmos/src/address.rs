@@ -1,18 +1,17 @@
-//! Where the container is and who asks: `cosmos://ACCOUNT/DATABASE/CONTAINER`, never a key.
-//!
-//! A word that is not understood is refused. What is kept here may be logged.
+//! Parses `cosmos://ACCOUNT/DATABASE/CONTAINER`. Unknown parameters are refused. An address never
+//! contains a key, so it may be logged.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// How the service is shown who asks.
+/// The method of authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credential {
     /// A file with one of the account's keys; read again when it changes.
     KeyFile(PathBuf),
-    /// Entra ID: the workload's identity, or the machine's, by its client id if it has several.
+    /// Entra ID: a workload identity or a managed identity.
     Entra {
-        /// Of a user-assigned identity.
+        /// Selects a user-assigned identity.
         client_id: Option<String>,
     },
 }
@@ -26,13 +25,13 @@ pub struct Address {
     pub(crate) database: String,
     pub(crate) container: String,
     pub(crate) credential: Credential,
-    /// Where this replica runs, by the service's name for it ("West Europe").
+    /// The Azure region of this member, such as "West Europe".
     pub(crate) region: Option<String>,
-    /// An emulator on this machine: no encryption, none of what emulators do not speak.
+    /// A local emulator: no TLS, and no protocol features that emulators lack.
     pub(crate) emulator: bool,
 }
 
-/// Why an address is not taken; says what to write instead.
+/// An invalid address. The text includes the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressError(pub String);
 
@@ -59,11 +58,12 @@ impl fmt::Display for Address {
 }
 
 impl Address {
-    /// Reads `cosmos://ACCOUNT/DATABASE/CONTAINER?WORD=VALUE&…`. The account is its name, or the host (and
-    /// port) of its endpoint. Words: `key_file`, `client_id`, `region`, `emulator=on`.
+    /// Parses `cosmos://ACCOUNT/DATABASE/CONTAINER?NAME=VALUE&…`. The account is a name, or the
+    /// host and optional port of its endpoint. Parameters: `key_file`, `client_id`, `region`,
+    /// `emulator=on`.
     ///
     /// # Errors
-    /// When it is not of that shape, has a key in it, or an unknown word.
+    /// If the URL is malformed or contains a key or an unknown parameter.
     pub fn parse(url: &str) -> Result<Self, AddressError> {
         let Some(rest) = url.strip_prefix("cosmos://") else { return refuse(SHAPE) };
         let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -75,22 +75,22 @@ impl Address {
         if [account, database, container].iter().any(|part| part.is_empty()) {
             return refuse(SHAPE);
         }
-        let words = Words::read(query)?;
+        let parameters = Parameters::read(query)?;
         let (database, container) = (decode(database)?, decode(container)?);
         for name in [&database, &container] {
-            // What the service itself does not take; see its page on limits.
+            // The service's documented limits on names.
             if name.contains(['/', '\\', '?', '#']) || name.len() > 255 || name.ends_with(' ') {
                 return refuse(format!("{name:?} is no name of a database or container"));
             }
         }
         Ok(Self {
-            endpoint: endpoint(account, words.emulator)?,
+            endpoint: endpoint(account, parameters.emulator)?,
             account: account.to_owned(),
             database,
             container,
-            credential: words.credential()?,
-            region: words.region,
-            emulator: words.emulator,
+            credential: parameters.credential()?,
+            region: parameters.region,
+            emulator: parameters.emulator,
         })
     }
 
@@ -101,7 +101,7 @@ impl Address {
     }
 }
 
-/// A name alone is that of an account in the public cloud.
+/// A bare name is an account in the public cloud.
 fn endpoint(account: &str, emulator: bool) -> Result<String, AddressError> {
     let (host, port) = account.rsplit_once(':').unwrap_or((account, ""));
     if !port.is_empty() && port.parse::<u16>().is_err() {
@@ -124,27 +124,27 @@ fn endpoint(account: &str, emulator: bool) -> Result<String, AddressError> {
 }
 
 #[derive(Default)]
-struct Words {
+struct Parameters {
     key_file: Option<PathBuf>,
     client_id: Option<String>,
     region: Option<String>,
     emulator: bool,
 }
 
-impl Words {
+impl Parameters {
     fn read(query: &str) -> Result<Self, AddressError> {
-        let mut words = Self::default();
+        let mut parameters = Self::default();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            let Some((word, value)) = pair.split_once('=') else {
+            let Some((name, value)) = pair.split_once('=') else {
                 return refuse("every word of the address is WORD=VALUE");
             };
             let value = decode(value)?;
-            match word {
-                "key_file" => words.key_file = Some(value.into()),
-                "client_id" => words.client_id = Some(value),
-                "region" => words.region = Some(value),
-                "emulator" if value == "on" => words.emulator = true,
-                "emulator" if value == "off" => words.emulator = false,
+            match name {
+                "key_file" => parameters.key_file = Some(value.into()),
+                "client_id" => parameters.client_id = Some(value),
+                "region" => parameters.region = Some(value),
+                "emulator" if value == "on" => parameters.emulator = true,
+                "emulator" if value == "off" => parameters.emulator = false,
                 "emulator" => return refuse("emulator is on or off"),
                 "key" | "AccountKey" | "account_key" => return refuse(NO_KEY),
                 other => {
@@ -154,7 +154,7 @@ impl Words {
                 }
             }
         }
-        Ok(words)
+        Ok(parameters)
     }
 
     fn credential(&self) -> Result<Credential, AddressError> {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_addresses_are_refused() {
         for (address, why) in [
             ("cosmos://acme", SHAPE),
             ("cosmos://acme/d/", SHAPE),

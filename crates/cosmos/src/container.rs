@@ -1,4 +1,4 @@
-//! What the journal is told of its container, beside the items in it.
+//! The properties of a container that the journal needs besides its items.
 
 use journal::remote::items::Items;
 
@@ -7,9 +7,9 @@ use crate::throughput::Throughput;
 
 /// A container of an account.
 pub(crate) trait Container: Items {
-    /// What the account's settings come to, as they were read last.
+    /// The guarantee of the account's last known settings.
     fn guarantee(&self) -> Guarantee;
 
-    /// What the container may spend, as it was read last.
+    /// The last known provisioned throughput.
     fn throughput(&self) -> Throughput;
 }

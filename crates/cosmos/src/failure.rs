@@ -1,23 +1,23 @@
-//! What went wrong, split where somebody acts differently.
+//! Errors, classified by how the caller must react.
 
 use std::fmt;
 use std::time::Duration;
 
 use journal::{JournalError, remote};
 
-/// The pause where the service takes no more and does not say for how long.
+/// The backoff after throttling if the service suggests none.
 const THROTTLED: Duration = Duration::from_millis(100);
 
-/// See the module.
+/// The class of a [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It may have happened, or still happen: no answer, or one that does not say.
+    /// The request may have taken effect or still may: the response is missing or inconclusive.
     Ambiguous,
-    /// The service takes no more at the moment (429). Nothing happened.
+    /// The request was throttled (429) and had no effect.
     Throttled,
     /// The partition has no room (20 GB). Nothing happened.
     Full,
-    /// Who asks may not, or is not known. Nothing happened.
+    /// Authentication or authorization failed. The request had no effect.
     Denied,
     /// The database or the container is not there.
     Missing,
@@ -25,22 +25,22 @@ pub enum Kind {
     Unsafe,
     /// The address or a file it names is wrong.
     Address,
-    /// What is stored is damaged.
+    /// Stored data is corrupt.
     Damaged,
     /// The container lacks entries that were acknowledged or shown.
     Diverged,
-    /// The service refuses the request itself: a mistake of ours. Nothing happened.
+    /// The service rejected the request as invalid, which is a bug in Meridian. It had no effect.
     Rejected,
 }
 
-/// A failure, in words that say what to do.
+/// An error whose text includes the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// What kind.
+    /// The class of the error.
     pub kind: Kind,
     /// For the log and the operator. Holds no secret.
     pub text: String,
-    /// When to ask again, where the service said so.
+    /// The retry delay that the service suggested.
     pub after: Option<Duration>,
 }
 
@@ -50,7 +50,7 @@ impl Failure {
     }
 }
 
-/// What is known of the request's effect.
+/// Classifies a failure by its possible effect.
 impl From<Failure> for remote::Failure {
     fn from(failure: Failure) -> Self {
         let Failure { kind, text, after } = failure;
@@ -65,7 +65,7 @@ impl From<Failure> for remote::Failure {
     }
 }
 
-/// Of a log that cannot be opened.
+/// Used for errors while opening a log.
 impl From<remote::Failure> for Failure {
     fn from(failure: remote::Failure) -> Self {
         match failure {

@@ -1,5 +1,5 @@
-//! A container in memory that several journals share, with the faults of a real one: requests and replies that
-//! are lost, creates that land later, too much asked, no room, a region that is lost.
+//! An in-memory container that several journals share, with the faults of a real one: lost requests
+//! and responses, delayed creates, throttling, a full partition and a lost region.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,37 +16,33 @@ use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
 
 use crate::account::{Account, Consistency};
-use crate::container::Container as Told;
+use crate::container::Container as ContainerInfo;
 use crate::failure::{Failure, Kind};
 use crate::guarantee::Guarantee;
 use crate::pace::Pace;
 use crate::stats::Stats;
 use crate::throughput::Throughput;
 
-/// What becomes of one request.
+/// The fault injected into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
-    /// Nothing out of the ordinary.
-    Honest,
+pub(crate) enum Fault {
+    None,
     /// It never arrives.
     LostRequest,
-    /// It happens, and nobody is told.
+    /// The request takes effect and its response is lost.
     LostReply,
-    /// It arrives after so many more requests, or when it is delivered by hand; nobody is told.
+    /// The request fails, then takes effect after this many further requests or on `deliver`.
     Late(u32),
-    /// The service takes no more.
     Throttled,
-    /// The partition is full.
     Full,
-    /// There is never an answer, and it never arrives.
-    Silence,
-    /// It is on its way there for so long, and answered.
+    /// The request hangs and has no effect.
+    Hang,
+    /// The request succeeds after this delay.
     Slow(Duration),
-    /// It is not allowed.
     Denied,
 }
 
-/// How often something goes wrong, of a thousand requests.
+/// Faults per thousand requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Odds {
     pub(crate) creates: u32,
@@ -61,25 +57,25 @@ enum Change {
 
 struct State {
     items: BTreeMap<Name, Item>,
-    /// In the order in which they came.
+    /// In order of creation.
     created: Vec<Name>,
     tags: u64,
     random: StdRng,
     odds: Odds,
-    /// What the next creates for one purpose meet.
-    script: (Purpose, VecDeque<Fate>),
+    /// The faults of the next creates with this purpose.
+    script: (Purpose, VecDeque<Fault>),
     late: Vec<(u32, Change)>,
     /// The last slot that was ever created.
     reached: u64,
-    /// Slots that were created while the slot before had never been there.
+    /// Slots that were created before their predecessor.
     holes: Vec<u64>,
-    /// The longest way there, or back.
+    /// The maximum one-way latency.
     delay: Duration,
-    /// What the former write region does not have, once there is one.
+    /// After a change of the write region, the items that the former one lacks.
     ahead: Option<BTreeSet<Name>>,
 }
 
-/// What all journals see.
+/// The state shared by all clients.
 #[derive(Clone)]
 pub(crate) struct Container {
     state: Arc<Mutex<State>>,
@@ -87,12 +83,12 @@ pub(crate) struct Container {
     throughput: Arc<Mutex<Throughput>>,
 }
 
-/// One journal's way to it.
+/// One journal's client of the container.
 pub(crate) struct Fake {
     container: Container,
     stats: Arc<Stats>,
     pace: Pace,
-    /// Whether it reads in the former write region.
+    /// The client reads from the former write region.
     is_behind: AtomicBool,
 }
 
@@ -111,13 +107,13 @@ impl Container {
             delay: Duration::ZERO,
             ahead: None,
         };
-        // So much that no test is slow for it.
+        // High enough that pacing slows no test.
         let throughput = Arc::new(Mutex::new(Throughput::Manual(4_000_000)));
         let state = Arc::new(Mutex::new(state));
         Self { state, may_lose: Arc::default(), throughput }
     }
 
-    pub(crate) fn way(&self, stats: &Arc<Stats>) -> Arc<Fake> {
+    pub(crate) fn client(&self, stats: &Arc<Stats>) -> Arc<Fake> {
         let (container, stats, pace) =
             (self.clone(), Arc::clone(stats), Pace::new(Arc::clone(stats)));
         Arc::new(Fake { container, stats, pace, is_behind: AtomicBool::new(true) })
@@ -131,21 +127,21 @@ impl Container {
         self.state.lock().delay = delay;
     }
 
-    /// What the next creates of slots meet.
-    pub(crate) fn script(&self, fates: impl IntoIterator<Item = Fate>) {
-        self.script_of(Purpose::Append, fates);
+    /// Sets the faults of the next appends.
+    pub(crate) fn script(&self, faults: impl IntoIterator<Item = Fault>) {
+        self.script_of(Purpose::Append, faults);
     }
 
-    pub(crate) fn script_of(&self, purpose: Purpose, fates: impl IntoIterator<Item = Fate>) {
-        self.state.lock().script = (purpose, fates.into_iter().collect());
+    pub(crate) fn script_of(&self, purpose: Purpose, faults: impl IntoIterator<Item = Fault>) {
+        self.state.lock().script = (purpose, faults.into_iter().collect());
     }
 
-    /// Puts an item there behind everybody's back.
+    /// Inserts an item directly.
     pub(crate) fn put(&self, item: Item) {
         self.state.lock().apply(Change::Create(item));
     }
 
-    /// Delivers what was held up.
+    /// Delivers all delayed requests.
     pub(crate) fn deliver(&self) {
         let mut state = self.state.lock();
         for (_, change) in std::mem::take(&mut state.late) {
@@ -153,19 +149,18 @@ impl Container {
         }
     }
 
-    /// What the container may spend.
-    pub(crate) fn spends(&self, throughput: Throughput) {
+    pub(crate) fn set_throughput(&self, throughput: Throughput) {
         *self.throughput.lock() = throughput;
     }
 
-    /// From now on a region's loss may take acknowledged writes along.
+    /// Reports the account as one that can lose acknowledged writes with a region.
     pub(crate) fn may_lose(&self) {
         self.may_lose.store(true, Ordering::SeqCst);
     }
 
-    /// The write region is changed as planned: nothing is lost, but the former one lags by the last items, and by all
-    /// that come.
-    pub(crate) fn moves(&self, items: usize) {
+    /// Simulates a planned failover: nothing is lost, but the former write region lacks the last
+    /// `items` and all later ones.
+    pub(crate) fn fail_over(&self, items: usize) {
         let mut state = self.state.lock();
         state.ahead = Some(state.created.iter().rev().take(items).cloned().collect());
     }
@@ -189,7 +184,7 @@ impl Container {
         }
     }
 
-    /// Slots that were created before their time.
+    /// Slots that were created before their predecessor.
     pub(crate) fn holes(&self) -> Vec<u64> {
         self.state.lock().holes.clone()
     }
@@ -202,7 +197,7 @@ impl Container {
         self.state.lock().items.get(name).cloned()
     }
 
-    /// Changes what is stored behind everybody's back.
+    /// Modifies a stored item directly.
     pub(crate) fn tamper(&self, name: &Name, change: impl FnOnce(&mut Item)) {
         change(self.state.lock().items.get_mut(name).expect("an item"));
     }
@@ -249,32 +244,32 @@ impl State {
         }
     }
 
-    /// What becomes of a request, and how long it is on its way there and back.
-    fn fate(&mut self, purpose: Purpose, creates: bool) -> (Fate, [Duration; 2]) {
+    /// Picks the fault of a request and its latency in each direction.
+    fn fault(&mut self, purpose: Purpose, creates: bool) -> (Fault, [Duration; 2]) {
         let longest = self.delay;
         let way = [(); 2].map(|()| longest.mul_f64(self.random.random_range(0.0..1.0)));
         if creates
             && purpose == self.script.0
-            && let Some(fate) = self.script.1.pop_front()
+            && let Some(fault) = self.script.1.pop_front()
         {
-            return (fate, way);
+            return (fault, way);
         }
         let odds = if creates { self.odds.creates } else { self.odds.others };
         if self.random.random_range(0..1000) >= odds {
-            return (Fate::Honest, way);
+            return (Fault::None, way);
         }
-        let fate = match self.random.random_range(0..6) {
-            0 => Fate::LostRequest,
-            1 => Fate::LostReply,
-            2 => Fate::Late(self.random.random_range(1..20)),
-            3 => Fate::Full,
-            _ => Fate::Throttled,
+        let fault = match self.random.random_range(0..6) {
+            0 => Fault::LostRequest,
+            1 => Fault::LostReply,
+            2 => Fault::Late(self.random.random_range(1..20)),
+            3 => Fault::Full,
+            _ => Fault::Throttled,
         };
-        (if fate == Fate::Full && !creates { Fate::Throttled } else { fate }, way)
+        (if fault == Fault::Full && !creates { Fault::Throttled } else { fault }, way)
     }
 
-    /// Time passes for what was held up.
-    fn pass(&mut self) {
+    /// Counts a request and delivers the delayed ones that are due.
+    fn tick(&mut self) {
         for (left, _) in &mut self.late {
             *left = left.saturating_sub(1);
         }
@@ -284,7 +279,7 @@ impl State {
         }
     }
 
-    /// Whether a region has an item: the present write region, or the former one.
+    /// Returns true if the current, or with `is_behind` the former, write region has the item.
     fn has(&self, name: &Name, is_behind: bool) -> bool {
         !is_behind || self.ahead.as_ref().is_none_or(|ahead| !ahead.contains(name))
     }
@@ -307,32 +302,32 @@ impl State {
     }
 }
 
-fn unclear(what: &str) -> Failure {
+fn ambiguous(what: &str) -> Failure {
     Failure::new(Kind::Ambiguous, what)
 }
 
 impl Fake {
     async fn change(&self, purpose: Purpose, change: Change) -> Result<bool, Failure> {
         let creates = matches!(change, Change::Create(_));
-        let (fate, [there, back]) = self.container.state.lock().fate(purpose, creates);
-        self.wait(if let Fate::Slow(longer) = fate { there + longer } else { there }).await;
+        let (fault, [there, back]) = self.container.state.lock().fault(purpose, creates);
+        self.wait(if let Fault::Slow(longer) = fault { there + longer } else { there }).await;
         let outcome = {
             let mut state = self.container.state.lock();
-            state.pass();
-            match fate {
-                Fate::Honest | Fate::Slow(_) => Ok(state.apply(change)),
-                Fate::LostReply => {
+            state.tick();
+            match fault {
+                Fault::None | Fault::Slow(_) => Ok(state.apply(change)),
+                Fault::LostReply => {
                     state.apply(change);
-                    Err(unclear("the reply was lost"))
+                    Err(ambiguous("the reply was lost"))
                 }
-                Fate::Late(calls) => {
+                Fault::Late(calls) => {
                     state.late.push((calls, change));
-                    Err(unclear("503"))
+                    Err(ambiguous("503"))
                 }
-                fate => Err(failure(fate, &self.stats)),
+                fault => Err(failure(fault, &self.stats)),
             }
         };
-        if fate == Fate::Silence {
+        if fault == Fault::Hang {
             futures::future::pending::<()>().await;
         }
         self.wait(back).await;
@@ -342,25 +337,25 @@ impl Fake {
         outcome
     }
 
-    async fn ask<T>(
+    async fn read<T>(
         &self,
         purpose: Purpose,
-        ask: impl FnOnce(&State) -> T + Send,
+        read: impl FnOnce(&State) -> T + Send,
     ) -> Result<T, Failure> {
-        let (fate, [there, back]) = self.container.state.lock().fate(purpose, false);
+        let (fault, [there, back]) = self.container.state.lock().fault(purpose, false);
         self.wait(there).await;
         let answer = {
             let mut state = self.container.state.lock();
-            state.pass();
-            ask(&state)
+            state.tick();
+            read(&state)
         };
         self.wait(back).await;
-        match fate {
-            Fate::Honest => {
+        match fault {
+            Fault::None => {
                 self.stats.charged(purpose, 1.0);
                 Ok(answer)
             }
-            fate => Err(failure(fate, &self.stats)),
+            fault => Err(failure(fault, &self.stats)),
         }
     }
 
@@ -369,17 +364,17 @@ impl Fake {
     }
 }
 
-/// What the journal is told of a fate.
-fn failure(fate: Fate, stats: &Stats) -> Failure {
+/// The error that the client sees for a fault.
+fn failure(fault: Fault, stats: &Stats) -> Failure {
     let after = Duration::from_millis(3);
-    match fate {
-        Fate::Throttled => {
+    match fault {
+        Fault::Throttled => {
             stats.throttled(after);
             Failure { after: Some(after), ..Failure::new(Kind::Throttled, "429") }
         }
-        Fate::Full => Failure::new(Kind::Full, "the partition is full"),
-        Fate::Denied => Failure::new(Kind::Denied, "403: not allowed"),
-        _ => unclear("no answer"),
+        Fault::Full => Failure::new(Kind::Full, "the partition is full"),
+        Fault::Denied => Failure::new(Kind::Denied, "403: not allowed"),
+        _ => ambiguous("no answer"),
     }
 }
 
@@ -397,7 +392,7 @@ impl Items for Fake {
         let get = move |state: &State| {
             state.items.get(&name).filter(|_| state.has(&name, is_behind)).cloned()
         };
-        async move { Ok(self.ask(purpose, get).await?) }.boxed()
+        async move { Ok(self.read(purpose, get).await?) }.boxed()
     }
 
     fn range(
@@ -407,7 +402,7 @@ impl Items for Fake {
     ) -> BoxFuture<'_, Result<Vec<Item>, remote::Failure>> {
         let is_behind = self.is_behind.load(Ordering::SeqCst);
         let range = move |state: &State| state.range(&range, is_behind);
-        async move { Ok(self.ask(purpose, range).await?) }.boxed()
+        async move { Ok(self.read(purpose, range).await?) }.boxed()
     }
 
     fn replace(
@@ -436,7 +431,7 @@ impl Items for Fake {
         untouched: Item,
     ) -> BoxFuture<'_, Result<bool, remote::Failure>> {
         async move {
-            let moved = self.ask(Purpose::Tail, |state| {
+            let moved = self.read(Purpose::Tail, |state| {
                 let held = state.items.get(&untouched.name);
                 assert!(held.is_some_and(|held| held.tag != untouched.tag), "it would be replaced");
                 state.ahead.is_some()
@@ -455,7 +450,7 @@ impl Items for Fake {
     }
 }
 
-impl Told for Fake {
+impl ContainerInfo for Fake {
     fn guarantee(&self) -> Guarantee {
         let regions = vec!["Here".into(), "There".into()];
         let consistency = Consistency::Strong;

@@ -1,20 +1,19 @@
-//! What an account's settings come to, in words.
+//! Describes the durability that an account's settings give.
 
 use std::fmt;
 
 use crate::account::{Account, Consistency};
 
-/// See the module.
+/// The durability of acknowledged writes. `Display` explains it to the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guarantee {
-    /// In how many regions it is kept.
+    /// The number of regions.
     pub(crate) regions: usize,
     pub(crate) strong: bool,
-    words: String,
+    description: String,
 }
 
 impl Account {
-    /// What etcd's reads and acknowledgements mean here.
     pub(crate) fn guarantee(&self) -> Guarantee {
         Guarantee::of(self)
     }
@@ -24,7 +23,7 @@ impl Guarantee {
     pub(crate) fn of(account: &Account) -> Self {
         let (write, regions) = (&account.write_region, account.regions.len());
         let strong = account.consistency == Consistency::Strong;
-        let words = match account.consistency {
+        let description = match account.consistency {
             _ if regions == 1 => format!("one region, {write}: a region's loss stops it"),
             Consistency::Strong => format!(
                 "strong consistency, written in {write}, read in any of {regions} regions: a region's \
@@ -37,10 +36,10 @@ impl Guarantee {
                 regions - 1
             ),
         };
-        Self { regions, strong, words }
+        Self { regions, strong, description }
     }
 
-    /// Whether one region can be lost, and nothing of what was acknowledged with it.
+    /// Returns true if acknowledged writes survive the loss of one region.
     #[must_use]
     pub fn survives_a_region(&self) -> bool {
         self.strong && self.regions > 1
@@ -49,7 +48,7 @@ impl Guarantee {
 
 impl fmt::Display for Guarantee {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words)
+        f.write_str(&self.description)
     }
 }
 
@@ -58,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_regions_loss_means_is_said() {
+    fn guarantee_describes_the_loss_of_a_region() {
         let mut account = Account {
             consistency: Consistency::Strong,
             write_region: "West Europe".into(),

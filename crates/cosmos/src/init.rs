@@ -1,4 +1,4 @@
-//! `meridian cosmos init`: what has to be made of database and container, said first, then done.
+//! `meridian cosmos init`: plans and then creates the database and the container.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use crate::guarantee::Guarantee;
 use crate::throughput::Throughput;
 use crate::wire::{Control, Found};
 
-/// One request may take so long.
+/// The timeout of one request.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// What has to be done. Nothing of it has happened.
+/// The resources that must be created. Making a plan changes nothing.
 pub struct Plan {
     control: Control,
     address: Address,
@@ -21,32 +21,32 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Reads the account and looks at what is there. `throughput` is what a new container is to have.
+    /// Reads the account and finds the existing resources. `throughput` applies to a new container.
     ///
     /// # Errors
-    /// When the account cannot be relied on, or what is there cannot hold a journal.
+    /// If the account is unsafe or an existing container cannot hold a journal.
     pub async fn make(address: Address, throughput: Throughput) -> Result<Self, Failure> {
         let control = Control::open(&address, DEADLINE).await?;
         let found = control.look().await?;
         Ok(Self { control, address, found, throughput })
     }
 
-    /// What the account's settings come to.
+    /// The guarantee of the account's settings.
     #[must_use]
     pub fn guarantee(&self) -> Guarantee {
         self.control.account.guarantee()
     }
 
-    /// Whether everything is there already.
+    /// Returns true if all resources exist.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         matches!(self.found, Found::Container(_))
     }
 
-    /// Does it. What is there already is left as it is.
+    /// Creates the missing resources.
     ///
     /// # Errors
-    /// When the service refuses; what was made until then stays.
+    /// If the service refuses. Resources created before that remain.
     pub async fn carry_out(&self) -> Result<(), Failure> {
         if self.found == Found::Nothing {
             self.control.make_database().await?;
@@ -54,7 +54,7 @@ impl Plan {
         if !self.is_empty() {
             self.control.make_container(self.throughput).await?;
         }
-        // Somebody else's container would be looked at here for the first time.
+        // Validate the container, which another client may have created concurrently.
         self.control.look().await.map(drop)
     }
 }

@@ -1,6 +1,7 @@
-//! Items of the container as JSON.
+//! The JSON encoding of items.
 //!
-//! `{"id", "pk", "slot", "w": who offered it, "k": kind, "s": checksum, "b": body in base64}`; see docs/format.md.
+//! `{"id", "pk", "slot", "w": nonce, "k": kind, "s": checksum, "b": body in base64}`; see
+//! docs/format.md.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Kind};
 
-/// The JSON on the wire. What the service adds is passed over, but for its tag.
+/// The JSON document. System properties other than the ETag are ignored.
 #[derive(Serialize, Deserialize)]
-struct Form {
+struct Document {
     id: String,
     pk: String,
     slot: u64,
@@ -24,9 +25,8 @@ struct Form {
     tag: Option<String>,
 }
 
-/// The item's JSON.
 pub(crate) fn encode(item: &Item) -> Vec<u8> {
-    let form = Form {
+    let document = Document {
         id: item.name.id.clone(),
         pk: item.name.partition.clone(),
         slot: item.slot,
@@ -36,38 +36,38 @@ pub(crate) fn encode(item: &Item) -> Vec<u8> {
         b: STANDARD.encode(&item.body),
         tag: None,
     };
-    serde_json::to_vec(&form).unwrap_or_default()
+    serde_json::to_vec(&document).unwrap_or_default()
 }
 
-/// Reads an item's JSON.
+/// Decodes an item.
 ///
 /// # Errors
-/// [`Kind::Damaged`] when it is none of ours, or its checksum is not its own.
+/// [`Kind::Damaged`] if the format or the checksum is wrong.
 pub(crate) fn decode(json: &[u8]) -> Result<Item, Failure> {
     let damaged = |what: String| Failure::new(Kind::Damaged, what);
-    let form: Form = serde_json::from_slice(json)
+    let document: Document = serde_json::from_slice(json)
         .map_err(|why| damaged(format!("an item is not one of ours: {why}")))?;
-    let place = format!("item {:?} of partition {:?}", form.id, form.pk);
-    let nonce =
-        u128::from_str_radix(&form.w, 16).map_err(|_| damaged(format!("{place} has no nonce")))?;
+    let place = format!("item {:?} of partition {:?}", document.id, document.pk);
+    let nonce = u128::from_str_radix(&document.w, 16)
+        .map_err(|_| damaged(format!("{place} has no nonce")))?;
     let body = STANDARD
-        .decode(&form.b)
+        .decode(&document.b)
         .map_err(|why| damaged(format!("the body of {place} is no base64: {why}")))?;
     let item = Item {
-        name: Name { partition: form.pk, id: form.id },
-        slot: form.slot,
+        name: Name { partition: document.pk, id: document.id },
+        slot: document.slot,
         nonce: Nonce(nonce),
-        kind: form.k,
+        kind: document.k,
         body: body.into(),
-        tag: form.tag,
+        tag: document.tag,
     };
-    if checksum(&item) != form.s {
+    if checksum(&item) != document.s {
         return Err(damaged(format!("the checksum of {place} is wrong")));
     }
     Ok(item)
 }
 
-/// Of everything that is ours in it.
+/// The checksum of all fields that Meridian writes.
 fn checksum(item: &Item) -> u32 {
     let mut sum = crc32c::crc32c(item.name.partition.as_bytes());
     sum = crc32c::crc32c_append(sum, item.name.id.as_bytes());
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn items_round_trip() {
         let json = encode(&item());
         assert_eq!(decode(&json).expect("ours"), item());
         let text = String::from_utf8(json).expect("JSON is text");
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_ours_is_damage() {
+    fn altered_or_foreign_items_are_damage() {
         let text = String::from_utf8(encode(&item())).expect("JSON is text");
         for (from, to) in [("\"slot\":7", "\"slot\":8"), ("\"k\":0", "\"k\":1"), ("log/0", "log/1")]
         {

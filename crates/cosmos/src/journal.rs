@@ -18,17 +18,17 @@ const INLINE: usize = 1_400_000;
 /// each byte, see <https://learn.microsoft.com/azure/cosmos-db/understand-request-unit-consumption>.
 const CHUNK: usize = 360 << 10;
 
-/// What the journal is told beside its address.
+/// The settings of the journal besides its address.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The log's name; many logs share one container. The cluster's token.
     pub log: String,
-    /// Whose log it is, in any words; another cluster's log is not opened.
+    /// Identifies the owning cluster. The log of another cluster is refused.
     pub cluster: String,
-    /// How long an answer is waited for, and how long a request is repeated that may be.
+    /// The time limit for a response, and for the retries of an idempotent request.
     pub deadline: Duration,
-    /// The runtime of the task that appends: best that of the caller, since no other thread has to be woken then. `None`
-    /// is the runtime on which the journal is opened.
+    /// The runtime of the append task. The caller's own avoids waking another thread. `None` means
+    /// the runtime on which the journal is opened.
     pub appends_from: Option<Handle>,
     /// See [`ItemOptions::known_for`].
     #[doc(hidden)]
@@ -70,10 +70,10 @@ impl std::fmt::Debug for CosmosJournal {
 }
 
 impl CosmosJournal {
-    /// Opens a log in a container, and begins it if it is not there.
+    /// Opens or creates a log in a container.
     ///
     /// # Errors
-    /// When the container does not answer in time, or somebody has to do something first; says what.
+    /// On a timeout, or if an operator must act first; the text says how.
     pub(crate) async fn over(
         container: Arc<dyn Container>,
         stats: Arc<Stats>,

@@ -1,4 +1,4 @@
-//! Opening a log over the real service, and what of its account is told.
+//! Opens a log on the real service.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,47 +13,51 @@ use crate::stats::Stats;
 use crate::throughput::Throughput;
 use crate::wire::Wire;
 
-/// How long an account that does not answer is waited for.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long opening waits for an unavailable account.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl CosmosJournal {
-    /// Opens a log, and begins it if it is not there. Waits for an account that does not answer, or is in the
-    /// middle of a change of its write region, for a minute.
+    /// Opens or creates a log. Waits up to a minute for an account that is unavailable or changing
+    /// its write region.
     ///
     /// # Errors
-    /// When that does not help, the account or the container cannot be relied on, or somebody has to do
-    /// something first; says what.
+    /// On a timeout, if the account or container is unsafe, or if an operator must act first; the
+    /// text says how.
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let stats = Arc::<Stats>::default();
-        let wire = Arc::new(reach(&address, options.deadline, &stats).await?);
-        tokio::spawn(wire.tend());
+        let wire = Arc::new(connect(&address, options.deadline, &stats).await?);
+        tokio::spawn(wire.reload_periodically());
         Self::over(wire, stats, options).await
     }
 
-    /// What the account's settings come to, as they were read last.
+    /// The guarantee of the account's last known settings.
     #[must_use]
     pub fn guarantee(&self) -> Guarantee {
         self.container.guarantee()
     }
 
-    /// What the container may spend, as it was read last.
+    /// The last known provisioned throughput.
     #[must_use]
     pub fn throughput(&self) -> Throughput {
         self.container.throughput()
     }
 }
 
-async fn reach(address: &Address, deadline: Duration, stats: &Arc<Stats>) -> Result<Wire, Failure> {
+async fn connect(
+    address: &Address,
+    deadline: Duration,
+    stats: &Arc<Stats>,
+) -> Result<Wire, Failure> {
     let began = Instant::now();
     loop {
         let failure = match Wire::open(address.clone(), deadline, Arc::clone(stats)).await {
             Ok(wire) => return Ok(wire),
             Err(failure) => failure,
         };
-        let passes = matches!(failure.kind, Kind::Ambiguous | Kind::Throttled);
-        if !passes || began.elapsed() >= PATIENCE {
+        let is_transient = matches!(failure.kind, Kind::Ambiguous | Kind::Throttled);
+        if !is_transient || began.elapsed() >= OPEN_TIMEOUT {
             return Err(failure);
         }
         tracing::warn!(error = %failure, "waiting for the account of the journal");

@@ -1,8 +1,9 @@
-//! How fast work in the background may spend: objects and removals, of which none is in a hurry and all
-//! together must not take from the appends what the container has to give in a second.
+//! Limits the request units of background work (objects and deletions), so that it leaves the
+//! container's throughput to appends.
 //!
-//! Nothing is estimated: before each request what was charged for the ones before it is paid for in time. At
-//! 250 request units a second an object of 100 MB takes about four minutes: 280 pieces of about 185 units, see
+//! Costs are not estimated: each request waits for the time that the actual charges of earlier ones
+//! take at the allowed rate. At 250 RU/s an object of 100 MB takes about four minutes: 280 pieces
+//! of about 185 RU, see
 //! <https://learn.microsoft.com/azure/cosmos-db/understand-request-unit-consumption>.
 
 use std::sync::Arc;
@@ -15,14 +16,13 @@ use tokio::time::{Instant, sleep_until};
 use crate::stats::Stats;
 use crate::throughput::Throughput;
 
-/// Request units a second, as long as nobody says what there is: a quarter of the least that a container
-/// with autoscale can be given.
-const UNKNOWN: f64 = 250.0;
+/// The rate in RU/s if the throughput is unknown: a quarter of the smallest autoscale maximum.
+const DEFAULT_RATE: f64 = 250.0;
 
-/// The slowest.
-const LEAST: f64 = 1.0;
+/// The minimum rate in RU/s.
+const MIN_RATE: f64 = 1.0;
 
-/// See the module.
+/// The rate limiter for background requests.
 #[derive(Debug)]
 pub(crate) struct Pace {
     stats: Arc<Stats>,
@@ -32,24 +32,26 @@ pub(crate) struct Pace {
 #[derive(Debug)]
 struct Spent {
     rate: f64,
-    /// Units that were looked at.
+    /// The request units accounted for so far.
     units: f64,
-    /// When all of them are paid for.
+    /// The time at which the rate has covered them.
     paid: Instant,
 }
 
 impl Pace {
     pub(crate) fn new(stats: Arc<Stats>) -> Self {
-        let spent = Spent { rate: UNKNOWN, units: charged(&stats), paid: Instant::now() };
+        let spent = Spent { rate: DEFAULT_RATE, units: charged(&stats), paid: Instant::now() };
         Self { stats, spent: Mutex::new(spent) }
     }
 
-    /// Waits until everything before is paid for, with a quarter of what the container may spend where that is known.
+    /// Waits until earlier charges are covered, at a quarter of the container's throughput if that
+    /// is known.
     #[expect(clippy::cast_precision_loss, reason = "a rate, and no counter")]
     pub(crate) async fn turn(&self, throughput: Throughput) {
         let paid = {
             let mut spent = self.spent.lock();
-            spent.rate = throughput.most().map_or(UNKNOWN, |most| most as f64 / 4.0).max(LEAST);
+            spent.rate =
+                throughput.most().map_or(DEFAULT_RATE, |most| most as f64 / 4.0).max(MIN_RATE);
             let units = charged(&self.stats);
             let cost = (units - spent.units).max(0.0) / spent.rate;
             spent.units = units;
@@ -60,7 +62,7 @@ impl Pace {
     }
 }
 
-/// What was charged so far for work in the background.
+/// The request units charged for background work so far.
 fn charged(stats: &Stats) -> f64 {
     stats.charge(Purpose::Objects) + stats.charge(Purpose::Trim)
 }
@@ -70,7 +72,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_spent_is_paid_for_in_time() {
+    async fn background_charges_delay_the_next_request() {
         let stats = Arc::new(Stats::default());
         let pace = Pace::new(Arc::clone(&stats));
         let began = Instant::now();

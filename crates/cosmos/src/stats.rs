@@ -1,5 +1,4 @@
-//! Counts for `/metrics` and `meridian status`: what was asked of the service, what it was charged, and how
-//! near the container's throughput that is.
+//! Counters for `/metrics` and `meridian status`: requests, request units and throttling.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,13 +9,12 @@ use journal::remote;
 use journal::remote::items::Purpose;
 use parking_lot::Mutex;
 
-/// Seconds over which what was spent is averaged.
+/// The seconds over which the recent rate is averaged.
 const WINDOW: usize = 10;
 
-/// What happened so far.
+/// The counters of one journal.
 #[derive(Debug)]
 pub struct Stats {
-    /// Of the shared client.
     pub(crate) client: Arc<remote::Stats>,
     requests: [AtomicU64; 6],
     /// Thousandths of request units.
@@ -58,7 +56,7 @@ impl Deref for Stats {
 }
 
 impl Stats {
-    /// A request was answered; `units` is what the service says that it was charged.
+    /// Records a response and the request units that the service charged.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small charge")]
     pub(crate) fn charged(&self, purpose: Purpose, units: f64) {
         let thousandths = (units.clamp(0.0, 1e9) * 1000.0).round() as u64;
@@ -70,7 +68,7 @@ impl Stats {
         recent.spent[at] += thousandths;
     }
 
-    /// The service took no more, and wants to be left alone for so long.
+    /// Records a throttled request and its retry delay.
     pub(crate) fn throttled(&self, pause: Duration) {
         self.throttled.fetch_add(1, Ordering::Relaxed);
         let nanos = u64::try_from(pause.as_nanos()).unwrap_or(u64::MAX);
@@ -90,7 +88,7 @@ impl Stats {
         self.charges[purpose as usize].load(Ordering::Relaxed) as f64 / 1000.0
     }
 
-    /// Request units a second, over the last ten whole seconds.
+    /// The mean RU/s over the last nine complete seconds.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
     pub fn spent_recently(&self) -> f64 {
@@ -101,13 +99,13 @@ impl Stats {
         spent as f64 / 1000.0 / (WINDOW - 1) as f64
     }
 
-    /// Answers that the service takes no more at the moment (429).
+    /// The number of throttled requests (429).
     #[must_use]
     pub fn throttles(&self) -> u64 {
         self.throttled.load(Ordering::Relaxed)
     }
 
-    /// How long the service wanted to be left alone, all told.
+    /// The sum of the retry delays that the service requested.
     #[must_use]
     pub fn throttled_for(&self) -> Duration {
         Duration::from_nanos(self.throttled_nanos.load(Ordering::Relaxed))

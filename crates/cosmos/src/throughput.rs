@@ -1,17 +1,17 @@
-//! How many request units a second the container may spend.
+//! The provisioned throughput of a container.
 
 use std::fmt;
 
-/// See the module.
+/// A throughput setting, in request units per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Throughput {
-    /// So many, always paid for.
+    /// A fixed rate, billed whether used or not.
     Manual(u64),
-    /// Up to so many, from a tenth of it.
+    /// Scales between a tenth of this maximum and the maximum.
     Autoscale(u64),
     /// None of its own: shared with the database's other containers, or serverless.
     Shared,
-    /// It cannot be asked: with Entra ID the service does not say.
+    /// The service does not reveal it to Entra ID identities.
     Unknown,
 }
 

@@ -1,13 +1,13 @@
-//! The wire: [`Items`] on Microsoft's crate. This file and its folder are the only ones that know it.
+//! Implements [`Items`] on Microsoft's SDK, which only this module and its children use.
 //!
-//! A change of the key's file, of the account's regions or its write region makes a new client, which takes
-//! over from the next request on. An account that may not be relied on any more answers nothing.
+//! A change of the key file, the regions or the write region creates a new SDK client for the
+//! following requests. While the account's settings are unsafe, all requests fail.
 
 mod account;
 mod answer;
 mod control;
 mod credentials;
-mod line;
+mod sdk_client;
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use tokio::time::{Instant, interval, sleep};
 
 pub(crate) use control::{Control, Found};
 use credentials::Credentials;
-use line::{Line, Shared};
+use sdk_client::{SdkClient, Shared};
 
 use crate::account::Account;
 use crate::address::Address;
@@ -43,90 +43,95 @@ use crate::item;
 use crate::pace::Pace;
 use crate::stats::Stats;
 use crate::throughput::Throughput;
-use account::Accounts;
+use account::AccountReader;
 
-/// How often the account is read, and the key's file looked at.
-const LOOK_AT_ACCOUNT: Duration = Duration::from_secs(60);
-const LOOK_AT_KEY: Duration = Duration::from_secs(5);
-/// The pause between two looks that failures asked for.
+/// The intervals at which the account and the key file are read again.
+const ACCOUNT_RELOAD_INTERVAL: Duration = Duration::from_secs(60);
+const KEY_RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+/// The minimum interval between reloads triggered by failures.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Slots, in order. The names are those of `item.rs`.
 const RANGE: &str = "SELECT * FROM c WHERE c.slot >= @from AND c.slot < @to ORDER BY c.slot";
 
-/// See the module.
+/// The connection to a container of the real service.
 pub(crate) struct Wire {
     address: Address,
     deadline: Duration,
     pace: Pace,
     stats: Arc<Stats>,
-    accounts: Accounts,
+    accounts: AccountReader,
     state: RwLock<State>,
-    /// Something failed that another look at account and key may explain.
-    doubt: Arc<Notify>,
+    /// Signalled after a failure that a changed account or key may explain.
+    reload_now: Arc<Notify>,
 }
 
 struct State {
     credentials: Credentials,
     account: Account,
-    /// It keeps what it knows of a container, and with that the key it was asked with.
+    /// Caches container metadata together with the key that fetched it.
     runtime: CosmosRuntime,
-    line: Shared,
+    sdk_client: Shared,
     throughput: Throughput,
     /// How often the account has changed.
     changes: u64,
-    /// Why nothing is answered any more, until the account is put right.
+    /// The error that all requests return until the account is safe again.
     closed: Option<Failure>,
 }
 
 impl Wire {
-    /// Reads the account, judges it, and finds the container.
+    /// Reads and validates the account, and opens the container.
     pub(crate) async fn open(
         address: Address,
         deadline: Duration,
         stats: Arc<Stats>,
     ) -> Result<Self, Failure> {
         let credentials = Credentials::open(&address)?;
-        let accounts = Accounts::new(&address, deadline)?;
+        let accounts = AccountReader::new(&address, deadline)?;
         let account = accounts.read(&credentials, &stats).await?;
-        let runtime = line::runtime(&address).await?;
-        let line = Line::open(&address, &runtime, &credentials, &account, deadline).await?;
-        control::check(&line.container, &address).await?;
-        let throughput = control::throughput(&line, &credentials).await;
-        let line = Arc::new(line);
+        let runtime = sdk_client::runtime(&address).await?;
+        let sdk_client =
+            SdkClient::open(&address, &runtime, &credentials, &account, deadline).await?;
+        control::check(&sdk_client.container, &address).await?;
+        let throughput = control::throughput(&sdk_client, &credentials).await;
+        let sdk_client = Arc::new(sdk_client);
         let (changes, closed) = (0, None);
-        let state = State { credentials, account, runtime, line, throughput, changes, closed };
-        let (state, doubt) = (RwLock::new(state), Arc::new(Notify::new()));
+        let state =
+            State { credentials, account, runtime, sdk_client, throughput, changes, closed };
+        let (state, reload_now) = (RwLock::new(state), Arc::new(Notify::new()));
         let pace = Pace::new(Arc::clone(&stats));
-        Ok(Self { address, deadline, pace, stats, accounts, state, doubt })
+        Ok(Self { address, deadline, pace, stats, accounts, state, reload_now })
     }
 
-    /// Looks at account and key for as long as anybody uses this.
-    pub(crate) fn tend(self: &Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
-        let (wire, doubt) = (Arc::downgrade(self), Arc::clone(&self.doubt));
+    /// Reloads the account and the key periodically until `self` is dropped.
+    pub(crate) fn reload_periodically(
+        self: &Arc<Self>,
+    ) -> impl Future<Output = ()> + Send + 'static {
+        let (wire, reload_now) = (Arc::downgrade(self), Arc::clone(&self.reload_now));
         async move {
-            let (mut accounts, mut keys) = (interval(LOOK_AT_ACCOUNT), interval(LOOK_AT_KEY));
+            let (mut accounts, mut keys) =
+                (interval(ACCOUNT_RELOAD_INTERVAL), interval(KEY_RELOAD_INTERVAL));
             accounts.reset();
-            let mut looked = Instant::now();
+            let mut reloaded = Instant::now();
             loop {
                 let account = tokio::select! {
                     _ = accounts.tick() => true,
                     _ = keys.tick() => false,
-                    () = doubt.notified() => {
-                        sleep(PAUSE.saturating_sub(looked.elapsed())).await;
+                    () = reload_now.notified() => {
+                        sleep(PAUSE.saturating_sub(reloaded.elapsed())).await;
                         true
                     }
                 };
                 let Some(wire) = wire.upgrade() else { return };
-                if let Err(why) = wire.look(account).await {
+                if let Err(why) = wire.reload(account).await {
                     tracing::warn!(error = %why, "cannot look at the account of the journal");
                 }
-                looked = Instant::now();
+                reloaded = Instant::now();
             }
         }
     }
 
-    async fn look(&self, at_account: bool) -> Result<(), Failure> {
+    async fn reload(&self, at_account: bool) -> Result<(), Failure> {
         let credentials = Credentials::open(&self.address)?;
         let (same, before) = {
             let state = self.state.read();
@@ -147,10 +152,10 @@ impl Wire {
         let runtime = if same {
             self.state.read().runtime.clone()
         } else {
-            line::runtime(&self.address).await?
+            sdk_client::runtime(&self.address).await?
         };
-        let line = if same && account == before && self.state.read().closed.is_none() {
-            Arc::clone(&self.state.read().line)
+        let sdk_client = if same && account == before && self.state.read().closed.is_none() {
+            Arc::clone(&self.state.read().sdk_client)
         } else {
             if !same {
                 tracing::info!("the account's key has changed");
@@ -160,12 +165,15 @@ impl Wire {
                     "the account has changed");
             }
             let address = &self.address;
-            Arc::new(Line::open(address, &runtime, &credentials, &account, self.deadline).await?)
+            Arc::new(
+                SdkClient::open(address, &runtime, &credentials, &account, self.deadline).await?,
+            )
         };
-        let throughput = control::throughput(&line, &credentials).await;
+        let throughput = control::throughput(&sdk_client, &credentials).await;
         let mut state = self.state.write();
         let changes = state.changes + u64::from(account != before);
-        *state = State { credentials, account, runtime, line, throughput, changes, closed: None };
+        *state =
+            State { credentials, account, runtime, sdk_client, throughput, changes, closed: None };
         Ok(())
     }
 
@@ -177,15 +185,15 @@ impl Wire {
         state.closed = Some(why.clone());
     }
 
-    fn line(&self) -> Result<Shared, Failure> {
+    fn sdk_client(&self) -> Result<Shared, Failure> {
         let state = self.state.read();
         match &state.closed {
             Some(why) => Err(why.clone()),
-            None => Ok(Arc::clone(&state.line)),
+            None => Ok(Arc::clone(&state.sdk_client)),
         }
     }
 
-    fn answered(&self, purpose: Purpose, diagnostics: &DiagnosticsContext) {
+    fn record_charges(&self, purpose: Purpose, diagnostics: &DiagnosticsContext) {
         for request in diagnostics.requests().iter() {
             self.stats.charged(purpose, request.request_charge().value());
         }
@@ -193,19 +201,19 @@ impl Wire {
 
     fn failed(&self, purpose: Purpose, error: &CosmosError) -> Failure {
         if let Some(diagnostics) = error.diagnostics() {
-            self.answered(purpose, &diagnostics);
+            self.record_charges(purpose, &diagnostics);
         }
         let failure = answer::failure(error);
         match failure.kind {
             Kind::Throttled => self.stats.throttled(failure.after.unwrap_or_default()),
-            Kind::Ambiguous | Kind::Denied => self.doubt.notify_one(),
+            Kind::Ambiguous | Kind::Denied => self.reload_now.notify_one(),
             _ => {}
         }
         failure
     }
 
-    /// The answer, with what an answer of the right kind of failure means.
-    fn judge<T>(
+    /// Records the charge of a response and converts it. `known` maps expected errors to results.
+    fn convert<T>(
         &self,
         purpose: Purpose,
         answer: Result<ItemResponse, CosmosError>,
@@ -214,13 +222,13 @@ impl Wire {
     ) -> Result<T, Failure> {
         match answer {
             Ok(response) => {
-                self.answered(purpose, &response.diagnostics());
+                self.record_charges(purpose, &response.diagnostics());
                 good(response)
             }
             Err(error) => match known(&error) {
                 Some(outcome) => {
                     if let Some(diagnostics) = error.diagnostics() {
-                        self.answered(purpose, &diagnostics);
+                        self.record_charges(purpose, &diagnostics);
                     }
                     Ok(outcome)
                 }
@@ -230,7 +238,7 @@ impl Wire {
     }
 
     async fn range(&self, purpose: Purpose, range: Range) -> Result<Vec<Item>, Failure> {
-        let line = self.line()?;
+        let sdk_client = self.sdk_client()?;
         let failed = |error: CosmosError| self.failed(purpose, &error);
         let query = Query::from(RANGE)
             .with_parameter("@from", range.from)
@@ -239,15 +247,16 @@ impl Wire {
         let most = u32::try_from(range.most).ok().and_then(NonZeroU32::new);
         let hint = most.map_or(MaxItemCountHint::ServerDecides, MaxItemCountHint::Limit);
         let options = QueryOptions::default()
-            .with_operation_options(line.reading.clone())
+            .with_operation_options(sdk_client.reading.clone())
             .with_feed_options(FeedOptions::default().with_max_item_count(hint));
         let scope = FeedScope::partition(range.partition);
-        let found = line.container.query_items::<Box<RawValue>>(query, scope, Some(options)).await;
+        let found =
+            sdk_client.container.query_items::<Box<RawValue>>(query, scope, Some(options)).await;
         let mut pages = found.map_err(failed)?.into_pages();
         let (mut items, mut bytes) = (Vec::new(), 0);
         while let Some(page) = pages.next().await {
             let page = page.map_err(failed)?;
-            self.answered(purpose, &page.diagnostics());
+            self.record_charges(purpose, &page.diagnostics());
             for item in page.into_items() {
                 if items.len() >= range.most || (bytes >= range.bytes && !items.is_empty()) {
                     return Ok(items);
@@ -266,50 +275,52 @@ impl Wire {
 
 impl Wire {
     async fn create(&self, purpose: Purpose, item: Item) -> Result<bool, Failure> {
-        let line = self.line()?;
-        let (options, body) = (writing(&line.writing, None), raw(&item)?);
+        let sdk_client = self.sdk_client()?;
+        let (options, body) = (writing(&sdk_client.writing, None), raw(&item)?);
         let Name { partition, id } = item.name;
-        let answer = line.container.create_item(partition, &id, body, Some(options)).await;
+        let answer = sdk_client.container.create_item(partition, &id, body, Some(options)).await;
         let taken = |error: &CosmosError| answer::is_taken(error).then_some(false);
-        self.judge(purpose, answer, |_| Ok(true), taken)
+        self.convert(purpose, answer, |_| Ok(true), taken)
     }
 
     async fn get(&self, purpose: Purpose, name: Name) -> Result<Option<Item>, Failure> {
-        let line = self.line()?;
-        let options = ItemReadOptions::default().with_operation_options(line.reading.clone());
-        let answer = line.container.read_item(name.partition, &name.id, Some(options)).await;
+        let sdk_client = self.sdk_client()?;
+        let options = ItemReadOptions::default().with_operation_options(sdk_client.reading.clone());
+        let answer = sdk_client.container.read_item(name.partition, &name.id, Some(options)).await;
         let body = |response: ItemResponse| {
             response.into_body().single().map_err(|error| self.failed(purpose, &error))
         };
         let good = |response| item::decode(&body(response)?).map(Some);
-        self.judge(purpose, answer, good, |error| answer::is_absent(error).then_some(None))
+        self.convert(purpose, answer, good, |error| answer::is_absent(error).then_some(None))
     }
 
     async fn replace(&self, purpose: Purpose, item: Item) -> Result<bool, Failure> {
-        let line = self.line()?;
-        let options = writing(&line.writing, item.tag.as_deref());
+        let sdk_client = self.sdk_client()?;
+        let options = writing(&sdk_client.writing, item.tag.as_deref());
         let body = raw(&item)?;
         let Name { partition, id } = item.name;
-        let answer = line.container.replace_item(partition, &id, body, Some(options)).await;
+        let answer = sdk_client.container.replace_item(partition, &id, body, Some(options)).await;
         let other = |error: &CosmosError| {
             (answer::is_changed(error) || answer::is_absent(error)).then_some(false)
         };
-        self.judge(purpose, answer, |_| Ok(true), other)
+        self.convert(purpose, answer, |_| Ok(true), other)
     }
 
     async fn delete(&self, purpose: Purpose, name: Name) -> Result<(), Failure> {
-        let line = self.line()?;
-        let options = writing(&line.writing, None);
-        let answer = line.container.delete_item(name.partition, &name.id, Some(options)).await;
-        self.judge(purpose, answer, |_| Ok(()), |error| answer::is_absent(error).then_some(()))
+        let sdk_client = self.sdk_client()?;
+        let options = writing(&sdk_client.writing, None);
+        let answer =
+            sdk_client.container.delete_item(name.partition, &name.id, Some(options)).await;
+        self.convert(purpose, answer, |_| Ok(()), |error| answer::is_absent(error).then_some(()))
     }
 
     async fn reads_where_it_writes(&self, untouched: Item) -> Result<bool, Failure> {
-        let (line, here) = (self.line()?, self.state.read().account.write_region.clone());
-        let options = writing(&line.writing, untouched.tag.as_deref());
+        let (sdk_client, here) =
+            (self.sdk_client()?, self.state.read().account.write_region.clone());
+        let options = writing(&sdk_client.writing, untouched.tag.as_deref());
         let (purpose, body) = (Purpose::Tail, raw(&untouched)?);
         let Name { partition, id } = untouched.name;
-        let answer = line.container.replace_item(partition, &id, body, Some(options)).await;
+        let answer = sdk_client.container.replace_item(partition, &id, body, Some(options)).await;
         let Err(error) = answer else {
             let why = "the service replaced an item whose tag was another";
             return Err(Failure::new(Kind::Damaged, why));
@@ -318,18 +329,18 @@ impl Wire {
             return Err(self.failed(purpose, &error));
         }
         let Some(diagnostics) = error.diagnostics() else { return Ok(true) };
-        self.answered(purpose, &diagnostics);
+        self.record_charges(purpose, &diagnostics);
         let requests = diagnostics.requests();
         let region = requests.iter().rev().find_map(|request| request.region());
         if region.is_none_or(|region| *region == Region::new(here)) {
             return Ok(true);
         }
-        self.look(true).await?;
+        self.reload(true).await?;
         Ok(false)
     }
 }
 
-/// An answer with what is known of the request's effect.
+/// Converts the error to the shared client's classification.
 fn known<'a, T: 'a>(
     answer: impl Future<Output = Result<T, Failure>> + Send + 'a,
 ) -> BoxFuture<'a, Result<T, remote::Failure>> {
@@ -378,7 +389,7 @@ impl Items for Wire {
     }
 
     fn refresh(&self) -> BoxFuture<'_, Result<(), remote::Failure>> {
-        known(self.look(true))
+        known(self.reload(true))
     }
 
     fn region(&self) -> u64 {

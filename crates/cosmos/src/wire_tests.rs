@@ -1,4 +1,4 @@
-//! The wire against the account that `MERIDIAN_TEST_COSMOS` names: an emulator, or a real one.
+//! Tests of the SDK layer against the account in `MERIDIAN_TEST_COSMOS`: an emulator or a real one.
 
 use bytes::Bytes;
 use journal::Nonce;
@@ -75,7 +75,7 @@ async fn ranges_are_in_order_and_stop_where_they_should() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_said_with_what_to_do() {
+async fn missing_container_is_reported_with_the_remedy() {
     let Some(address) = address() else { return };
     let nowhere = Address { container: "nowhere".into(), ..address };
     let Err(refused) = Wire::open(nowhere, DEADLINE, Arc::default()).await else {

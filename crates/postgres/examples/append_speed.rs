@@ -1,7 +1,7 @@
-//! How fast appends are, beside a bare INSERT with its commit on a connection of the same kind.
+//! Compares the speed of appends with a bare INSERT and commit.
 //!
-//! `append_speed URL [seconds] [flat ENTRIES]`; with `flat`, appends so many small entries, trims
-//! behind, and says every now and then how large the table is and how long an append took.
+//! `append_speed URL [seconds] [flat ENTRIES]`. With `flat`, appends that many small entries while
+//! trimming, and periodically prints the table size and the latency.
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 use std::sync::Arc;
@@ -57,7 +57,7 @@ fn report(what: &str, mut took: Vec<Duration>, period: Duration) {
     println!("{what:32} {rate:8.0} {:8.2} {:8.2}", at(50), at(99));
 }
 
-/// The least that a write costs there: one row, one index, one commit.
+/// The baseline: one row, one index, one commit.
 async fn bare(url: &str, period: Duration, bytes: usize) -> Result<(), Failed> {
     let plain = url.split('?').next().unwrap_or(url);
     let (client, connection) = tokio_postgres::connect(plain, NoTls).await?;
@@ -78,28 +78,28 @@ async fn bare(url: &str, period: Duration, bytes: usize) -> Result<(), Failed> {
     Ok(())
 }
 
-/// `depth` offers at once, as the engine makes them: slot n+1 while n is on its way.
+/// Keeps `depth` appends in flight, as the engine does.
 async fn appends(url: &str, period: Duration, bytes: usize, depth: usize) -> Result<(), Failed> {
     let journal = open(url, depth).await?;
     let body = body(bytes);
     let mut took = Vec::new();
     let mut next = 1;
-    let mut flying = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     let began = Instant::now();
     while began.elapsed() < period {
-        while flying.len() < depth {
+        while in_flight.len() < depth {
             let append = journal.append(Slot(next), Nonce(rand::random()), body.clone());
             let sent = Instant::now();
-            flying.push(async move { (append.await, sent.elapsed()) });
+            in_flight.push(async move { (append.await, sent.elapsed()) });
             next += 1;
         }
-        match flying.next().await {
+        match in_flight.next().await {
             Some((Append::Committed, elapsed)) => took.push(elapsed),
             outcome => return Err(format!("{outcome:?}").into()),
         }
     }
     report(&format!("append, {bytes} B, {depth} at once"), took, began.elapsed());
-    while flying.next().await.is_some() {}
+    while in_flight.next().await.is_some() {}
     Ok(())
 }
 
@@ -108,14 +108,14 @@ async fn barriers(url: &str, period: Duration) -> Result<(), Failed> {
     for callers in [1_usize, 64] {
         let began = Instant::now();
         let mut took = Vec::new();
-        let mut flying = FuturesUnordered::new();
+        let mut in_flight = FuturesUnordered::new();
         while began.elapsed() < period {
-            while flying.len() < callers {
+            while in_flight.len() < callers {
                 let sent = Instant::now();
                 let tail = journal.tail();
-                flying.push(async move { (tail.await, sent.elapsed()) });
+                in_flight.push(async move { (tail.await, sent.elapsed()) });
             }
-            if let Some((tail, elapsed)) = flying.next().await {
+            if let Some((tail, elapsed)) = in_flight.next().await {
                 tail?;
                 took.push(elapsed);
             }
@@ -139,21 +139,21 @@ async fn flat(url: &str, entries: u64) -> Result<(), Failed> {
     let mut next = 1;
     while next <= entries {
         let mut took = Vec::new();
-        let mut flying = FuturesUnordered::new();
+        let mut in_flight = FuturesUnordered::new();
         let began = Instant::now();
         for slot in next..next + STEP {
             let append = journal.append(Slot(slot), Nonce(rand::random()), body.clone());
             let sent = Instant::now();
-            flying.push(async move { (append.await, sent.elapsed()) });
-            if flying.len() < 8 {
+            in_flight.push(async move { (append.await, sent.elapsed()) });
+            if in_flight.len() < 8 {
                 continue;
             }
-            match flying.next().await {
+            match in_flight.next().await {
                 Some((Append::Committed, elapsed)) => took.push(elapsed),
                 outcome => return Err(format!("{outcome:?}").into()),
             }
         }
-        while flying.next().await.is_some() {}
+        while in_flight.next().await.is_some() {}
         let period = began.elapsed();
         next += STEP;
         let trimmed = match trimming.take() {

@@ -1,7 +1,7 @@
-//! Where the database is and how it is reached: libpq's URL, parameters, environment and files, never a password.
+//! Connection settings from libpq's URL, parameters, environment and files.
 //!
-//! A parameter that is unknown or cannot be honoured is refused by name. An address holds no password, so it may be
-//! logged.
+//! An unknown or unsupported parameter is refused by name. An address holds no password, so it may
+//! be logged.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::password::Passwords;
 /// The time limit of connecting where `connect_timeout=0` asks for none.
 const LONGEST_CONNECT: Duration = Duration::from_secs(60);
 
-/// How far the server's certificate is checked; libpq's words.
+/// libpq's `sslmode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SslMode {
     Disable,
@@ -28,7 +28,7 @@ pub(crate) enum SslMode {
     VerifyFull,
 }
 
-/// The files of the encryption, read again at each connection.
+/// The TLS settings. The files are read again for each connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ssl {
     pub(crate) mode: SslMode,
@@ -43,14 +43,14 @@ pub(crate) struct Timeouts {
     pub(crate) connect: Duration,
     /// How long sent data may stay unacknowledged.
     pub(crate) user: Duration,
-    /// Whether an idle connection is probed, after `idle`, each `interval`, `count` times.
+    /// Probe an idle connection after `idle`, every `interval`, `count` times.
     pub(crate) keepalives: bool,
     pub(crate) idle: Duration,
     pub(crate) interval: Duration,
     pub(crate) count: u32,
 }
 
-/// Whether the password exchange is tied to the TLS connection.
+/// libpq's `channel_binding`, which ties the password exchange to the TLS connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChannelBinding {
     Disable,
@@ -64,7 +64,7 @@ pub struct Address {
     pub(crate) hosts: Vec<Host>,
     /// For each host, the IP address that is used instead of looking its name up.
     pub(crate) addresses: Vec<Option<IpAddr>>,
-    /// Whether the hosts are tried in random order.
+    /// Try the hosts in random order.
     pub(crate) shuffled: bool,
     pub(crate) user: String,
     pub(crate) database: String,
@@ -79,7 +79,7 @@ pub struct Address {
     pub(crate) barrier_interval: Duration,
 }
 
-/// Why an address is not taken; says what to write instead.
+/// An invalid address. The text includes the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressError(pub String);
 
@@ -126,7 +126,7 @@ impl Address {
         if user.contains(':') {
             return refuse(NO_PASSWORD);
         }
-        let mut given = Given::default();
+        let mut given = Parameters::default();
         given.hosts(hosts)?;
         given.set("user", decode(user)?, "the address")?;
         given.set("dbname", decode(path)?, "the address")?;
@@ -143,9 +143,9 @@ impl Address {
 
 /// The parameters that were given, by name. An empty value counts as none.
 #[derive(Default)]
-struct Given(BTreeMap<&'static str, String>);
+struct Parameters(BTreeMap<&'static str, String>);
 
-impl Given {
+impl Parameters {
     /// Takes the hosts and ports between `@` and `/`.
     fn hosts(&mut self, list: &str) -> Result<(), AddressError> {
         let (mut names, mut ports) = (Vec::new(), Vec::new());
@@ -210,7 +210,8 @@ impl Given {
         Ok(())
     }
 
-    /// Whether a parameter may come from elsewhere: none about certificates where the address forgoes encryption.
+    /// Returns true if another source may set this parameter. `sslmode=disable` excludes all TLS
+    /// parameters.
     fn lacks(&self, name: &str) -> bool {
         let plain = self.0.get("sslmode").is_some_and(|mode| mode == "disable");
         let settled = plain && name.starts_with("ssl");
@@ -226,7 +227,7 @@ impl Given {
         text.parse().or_else(|_| refuse(format!("{name}={text}: that is no number")))
     }
 
-    /// One of some words, each with its meaning.
+    /// Takes a parameter with a fixed set of values.
     fn choice<T: Copy>(
         &mut self,
         name: &str,
@@ -333,7 +334,7 @@ impl Given {
         Ok((hosts, parsed))
     }
 
-    /// The encryption: what was given, and the files of `~/.postgresql` that libpq takes where nothing was.
+    /// The TLS settings, with libpq's defaults from `~/.postgresql`.
     fn ssl(&mut self, environment: &Environment) -> Result<Ssl, AddressError> {
         let required = self.take("requiressl").is_some_and(|value| value == "1");
         let required = required || self.take("ssl").is_some();
@@ -353,7 +354,8 @@ impl Given {
             return Ok(ssl);
         }
         if ssl.root.as_ref().is_some_and(|root| root.as_os_str() == "system") {
-            // Anybody can have a certificate of a public authority: only the name tells the server apart.
+            // Anyone can get a certificate from a public CA, so only the name identifies the
+            // server.
             ssl.mode = SslMode::VerifyFull;
         }
         if ssl.root.is_none() && ssl.mode != SslMode::Prefer {

@@ -1,4 +1,4 @@
-//! What an address may say, and what libpq's environment and files add to it.
+//! Tests of URL parsing and of libpq's environment and files.
 
 use super::*;
 
@@ -133,7 +133,7 @@ fn the_environment_fills_in_what_the_address_leaves_out() {
 }
 
 #[test]
-fn a_service_stands_between_the_address_and_the_environment() {
+fn service_file_ranks_between_the_address_and_the_environment() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("services");
     // As Windows' editor saves it.

@@ -24,7 +24,7 @@ use crate::query::Value;
 /// Bytes of a chunk.
 const CHUNK: usize = 256 << 10;
 
-/// Chunks of one object on their way at once.
+/// Concurrent chunk uploads per object.
 const UPLOADS: usize = 4;
 
 /// A log in a database.
@@ -33,7 +33,7 @@ pub(crate) struct PostgresBackend {
     dialect: Dialect,
     /// The connection over which the log was opened, for the first reads.
     first: Mutex<Option<Link>>,
-    /// The connection that reads, whose server's settings are looked at again.
+    /// The read connection, which is also used to recheck the server's settings.
     reading: Mutex<Weak<Connection>>,
 }
 
@@ -60,8 +60,8 @@ impl PostgresBackend {
         Ok(connection)
     }
 
-    /// Looks at the server's settings now and then, and whenever it has read its configuration again.
-    pub(crate) async fn look_at_settings(self: Arc<Self>) {
+    /// Rechecks the server's settings periodically and after each configuration reload.
+    pub(crate) async fn monitor_settings(self: Arc<Self>) {
         let database = &self.database;
         let mut every = interval(database.options.look_every);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -73,9 +73,10 @@ impl PostgresBackend {
             }
             let reading = self.reading.lock().upgrade().filter(|reading| reading.is_open());
             let Some(reading) = reading else { continue };
-            let looked = timeout(database.options.deadline, database.look_again(&reading.link));
+            let looked =
+                timeout(database.options.deadline, database.recheck_settings(&reading.link));
             if !matches!(looked.await, Ok(Ok(()))) {
-                reading.break_off();
+                reading.mark_broken();
             }
         }
     }
@@ -102,7 +103,8 @@ impl Backend for PostgresBackend {
             look_interval: self.database.address.barrier_interval,
             look_within: [remote::SOON, options.deadline],
             look_advice: "is a synchronous standby missing, or the server cut off?",
-            // A connection that hangs is dropped and not cancelled, so the server goes on with what it was told.
+            // A hung connection is dropped without cancelling, so the server finishes the
+            // statement.
             retry: Retry { within: options.deadline, deadline: options.deadline * 3 },
             remove_every: None,
         }
@@ -113,7 +115,7 @@ impl Backend for PostgresBackend {
 struct LogSession(Arc<Connection>);
 
 impl LogSession {
-    /// Works on the connection for as long as somebody waits for the answer.
+    /// Runs `work` on the connection. Dropping the future abandons it.
     fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<Connection>) -> F) -> Answer<T>
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
@@ -135,14 +137,14 @@ impl Session for LogSession {
             // The row before the first slot is never removed, so there is always a nonce.
             Mark { nonce: None, .. } => return async { Ok(Created::Nothing) }.boxed(),
         };
-        // Sent here, and not when the answer is waited for: the order of the calls is that of the statements.
+        // Send now instead of on first poll, so that statements keep the order of the calls.
         let answer = self.0.append(entry, before);
         async move { Ok(answer.await?) }.boxed()
     }
 
     fn look(&self, look: Look) -> Answer<Seen> {
         self.run(|connection| async move {
-            connection.look(look).await.inspect_err(|_| connection.break_off())
+            connection.look(look).await.inspect_err(|_| connection.mark_broken())
         })
     }
 

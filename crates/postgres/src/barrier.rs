@@ -1,10 +1,11 @@
-//! The barrier behind reads: once it has come back, the server was the primary when they were answered, and everything
-//! they saw is as durable as an acknowledged write.
+//! The read barrier. Once it returns, the server was the primary when it answered the preceding
+//! reads, and everything they saw is as durable as an acknowledged write.
 //!
-//! A commit proves both, and takes a transaction id. A record of the write-ahead log that belongs to no transaction
-//! proves the same when it has been flushed here and, if synchronous standbys are asked for, on as many of them as a
-//! commit waits for. They receive the log in its order, so what was visible before the record is there too, and one that
-//! was promoted receives nothing more from this server. `SyncRepReleaseWaiters` releases a commit on the same condition.
+//! A commit proves both, but consumes a transaction id. A non-transactional WAL record proves the
+//! same once it is flushed locally and on as many synchronous standbys as a commit waits for.
+//! Standbys receive the WAL in order, so they also have everything that was visible before the
+//! record, and a promoted standby receives nothing more from this server. `SyncRepReleaseWaiters`
+//! releases a commit on the same condition.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,32 +20,32 @@ use tokio_postgres::{Client, Row, Statement};
 use crate::failure::{Failure, Kind, POOLER};
 use crate::guarantee::Server;
 use crate::managed::Service;
-use crate::query::{Answer, Value, ask, column};
+use crate::query::{Answer, Value, column, query};
 use crate::statements::{self as sql, prepare};
 
 /// The first version with `pg_logical_emit_message(..., flush)`.
 const HAS_FLUSH: u32 = 170_000;
 
-/// How long older versions wait at least, and at most, for other sessions' commits to flush the record; in between,
-/// twice as long as a commit of their own took.
-const OTHERS: Duration = Duration::from_millis(5);
-const OTHERS_LONGEST: Duration = Duration::from_millis(100);
+/// On older versions the barrier waits for other sessions' commits to flush the record, for twice
+/// the duration of its own last commit within these bounds.
+const MIN_FLUSH_WAIT: Duration = Duration::from_millis(5);
+const MAX_FLUSH_WAIT: Duration = Duration::from_millis(100);
 
-/// After waiting for others in vain, so many barriers commit at once.
-const ALONE: u32 = 16;
+/// After that wait times out, this many barriers commit without waiting.
+const COMMITS_AFTER_TIMEOUT: u32 = 16;
 
-/// Looks at the record without a pause between them.
-const QUICK_LOOKS: u32 = 3;
+/// The number of polls before the backoff starts.
+const QUICK_POLLS: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_millis(1);
 const LONGEST_PAUSE: Duration = Duration::from_millis(50);
 
-/// What tells a session from others: a random value that only it has in `meridian.session`.
+/// Identifies a session by a random value in `meridian.session`.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity(pub(crate) Arc<str>);
 
 impl Identity {
-    /// The second column of an answer, which is the time when the server read its configuration last, if the first one
-    /// is our mark.
+    /// Checks that the first column is this session's identity, and returns the second: the time of
+    /// the last configuration reload.
     pub(crate) fn check(&self, rows: &[Row]) -> Answer<String> {
         let row = rows.first().ok_or_else(no_answer)?;
         if column::<Option<&str>>(row, 0)? != Some(&*self.0) {
@@ -66,11 +67,11 @@ pub(crate) struct Barrier {
 struct Record {
     write: Statement,
     reached: Statement,
-    /// Whether `write` flushes the record itself.
+    /// True if `write` flushes the record itself.
     flushes: bool,
-    /// So many barriers commit before the next one tries without.
+    /// The number of barriers that commit before one tries a record again.
     commits: Arc<AtomicU32>,
-    others: Arc<Mutex<Duration>>,
+    flush_wait: Arc<Mutex<Duration>>,
 }
 
 impl Barrier {
@@ -92,28 +93,28 @@ impl Barrier {
         let write = prepare(client, if flushes { sql::FLUSHED_RECORD } else { sql::RECORD }).await;
         let record = match (write, prepare(client, sql::REACHED).await) {
             (Ok(write), Ok(reached)) => {
-                let others = Arc::new(Mutex::new(OTHERS));
-                Some(Record { write, reached, flushes, commits: Arc::default(), others })
+                let flush_wait = Arc::new(Mutex::new(MIN_FLUSH_WAIT));
+                Some(Record { write, reached, flushes, commits: Arc::default(), flush_wait })
             }
             _ => None,
         };
         Ok(Some(Self { commit, record }))
     }
 
-    /// Sends the barrier now. Answers with the time of the configuration under which it passed, and whether that was
-    /// by a commit.
+    /// Sends the barrier now. Returns the configuration load time under which it passed, and true
+    /// if it used a commit.
     pub(crate) fn pass(
         &self,
         client: &Arc<Client>,
         session: &Identity,
     ) -> BoxFuture<'static, Answer<(String, bool)>> {
         let (client, session) = (Arc::clone(client), session.clone());
-        let Some(record) = self.record.clone().filter(Record::is_worth_it) else {
-            let committed = ask(client, &self.commit, []);
+        let Some(record) = self.record.clone().filter(Record::should_try) else {
+            let committed = query(client, &self.commit, []);
             return async move { Ok((session.check(&committed.await?)?, true)) }.boxed();
         };
         let commit = self.commit.clone();
-        let written = ask(Arc::clone(&client), &record.write, []);
+        let written = query(Arc::clone(&client), &record.write, []);
         async move {
             let rows = written.await?;
             let configured = session.check(&rows)?;
@@ -126,8 +127,8 @@ impl Barrier {
                 return Ok((configured, false));
             }
             let began = Instant::now();
-            let rows = ask(client, &commit, []).await?;
-            *record.others.lock() = (began.elapsed() * 2).clamp(OTHERS, OTHERS_LONGEST);
+            let rows = query(client, &commit, []).await?;
+            *record.flush_wait.lock() = (began.elapsed() * 2).clamp(MIN_FLUSH_WAIT, MAX_FLUSH_WAIT);
             Ok((session.check(&rows)?, true))
         }
         .boxed()
@@ -135,14 +136,15 @@ impl Barrier {
 }
 
 impl Record {
-    /// Whether the last attempt gives hope that this one needs no commit.
-    fn is_worth_it(&self) -> bool {
+    /// Returns false, and counts down, while barriers should commit because the last record timed
+    /// out.
+    fn should_try(&self) -> bool {
         let fewer = |commits: u32| commits.checked_sub(1);
         self.commits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_err()
     }
 
-    /// Waits until the record is as durable as a commit. `None` if that cannot be seen, or takes too long where it
-    /// depends on others.
+    /// Waits until the record is as durable as a commit. Returns `None` if that cannot be observed,
+    /// or if no other session flushes it in time.
     async fn wait(
         &self,
         client: &Arc<Client>,
@@ -150,21 +152,21 @@ impl Record {
         position: Value,
     ) -> Answer<Option<String>> {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
-        let others = *self.others.lock();
-        for look in 1.. {
-            let rows = ask(Arc::clone(client), &self.reached, [position.clone()]).await?;
+        let flush_wait = *self.flush_wait.lock();
+        for poll in 1.. {
+            let rows = query(Arc::clone(client), &self.reached, [position.clone()]).await?;
             let configured = session.check(&rows)?;
             match column::<Option<bool>>(rows.first().ok_or_else(no_answer)?, 2)? {
                 Some(true) => return Ok(Some(configured)),
-                Some(false) if self.flushes || began.elapsed() < others => {}
-                // The role may not see the standbys, or nobody else commits.
+                Some(false) if self.flushes || began.elapsed() < flush_wait => {}
+                // The role cannot see the standbys, or no other session commits.
                 seen => {
-                    let commits = if seen.is_some() { ALONE } else { u32::MAX };
+                    let commits = if seen.is_some() { COMMITS_AFTER_TIMEOUT } else { u32::MAX };
                     self.commits.store(commits, Ordering::Relaxed);
                     return Ok(None);
                 }
             }
-            if look > QUICK_LOOKS {
+            if poll > QUICK_POLLS {
                 sleep(pause).await;
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }

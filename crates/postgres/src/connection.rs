@@ -1,4 +1,4 @@
-//! A connection of the shared client: its statements, and what their answers are worth.
+//! A connection of the shared client: its prepared statements and the validation of their results.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,7 @@ use tokio_postgres::{Row, Statement};
 use crate::database::Database;
 use crate::failure::{Failure, Kind};
 use crate::link::Link;
-use crate::query::{Answer, Value, ask, change};
+use crate::query::{Answer, Value, change, query};
 use crate::statements::{self as sql, prepare};
 
 /// The text and the types of a statement.
@@ -45,7 +45,7 @@ pub(crate) struct Connection {
     statements: Vec<(&'static str, Statement)>,
     pub(crate) append: Option<Statement>,
     pub(crate) last: Option<Statement>,
-    /// After an answer that was not plain, nothing more is sent here.
+    /// Set after an ambiguous result; the connection is not used again.
     is_broken: AtomicBool,
 }
 
@@ -84,13 +84,14 @@ impl Connection {
             && self.link.generation == self.database.generation()
     }
 
-    /// Has the connection dropped.
-    pub(crate) fn break_off(&self) {
+    /// Marks the connection for replacement.
+    pub(crate) fn mark_broken(&self) {
         self.is_broken.store(true, Ordering::SeqCst);
     }
 
-    /// What is left of an answer after the server's warnings: one that came while `doubts` grew cannot be relied on.
-    pub(crate) fn judge<T>(&self, doubts: u64, answer: Answer<T>) -> Answer<T> {
+    /// Makes a result ambiguous if the server has sent a durability warning since the count was
+    /// `doubts`.
+    pub(crate) fn validate<T>(&self, doubts: u64, answer: Answer<T>) -> Answer<T> {
         let answer = if self.link.doubts() == doubts {
             answer
         } else {
@@ -99,26 +100,26 @@ impl Connection {
             Err(Failure::new(Kind::Ambiguous, why))
         };
         if let Err(failure) = &answer {
-            self.database.suspects(failure);
+            self.database.note_failure(failure);
             // These leave the connection as it was.
             if !matches!(failure.kind, Kind::Failed | Kind::Duplicate | Kind::Full) {
-                self.break_off();
+                self.mark_broken();
             }
         }
         answer
     }
 
-    /// Sends a question; the answer is waited for as long as any.
-    pub(crate) async fn ask<const N: usize>(
+    /// Runs a query with the default timeout.
+    pub(crate) async fn query<const N: usize>(
         &self,
         text: Sql,
         values: [Value; N],
     ) -> Answer<Vec<Row>> {
-        let asked = ask(self.link.client(), self.statement(text)?, values);
+        let asked = query(self.link.client(), self.statement(text)?, values);
         self.limited(asked).await
     }
 
-    /// Sends a change; a row that is there already is a [`Kind::Duplicate`].
+    /// Runs a modifying statement. An existing row gives [`Kind::Duplicate`].
     pub(crate) async fn change<const N: usize>(
         &self,
         text: Sql,
@@ -133,6 +134,6 @@ impl Connection {
         let answer = timeout(deadline, answer).await.unwrap_or_else(|_| {
             Err(Failure::new(Kind::Ambiguous, format!("no answer within {deadline:?}")))
         });
-        self.judge(doubts, answer)
+        self.validate(doubts, answer)
     }
 }

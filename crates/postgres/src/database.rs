@@ -1,5 +1,5 @@
-//! The database as all connections of one journal know it: its address, what it guarantees, how
-//! far the log is known to reach.
+//! The state shared by all connections of one journal: address, durability guarantee and trim
+//! progress.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
-use crate::guarantee::{Dialect, Guarantee, Level, look_at};
+use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};
 use crate::link::{Answer, Link};
 use crate::query::Value;
 use crate::session::hide_values;
@@ -21,26 +21,26 @@ use crate::stats::Stats;
 /// Longest name of a log.
 const MAX_NAME: usize = 200;
 
-/// What the journal is told beside its address.
+/// The settings of the journal besides its address.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The log's name; many logs share one database. The cluster's token.
     pub log: String,
-    /// Whose log it is, in any words; another cluster's log is not opened.
+    /// Identifies the owning cluster. The log of another cluster is refused.
     pub cluster: String,
     /// How long opening waits for a server that cannot be reached or takes no writes.
     pub patience: Duration,
-    /// How long a statement may take before its connection is dropped, at the most. It is given up
-    /// sooner as long as the server was quick before.
+    /// The maximum time for a statement before its connection is dropped. The timeout is shorter
+    /// while the server responds quickly.
     pub deadline: Duration,
-    /// How often the server's settings are looked at again.
+    /// The interval at which the server's settings are rechecked.
     pub look_every: Duration,
     /// Appends on the wire at once. 1 holds each one back until its predecessor is decided.
     pub pipeline: usize,
     /// Opens the journal although the server runs with `fsync=off`.
     pub unsafe_no_fsync: bool,
-    /// The runtime of the task that appends and its connection: best that of the caller, since no other thread has to be
-    /// woken then. `None` is the runtime on which the journal is opened.
+    /// The runtime of the append task and its connection. The caller's own avoids waking another
+    /// thread. `None` means the runtime on which the journal is opened.
     pub appends_from: Option<Handle>,
 }
 
@@ -69,19 +69,19 @@ pub(crate) struct Removal {
     pub(crate) removed: AtomicU64,
 }
 
-/// See the module.
+/// Opens connections and tracks the server's guarantee across them.
 pub(crate) struct Database {
     pub(crate) address: Address,
     pub(crate) options: Options,
     pub(crate) log: Arc<str>,
     pub(crate) stats: Arc<Stats>,
     guarantee: Mutex<Guarantee>,
-    /// Grows when a connection that is older must not be used any more.
+    /// Incremented to invalidate all existing connections.
     generation: AtomicU64,
-    /// Whether it is known that no pooler in transaction mode is in between.
+    /// Set once a check has ruled out a pooler in transaction mode.
     direct: AtomicBool,
     pub(crate) removal: Removal,
-    /// Somebody saw that the server has read its configuration again.
+    /// Signalled when a connection notices a configuration reload.
     pub(crate) reconfigured: Notify,
 }
 
@@ -119,8 +119,8 @@ impl Database {
         Ok(link)
     }
 
-    /// Has the next connection checked for a pooler, if this failure looks like one.
-    pub(crate) fn suspects(&self, failure: &Failure) {
+    /// Repeats the pooler check on the next connection if this failure suggests a pooler.
+    pub(crate) fn note_failure(&self, failure: &Failure) {
         if failure.kind == Kind::Pooler {
             self.direct.store(false, Ordering::Relaxed);
         }
@@ -148,11 +148,11 @@ impl Database {
         }
     }
 
-    /// Looks at the server's settings again. If it may not be relied on any more, no connection that was
-    /// made before is used again.
-    pub(crate) async fn look_again(&self, link: &Link) -> Answer<()> {
+    /// Rechecks the server's settings. If they are no longer safe, invalidates all existing
+    /// connections.
+    pub(crate) async fn recheck_settings(&self, link: &Link) -> Answer<()> {
         let durability = self.address.durability;
-        match look_at(&link.client(), self.options.unsafe_no_fsync, durability).await {
+        match inspect_server(&link.client(), self.options.unsafe_no_fsync, durability).await {
             Ok(server) => {
                 self.guarantees(&link.host, &server.guarantee);
                 if server.dialect == Dialect::Postgres {
@@ -188,7 +188,7 @@ impl Database {
     }
 }
 
-/// Longest body that stands in its row; longer ones are written in parts first.
+/// The maximum size of a body stored in its row; longer ones are written in parts first.
 pub(crate) fn inline_limit(dialect: Dialect) -> usize {
     match dialect {
         Dialect::Postgres => 1 << 20,
@@ -196,7 +196,7 @@ pub(crate) fn inline_limit(dialect: Dialect) -> usize {
     }
 }
 
-/// The checksum of a row: what it holds, and where.
+/// The checksum of a row's slot and content.
 pub(crate) fn checksum(slot: u64, nonce: Nonce, kind: i64, body: &[u8]) -> u32 {
     let mut sum = crc32c::crc32c(&slot.to_le_bytes());
     sum = crc32c::crc32c_append(sum, &nonce.0.to_le_bytes());

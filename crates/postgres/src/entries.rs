@@ -1,11 +1,12 @@
 //! Appends and reads.
 //!
-//! Appends are pipelined on one connection. Each creates its slot only if the one before it holds the expected entry, and
-//! the server runs them in order: so a slot that was created has all its predecessors before it in the server's own log.
+//! Appends are pipelined on one connection. Each creates its slot only if the previous one holds
+//! the expected entry, and the server runs them in order, so all predecessors of a slot precede it
+//! in the WAL.
 //!
-//! Reads are valid once a barrier behind them has come back. What it proves (this server was the primary, and everything
-//! committed so far is on its standbys) then holds for every row that was seen, also for one whose wait for the standbys
-//! was cut short.
+//! Reads are valid once a following barrier has returned. It proves that this server was the
+//! primary and that everything committed so far is on its standbys. That covers every row that was
+//! read, even one whose own wait for the standbys was interrupted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,14 +23,14 @@ use crate::connection::Connection;
 use crate::database::checksum;
 use crate::failure::{Failure, Kind};
 use crate::guarantee::Dialect;
-use crate::query::{Answer, Value, ask, column, nonce_of, slot_of};
+use crate::query::{Answer, Value, column, nonce_of, query, slot_of};
 use crate::schema::kind;
 use crate::statements as sql;
 
 /// An append that took longer is read again: its slot may have been trimmed meanwhile.
 const PROMPT: Duration = Duration::from_secs(1);
 
-/// Slots that one read looks at.
+/// The maximum number of slots in one read.
 const MAX_SLOTS: u64 = 4096;
 
 impl Connection {
@@ -64,7 +65,7 @@ impl Connection {
         let answer = self.link.append(statement, values);
         let connection = Arc::clone(self);
         async move {
-            match connection.judge(doubts, answer.await) {
+            match connection.validate(doubts, answer.await) {
                 Ok(_) if connection.link.generation != connection.database.generation() => {
                     let why = "the server may not be relied on any more";
                     Err(Failure::new(Kind::Ambiguous, why))
@@ -72,7 +73,7 @@ impl Connection {
                 Ok(1) if sent.elapsed() < PROMPT => Ok(Created::New),
                 Ok(_) => Ok(Created::Nothing),
                 Err(failure) if failure.kind == Kind::Duplicate => Ok(Created::Nothing),
-                // Elsewhere a full disk does not mean for certain that nothing was written.
+                // On other databases, a full disk does not prove that nothing was written.
                 Err(failure)
                     if failure.kind == Kind::Full
                         && connection.link.dialect != Dialect::Postgres =>
@@ -85,8 +86,8 @@ impl Connection {
         .boxed()
     }
 
-    /// An answer without a barrier, if every request only looks for entries behind the same one, which is the last one:
-    /// that there are none may lag. The last entry is still compared with the one that the member knows.
+    /// Answers without a barrier if all requests only poll for entries after the last one, because
+    /// an empty read may lag. The last entry is still compared with the member's.
     async fn nothing_new(&self, look: &Look) -> Option<Seen> {
         let (from, known) = (look.reads.first()?.0, look.known.last().copied());
         let same = look.reads.iter().all(|(other, _)| *other == from);
@@ -115,16 +116,17 @@ impl Connection {
             let end = Value::from(from.0.saturating_add(MAX_SLOTS));
             let before = Value::from(from.0.saturating_sub(1));
             let values = [log(), from.0.into(), end, Value::from(*limit as u64), before];
-            reads.push(ask(client(), self.statement(sql::READ)?, values));
+            reads.push(query(client(), self.statement(sql::READ)?, values));
         }
         for slot in &look.slots {
-            slots.push(ask(client(), self.statement(sql::HELD)?, [log(), slot.0.into()]));
+            slots.push(query(client(), self.statement(sql::HELD)?, [log(), slot.0.into()]));
         }
-        // A slot is only created behind its predecessor, so one known entry stands for all before it.
+        // A slot is only created after its predecessor, so one known entry vouches for all earlier
+        // ones.
         let known = look.known.last().copied().unwrap_or_default();
-        let end = ask(client(), self.statement(sql::STATE)?, [log(), known.slot.0.into()]);
-        // Behind the rows: what was removed before they were read is known by then.
-        let trimmed = ask(client(), self.statement(sql::TRIMMED)?, [log()]);
+        let end = query(client(), self.statement(sql::STATE)?, [log(), known.slot.0.into()]);
+        // Read after the rows, so that it reflects any trim that removed some of them.
+        let trimmed = query(client(), self.statement(sql::TRIMMED)?, [log()]);
         let barrier = self.link.barrier();
         let answers = async move {
             let (reads, slots) = (try_join_all(reads).await?, try_join_all(slots).await?);
@@ -132,7 +134,7 @@ impl Connection {
             barrier.await?;
             Answer::Ok((reads, slots, end, trimmed))
         };
-        let (reads, slots, end, trimmed) = self.judge(doubts, answers.await)?;
+        let (reads, slots, end, trimmed) = self.validate(doubts, answers.await)?;
         self.database.stats.barrier.record(began.elapsed());
         if self.link.is_reconfigured() {
             self.database.reconfigured.notify_one();

@@ -1,9 +1,9 @@
-//! What libpq reads beside the address: variables that begin with PG, the service file and the files of `~/.postgresql`.
+//! libpq's other sources of settings: `PG*` variables, the service file and `~/.postgresql`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Where Debian's libpq looks for the machine's service file; others are told by `PGSYSCONFDIR`.
+/// Debian's directory of the system service file; `PGSYSCONFDIR` overrides it.
 const SYSTEM_FOLDER: &str = "/etc/postgresql-common";
 
 /// The variables and the home directory of a process.
@@ -41,14 +41,15 @@ impl Environment {
         file: Option<PathBuf>,
     ) -> Result<(String, Vec<(String, String)>), String> {
         let named = file.or_else(|| self.get("PGSERVICEFILE").map(PathBuf::from));
-        let own = named.clone().or_else(|| Some(self.home.as_ref()?.join(".pg_service.conf")));
+        let client_identity =
+            named.clone().or_else(|| Some(self.home.as_ref()?.join(".pg_service.conf")));
         let folder = self.get("PGSYSCONFDIR").unwrap_or_else(|| SYSTEM_FOLDER.to_owned());
         let system = Path::new(&folder).join("pg_service.conf");
         let mut looked = Vec::new();
-        for path in own.into_iter().chain([system]) {
+        for path in client_identity.into_iter().chain([system]) {
             let text = match text::read(&path) {
                 Ok(text) => text,
-                // A file that nobody named need not be there.
+                // A default file may be missing.
                 Err(error) if named.as_ref() != Some(&path) && error.cause.io().is_some() => {
                     String::new()
                 }
@@ -69,7 +70,7 @@ impl Environment {
     }
 }
 
-/// The lines `NAME=VALUE` under `[service]`; the error is the number of a line that is none.
+/// Returns the `NAME=VALUE` lines under `[service]`, or the number of a malformed line.
 fn section(text: &str, service: &str) -> Option<Result<Vec<(String, String)>, usize>> {
     let mut found = None;
     for (at, line) in text.lines().enumerate() {

@@ -6,10 +6,10 @@ use std::fmt;
 use journal::{JournalError, remote};
 use tokio_postgres::error::{DbError, Severity};
 
-/// What an error means.
+/// The class of a [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Nobody answers there; waiting can help.
+    /// The server does not respond; a retry may succeed.
     Unreachable,
     /// The server answers, but takes no writes; another one may, or this one later.
     ReadOnly,
@@ -29,7 +29,7 @@ pub enum Kind {
     Pooler,
     /// The server is set up so that it loses what it acknowledged, or promises less than the operator asks for.
     Unsafe,
-    /// Something here is wrong: a file, a certificate.
+    /// A local problem, such as a file or a certificate.
     Local,
     /// The row is there already.
     Duplicate,
@@ -37,20 +37,20 @@ pub enum Kind {
     Absent,
     /// The server has no such function, or none of its kind.
     Unsupported,
-    /// No room; the statement left nothing behind.
+    /// The disk is full; the statement had no effect.
     Full,
-    /// The statement failed and left nothing behind.
+    /// The statement failed and had no effect.
     Failed,
-    /// Nobody knows whether the statement took effect.
+    /// The statement may or may not have taken effect.
     Ambiguous,
 }
 
-/// An error with its kind and words for the log.
+/// A classified error with a message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// What it means.
+    /// The class of the error.
     pub kind: Kind,
-    /// What happened, and what can be done. No password, ever.
+    /// The cause and the remedy. Never contains a password.
     pub text: String,
 }
 
@@ -67,7 +67,7 @@ impl Failure {
         Self { kind, text: text.into() }
     }
 
-    /// Whether asking again later can succeed without anybody doing anything.
+    /// Returns true if the error is transient: a retry can succeed without an operator.
     #[must_use]
     pub fn passes(&self) -> bool {
         matches!(
@@ -81,7 +81,7 @@ impl Failure {
         )
     }
 
-    /// In the journal's words.
+    /// Converts to the journal's error type.
     #[must_use]
     pub fn into_journal(self) -> JournalError {
         match self.kind {
@@ -92,7 +92,7 @@ impl Failure {
     }
 }
 
-/// What is known of the statement's effect.
+/// Classifies a failure by its possible effect.
 impl From<Failure> for remote::Failure {
     fn from(failure: Failure) -> Self {
         if failure.kind == Kind::Full {
@@ -105,8 +105,8 @@ impl From<Failure> for remote::Failure {
     }
 }
 
-/// The kind of an SQLSTATE that came with severity ERROR: the statement was taken back, except
-/// where the state says otherwise. What is not listed is of unknown outcome.
+/// Classifies an SQLSTATE of severity ERROR, which normally means that the statement was rolled
+/// back. An unlisted state is ambiguous.
 pub(crate) fn kind_of(state: &str) -> Kind {
     match state {
         "23505" => Kind::Duplicate,
@@ -122,7 +122,7 @@ pub(crate) fn kind_of(state: &str) -> Kind {
         "42P10" => Kind::Index,
         // Our prepared statement or setting is not in this session, or another's is.
         "26000" | "42P05" | "42704" => Kind::Pooler,
-        // The connection is about to go, or is not there yet.
+        // The server is starting, stopping or out of connections.
         "57P03" | "53300" | "53400" => Kind::Unreachable,
         _ if state.starts_with("22") || state.starts_with("42") || state.starts_with("54") => {
             Kind::Failed
@@ -135,7 +135,7 @@ pub(crate) fn kind_of(state: &str) -> Kind {
 pub(crate) const POOLER: &str = "a pooler in transaction or statement mode stands before the server, and the \
     session's settings and statements do not last: connect to the server itself, or use session mode";
 
-/// What an operator can do about an error of this SQLSTATE that was raised in this function of the server.
+/// The remedy for an SQLSTATE raised in the given server routine.
 fn advice(state: &str, routine: &str) -> &'static str {
     match (state, routine) {
         ("28P01", _) => {
@@ -177,7 +177,8 @@ fn of_database(error: &DbError) -> Failure {
     let state = error.code().code();
     let kind = match error.parsed_severity() {
         Some(Severity::Error) => kind_of(state),
-        // The connection ends with it; only what is said before it began is certain.
+        // The error ends the connection. Only errors during connection setup certainly had no
+        // effect.
         _ => match kind_of(state) {
             kind @ (Kind::Password | Kind::Rights | Kind::Database | Kind::Unreachable) => kind,
             _ => Kind::Ambiguous,
@@ -187,10 +188,10 @@ fn of_database(error: &DbError) -> Failure {
     Failure::new(kind, format!("{} ({state}){advice}", error.message()))
 }
 
-/// Whether a notice says that an acknowledged write may not be on its standbys. Only the code that waits for them
-/// says so; it gives no SQLSTATE of its own, so the source file tells it from warnings about transaction ids that
-/// run out, collations and the like. A server that stops or fails casts doubt too.
-pub(crate) fn casts_doubt(notice: &DbError) -> bool {
+/// Returns true if a notice means that an acknowledged write may be missing on the standbys. That
+/// warning has no SQLSTATE of its own, so its source file distinguishes it from others, such as
+/// those about transaction id wraparound or collations. Shutdown and system errors count too.
+pub(crate) fn is_durability_warning(notice: &DbError) -> bool {
     is_doubt(notice.parsed_severity(), notice.code().code(), notice.file())
 }
 
@@ -226,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_listed_is_certain() {
+    fn unlisted_sqlstates_are_ambiguous() {
         for (state, kind) in [
             ("23505", Kind::Duplicate),
             ("53100", Kind::Full),

@@ -1,4 +1,4 @@
-//! What the server promises of an acknowledged write, read from its settings.
+//! Derives the durability of acknowledged writes from the server's settings.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 use crate::failure::{Failure, Kind};
 use crate::managed::Service;
 
-/// What speaks PostgreSQL's language there.
+/// The kind of server behind the PostgreSQL protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     /// PostgreSQL itself: reads need the barrier.
     Postgres,
-    /// A database of its own that speaks the language, whose plain reads are current.
+    /// A compatible database whose plain reads are linearizable.
     Portable,
 }
 
-/// What an acknowledged write survives.
+/// The failures that an acknowledged write survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Level {
     /// Not even the crash of the server's machine.
@@ -24,23 +24,23 @@ pub enum Level {
     /// The crash of the machine, not the loss of its disk.
     #[default]
     OneMachine,
-    /// The death of any one machine.
+    /// The loss of any one machine.
     Replicated,
-    /// What the engine's own documents say.
+    /// As documented by the compatible database.
     Engine,
 }
 
-/// What the database's configuration guarantees, for the log and for those who ask.
+/// The durability that the database's configuration gives, for logs and status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guarantee {
-    /// In one word.
+    /// The class of the guarantee.
     pub level: Level,
-    /// In one line.
+    /// A one-line description.
     pub words: String,
 }
 
 impl Guarantee {
-    /// Whether an acknowledged write survives the death of one machine.
+    /// Returns true if an acknowledged write survives the loss of one machine.
     #[must_use]
     pub fn survives_a_machine(&self) -> bool {
         matches!(self.level, Level::Replicated | Level::Engine)
@@ -53,19 +53,20 @@ impl fmt::Display for Guarantee {
     }
 }
 
-/// How the operator wants the durability of acknowledged writes to be judged.
+/// The `durability` parameter of the address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// By the server's settings and what is known of its service; a weak guarantee is reported, and writes go on.
+    /// Derive the guarantee from the settings and the service. A weak one is reported, and writes
+    /// continue.
     #[default]
     Detect,
-    /// The same, and nothing is written while an acknowledged write may be on one machine only.
+    /// Like `Detect`, but refuse writes that would be on one machine only.
     Standby,
-    /// Not at all: the operator says that the storage keeps several copies.
+    /// The operator states that the storage keeps several copies.
     Storage,
 }
 
-/// What was read of a server's settings and state.
+/// The settings and state that determine the guarantee.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     pub(crate) version: String,
@@ -85,15 +86,15 @@ pub(crate) struct Server {
     pub(crate) dialect: Dialect,
     pub(crate) guarantee: Guarantee,
     pub(crate) service: Service,
-    /// As in `server_version_num`; 0 for what is not PostgreSQL.
+    /// `server_version_num`, or 0 for other databases.
     pub(crate) version: u32,
     /// When the session read the configuration files last; any change of a setting moves it.
     pub(crate) configured: String,
-    /// Sessions of Meridian whose statement does not end.
+    /// The number of Meridian sessions with a hung statement.
     pub(crate) stuck: u64,
 }
 
-/// The dialect, by what the server calls itself.
+/// Derives the dialect from `version()`.
 pub(crate) fn dialect_of(version: &str) -> Dialect {
     let others = ["CockroachDB", "-YB-", "Yugabyte", "Spanner", "DSQL", "Materialize"];
     if version.starts_with("PostgreSQL") && !others.iter().any(|other| version.contains(other)) {
@@ -103,12 +104,12 @@ pub(crate) fn dialect_of(version: &str) -> Dialect {
     }
 }
 
-/// What these settings promise.
+/// Returns the guarantee of these settings.
 ///
 /// # Errors
-/// When the server loses acknowledged writes in any crash, or promises less than the operator asks for.
-pub(crate) fn judge(settings: &Settings) -> Result<Guarantee, Failure> {
-    let guarantee = promise(settings)?;
+/// If any crash loses acknowledged writes, or the guarantee is weaker than the operator requires.
+pub(crate) fn evaluate(settings: &Settings) -> Result<Guarantee, Failure> {
+    let guarantee = derive_guarantee(settings)?;
     if settings.durability == Durability::Standby && !guarantee.survives_a_machine() {
         let why = format!(
             "durability=standby, and no synchronous standby is asked for ({guarantee}): set \
@@ -119,7 +120,7 @@ pub(crate) fn judge(settings: &Settings) -> Result<Guarantee, Failure> {
     Ok(guarantee)
 }
 
-fn promise(settings: &Settings) -> Result<Guarantee, Failure> {
+fn derive_guarantee(settings: &Settings) -> Result<Guarantee, Failure> {
     let service = settings.service;
     let version = settings.version.split(" (").next().unwrap_or_default();
     let version = version.split(" on ").next().unwrap_or_default();
@@ -177,7 +178,7 @@ fn promise(settings: &Settings) -> Result<Guarantee, Failure> {
     ))
 }
 
-/// One row with all that is asked of a PostgreSQL server.
+/// Reads all relevant settings in one row.
 const STATE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only'), \
     current_setting('fsync'), current_setting('full_page_writes'), \
     current_setting('synchronous_standby_names'), current_setting('server_version_num'), \
@@ -185,14 +186,15 @@ const STATE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_re
     (SELECT string_agg(rolname::text, ' ') FROM pg_roles WHERE rolname IN \
     ('rds_superuser', 'azure_pg_admin', 'cloudsqlsuperuser', 'alloydbsuperuser'))";
 
-/// Sessions like this one whose statement has run for longer than any of ours takes, but a vacuum: their clients may be
-/// gone. Of those that append to one slot, one waits for a missing standby and the others for that one.
+/// Counts Meridian sessions whose statement, other than a vacuum, has run unusually long; their
+/// clients may be gone. Among appends to one slot, one waits for a missing standby and the others
+/// wait for it.
 const STUCK: &str = "SELECT count(*) FROM pg_stat_activity WHERE usename = current_user \
     AND application_name = current_setting('application_name') AND state = 'active' \
     AND query_start < clock_timestamp() - interval '2 seconds' AND query NOT LIKE 'VACUUM%'";
 
-/// Asks the server who it is and how it is set up.
-pub(crate) async fn look_at(
+/// Reads the server's version and settings.
+pub(crate) async fn inspect_server(
     client: &Client,
     unsafe_no_fsync: bool,
     durability: Durability,
@@ -237,7 +239,7 @@ pub(crate) async fn look_at(
     let stuck = first(client, STUCK).await.ok().flatten();
     Ok(Server {
         dialect,
-        guarantee: judge(&settings)?,
+        guarantee: evaluate(&settings)?,
         service,
         version: text(5).parse().unwrap_or(0),
         configured: text(6),
@@ -246,16 +248,16 @@ pub(crate) async fn look_at(
 }
 
 /// The count of standbys, unless the role may not see what they do.
-async fn visible(client: &Client, question: &str) -> Option<u64> {
-    let row = row(client, question).await.ok()?;
+async fn visible(client: &Client, query: &str) -> Option<u64> {
+    let row = row(client, query).await.ok()?;
     let hidden = row.get(1)?.as_deref() != Some("0");
     let count = row.first()?.as_ref()?.parse().ok()?;
     (!hidden).then_some(count)
 }
 
 /// The first row, as text.
-async fn row(client: &Client, question: &str) -> Result<Vec<Option<String>>, Failure> {
-    let answer = client.simple_query(question).await?;
+async fn row(client: &Client, query: &str) -> Result<Vec<Option<String>>, Failure> {
+    let answer = client.simple_query(query).await?;
     let row = answer.iter().find_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some(row),
         _ => None,
@@ -266,8 +268,8 @@ async fn row(client: &Client, question: &str) -> Result<Vec<Option<String>>, Fai
     Ok(row.map(columns).unwrap_or_default())
 }
 
-async fn first(client: &Client, question: &str) -> Result<Option<String>, Failure> {
-    Ok(row(client, question).await?.into_iter().next().flatten())
+async fn first(client: &Client, query: &str) -> Result<Option<String>, Failure> {
+    Ok(row(client, query).await?.into_iter().next().flatten())
 }
 
 #[cfg(test)]
@@ -285,51 +287,53 @@ mod tests {
 
     #[test]
     fn settings_become_a_guarantee() {
-        let alone = judge(&settings()).expect("fsync is on");
+        let alone = evaluate(&settings()).expect("fsync is on");
         assert_eq!(alone.level, Level::OneMachine);
         assert!(alone.words.starts_with("PostgreSQL 15.18: "), "{alone}");
         assert!(!alone.survives_a_machine());
         let names = "ANY 1 (s2, s3)";
         let replicated = Settings { standby_names: names.into(), standbys: Some(2), ..settings() };
-        let replicated = judge(&replicated).expect("fsync is on");
+        let replicated = evaluate(&replicated).expect("fsync is on");
         assert!(replicated.survives_a_machine() && replicated.words.contains(names));
-        let torn = judge(&Settings { full_page_writes: false, ..settings() }).expect("fsync is on");
+        let torn =
+            evaluate(&Settings { full_page_writes: false, ..settings() }).expect("fsync is on");
         assert!(torn.words.contains("full_page_writes=off"));
     }
 
     #[test]
     fn fsync_off_is_refused() {
-        let refused = judge(&Settings { fsync: false, ..settings() }).expect_err("refused");
+        let refused = evaluate(&Settings { fsync: false, ..settings() }).expect_err("refused");
         assert_eq!(refused.kind, Kind::Unsafe);
         let anyway = Settings { fsync: false, unsafe_no_fsync: true, ..settings() };
-        assert_eq!(judge(&anyway).expect("asked for").level, Level::Nothing);
+        assert_eq!(evaluate(&anyway).expect("asked for").level, Level::Nothing);
     }
 
     #[test]
-    fn a_service_is_judged_by_its_storage_and_not_by_settings_it_does_not_use() {
+    fn managed_service_is_rated_by_its_storage() {
         let neon = Service::Neon { safekeepers: 3 };
-        let neon = judge(&Settings { service: neon, fsync: false, ..settings() });
+        let neon = evaluate(&Settings { service: neon, fsync: false, ..settings() });
         assert_eq!(neon.expect("by design").level, Level::Replicated);
         let azure =
-            judge(&Settings { service: Service::Azure, ..settings() }).expect("fsync is on");
+            evaluate(&Settings { service: Service::Azure, ..settings() }).expect("fsync is on");
         assert_eq!(azure.level, Level::OneMachine);
         assert!(azure.words.contains("durability=storage"), "{azure}");
         let durability = Durability::Storage;
-        let stated = judge(&Settings { fsync: false, durability, ..settings() }).expect("stated");
+        let stated =
+            evaluate(&Settings { fsync: false, durability, ..settings() }).expect("stated");
         assert_eq!(stated.level, Level::Replicated);
     }
 
     #[test]
-    fn an_operator_who_asks_for_a_standby_gets_one_or_no_writes() {
+    fn durability_standby_requires_a_synchronous_standby() {
         let asked = Settings { durability: Durability::Standby, ..settings() };
-        let refused = judge(&asked).expect_err("there is none");
+        let refused = evaluate(&asked).expect_err("there is none");
         assert_eq!(refused.kind, Kind::Unsafe);
         assert!(refused.text.contains("synchronous_standby_names"), "{refused}");
-        assert!(judge(&Settings { standby_names: "s2".into(), ..asked }).is_ok());
+        assert!(evaluate(&Settings { standby_names: "s2".into(), ..asked }).is_ok());
     }
 
     #[test]
-    fn others_that_speak_the_language_are_known() {
+    fn compatible_databases_are_recognised() {
         assert_eq!(dialect_of("PostgreSQL 17.2 on aarch64"), Dialect::Postgres);
         for other in ["CockroachDB CCL v24.1", "PostgreSQL 11.2-YB-2.19.0.0-b0 on x86"] {
             assert_eq!(dialect_of(other), Dialect::Portable);

@@ -5,7 +5,7 @@ use std::fmt;
 /// A server that may be the primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Host {
-    /// A name, a number, or the folder of a Unix socket.
+    /// A host name, an IP address or the directory of a Unix socket.
     pub(crate) name: String,
     pub(crate) port: u16,
 }

@@ -42,14 +42,14 @@ impl Drop for PostgresJournal {
 }
 
 impl PostgresJournal {
-    /// Opens a log, and makes it if it is not there. Waits for a server that cannot be reached, or
-    /// takes no writes, as long as the options' patience.
+    /// Opens or creates a log. Waits up to [`Options::patience`] for an unreachable or read-only
+    /// server.
     ///
     /// # Errors
-    /// When that does not help, or somebody has to do something first; says what.
+    /// On a timeout, or if an operator must act first; the text says how.
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options)?);
-        let link = reach(&database).await?;
+        let link = connect_with_retry(&database).await?;
         let (log, cluster) = (&database.options.log, &database.options.cluster);
         let limit = database.options.patience.max(database.options.deadline);
         let connection = link.client();
@@ -68,11 +68,11 @@ impl PostgresJournal {
             Client::open(Arc::<PostgresBackend>::clone(&backend), stats, options).await.map_err(
                 |error| Failure::new(Kind::Unreachable, format!("the log cannot be read: {error}")),
             )?;
-        let settings = tokio::spawn(backend.look_at_settings()).abort_handle();
+        let settings = tokio::spawn(backend.monitor_settings()).abort_handle();
         Ok(Self { database, client, settings })
     }
 
-    /// What the server's settings guarantee, as seen at the last connection.
+    /// The guarantee of the server's last known settings.
     #[must_use]
     pub fn guarantee(&self) -> Guarantee {
         self.database.guarantee()
@@ -92,7 +92,7 @@ impl Remote for PostgresJournal {
 }
 
 /// The first connection, as soon as the server can be reached.
-async fn reach(database: &Arc<Database>) -> Result<Link, Failure> {
+async fn connect_with_retry(database: &Arc<Database>) -> Result<Link, Failure> {
     let began = Instant::now();
     let mut logged = String::new();
     loop {

@@ -1,7 +1,8 @@
-//! The journal in a PostgreSQL database, or in one that speaks its language: one row is one slot.
+//! The journal in PostgreSQL or a compatible database: one row per slot.
 //!
-//! The shared client in `journal::remote` does everything that is not particular to PostgreSQL; [`backend`] implements its
-//! primitives. Nothing is ever cancelled; a connection that does not answer is dropped.
+//! The shared client in `journal::remote` does everything that is not specific to PostgreSQL;
+//! [`backend`] implements its primitives. Statements are never cancelled; an unresponsive
+//! connection is dropped.
 
 mod address;
 mod backend;

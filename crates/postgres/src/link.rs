@@ -1,5 +1,5 @@
-//! One connection: made, checked, driven by a task of its own. Never cancels a statement; to
-//! drop a link closes its socket and leaves the server to finish what it began.
+//! Opens, validates and drives one connection. Statements are never cancelled: dropping a link
+//! closes its socket and lets the server finish them.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -19,10 +19,10 @@ use tokio_postgres::tls::NoTls;
 use tokio_postgres::{AsyncMessage, Client, Config, Connection, Statement};
 
 use crate::address::{Address, ChannelBinding, SslMode};
-use crate::failure::{Failure, Kind, POOLER, casts_doubt};
-use crate::guarantee::{Dialect, Guarantee, look_at};
+use crate::failure::{Failure, Kind, POOLER, is_durability_warning};
+use crate::guarantee::{Dialect, Guarantee, inspect_server};
 use crate::host::Host;
-use crate::password::Surroundings;
+use crate::password::PasswordEnvironment;
 pub(crate) use crate::query::Answer;
 use crate::query::{Value, change};
 use crate::schema;
@@ -31,17 +31,18 @@ use crate::statements::{self as sql, prepare, prepare_append};
 use crate::tls::Tls;
 
 /// How long a new connection may take to be ready once its host has answered.
-const READY: Duration = Duration::from_secs(10);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a host or address is waited for until the next one is tried beside it.
-const NEXT: Duration = Duration::from_millis(500);
+/// The delay before the next host or address is tried in parallel.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
 
-/// Sessions of ours whose statement does not end, before no new one is opened. A session that waits for a synchronous
-/// standby does not notice that its client is gone, so without a limit they would take all of the server's connections.
+/// No session is opened while this many of Meridian's are hung. A session that waits for a
+/// synchronous standby does not notice that its client is gone, so without a limit they would use
+/// up the server's connections.
 const MAX_STUCK_SESSIONS: u64 = 12;
 
 /// How often a warning of the same kind is logged.
-const REPEAT: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A connection to the primary.
 pub(crate) struct Link {
@@ -54,7 +55,6 @@ pub(crate) struct Link {
     pub(crate) guarantee: Guarantee,
     /// The database's generation when it was made.
     pub(crate) generation: u64,
-    /// Which host it is.
     pub(crate) host: String,
 }
 
@@ -71,8 +71,8 @@ impl std::fmt::Debug for Link {
 }
 
 impl Link {
-    /// Connects to a server that takes writes, the first one that says so of all hosts and all their addresses. The
-    /// error has a word for each.
+    /// Connects to the first writable server among all hosts and their addresses. The error lists
+    /// the failure of each.
     pub(crate) async fn open(address: &Address, unsafe_no_fsync: bool) -> Answer<Self> {
         let mut hosts: Vec<_> = address.hosts.iter().zip(&address.addresses).collect();
         if address.shuffled {
@@ -135,7 +135,7 @@ impl Link {
         ip: Option<IpAddr>,
         unsafe_no_fsync: bool,
     ) -> Answer<Self> {
-        let limit = address.timeouts.connect.saturating_add(READY);
+        let limit = address.timeouts.connect.saturating_add(SETUP_TIMEOUT);
         let opening = tokio::time::timeout(limit, Self::to(address, host, ip, unsafe_no_fsync));
         let late = || Failure::new(Kind::Unreachable, format!("not ready within {limit:?}"));
         opening.await.unwrap_or_else(|_| Err(late()))
@@ -168,7 +168,7 @@ impl Link {
             generation: 0,
             host: host.to_string(),
         };
-        let server = look_at(&link.client, unsafe_no_fsync, address.durability).await?;
+        let server = inspect_server(&link.client, unsafe_no_fsync, address.durability).await?;
         if server.stuck >= MAX_STUCK_SESSIONS {
             let why = format!(
                 "{} sessions of ours do not end there, so no more are opened: is a synchronous standby missing?",
@@ -179,7 +179,7 @@ impl Link {
         if server.dialect == Dialect::Postgres {
             schema::check_indexes(&link.client).await?;
             let (timeouts, durability) = (&address.timeouts, address.durability);
-            let session = Session::settle(&link.client, &server, timeouts, durability).await?;
+            let session = Session::set_up(&link.client, &server, timeouts, durability).await?;
             link.session = Some(session);
         }
         link.dialect = server.dialect;
@@ -192,11 +192,11 @@ impl Link {
     pub(crate) async fn refuse_pooler(&self, other: &Self) -> Answer<()> {
         let Some(session) = &self.session else { return Ok(()) };
         other.client.batch_execute("BEGIN").await.map_err(|error| match error.as_db_error() {
-            // A server knows transactions.
+            // A real server accepts `BEGIN`.
             Some(_) => Failure::new(Kind::Pooler, POOLER),
             None => error.into(),
         })?;
-        let kept = tokio::time::timeout(READY, session.is_kept(&self.client)).await;
+        let kept = tokio::time::timeout(SETUP_TIMEOUT, session.check_identity(&self.client)).await;
         kept.unwrap_or_else(|_| {
             let why = "a second session is not served while another one has a transaction open: a pooler must \
                        give each member at least four connections";
@@ -212,7 +212,8 @@ impl Link {
         }
     }
 
-    /// Sends an append now; whether it created its slot comes later, once that is as durable as the operator asks for.
+    /// Sends an append now. The future yields the number of created rows once they are as durable
+    /// as the operator requires.
     pub(crate) fn append<const N: usize>(
         &self,
         statement: &Statement,
@@ -258,16 +259,17 @@ impl Link {
         }
     }
 
-    /// Whether a barrier has seen since the last call that the server's configuration changed.
+    /// Returns true if a barrier has noticed a configuration reload since the last call.
     pub(crate) fn is_reconfigured(&self) -> bool {
-        self.session.as_ref().is_some_and(Session::takes_change)
+        self.session.as_ref().is_some_and(Session::take_reconfigured)
     }
 
     pub(crate) fn client(&self) -> Arc<Client> {
         Arc::clone(&self.client)
     }
 
-    /// How often the server has warned. An answer is only good if this did not change under it.
+    /// The number of durability warnings so far. A result is valid only if this did not change
+    /// during the statement.
     pub(crate) fn doubts(&self) -> u64 {
         self.doubts.load(Ordering::SeqCst)
     }
@@ -277,7 +279,7 @@ impl Link {
     }
 }
 
-/// The first success of several attempts: one after the other, but none waits long for one that is silent.
+/// Returns the first success of staggered attempts. The next starts when one fails or is slow.
 async fn first_of<T, F: Future<Output = (String, Answer<T>)>>(
     mut attempts: impl ExactSizeIterator<Item = F>,
 ) -> Answer<T> {
@@ -293,9 +295,9 @@ async fn first_of<T, F: Future<Output = (String, Answer<T>)>>(
                 Some((name, Err(failure))) => (name, failure),
                 None => break,
             },
-            () = tokio::time::sleep(NEXT), if more => continue,
+            () = tokio::time::sleep(ATTEMPT_DELAY), if more => continue,
         };
-        // What somebody must do something about outweighs what may pass.
+        // A permanent error takes precedence over a transient one.
         if reasons.is_empty() || !failure.passes() {
             kind = failure.kind;
         }
@@ -304,8 +306,8 @@ async fn first_of<T, F: Future<Output = (String, Answer<T>)>>(
     Err(Failure::new(kind, reasons.join("; ")))
 }
 
-/// An error of connecting, with what an operator can do about it. Only texts of our own libraries are looked at: they
-/// are in no other language.
+/// Adds a remedy to a connection error. Matches only texts of client libraries, which are never
+/// localised.
 fn unreachable(error: tokio_postgres::Error) -> Failure {
     let refused = std::error::Error::source(&error)
         .and_then(|source| source.downcast_ref::<std::io::Error>())
@@ -336,10 +338,10 @@ fn unreachable(error: tokio_postgres::Error) -> Failure {
 }
 
 fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> Answer<Config> {
-    let around = Surroundings::of_process();
+    let environment = PasswordEnvironment::of_process();
     let password = address
         .passwords
-        .find(&around, host, &address.database, &address.user)
+        .find(&environment, host, &address.database, &address.user)
         .map_err(|why| Failure::new(Kind::Local, why))?;
     let mut config = Config::new();
     config
@@ -379,8 +381,8 @@ fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> Answer<Confi
     Ok(config)
 }
 
-/// Moves bytes until the connection ends, and counts the warnings that cast doubt on an answer: each
-/// of them comes before the answer that it is about.
+/// Drives the connection until it ends and counts durability warnings. Each arrives before the
+/// result that it concerns.
 async fn drive<S, T>(mut connection: Connection<S, T>, doubts: Arc<AtomicU64>)
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
@@ -391,7 +393,7 @@ where
     {
         match message {
             Ok(AsyncMessage::Notice(notice)) => {
-                if casts_doubt(&notice) {
+                if is_durability_warning(&notice) {
                     doubts.fetch_add(1, Ordering::SeqCst);
                 }
                 log(&notice, &mut logged);
@@ -413,7 +415,7 @@ fn log(notice: &DbError, logged: &mut BTreeMap<String, Instant>) {
         return;
     }
     let routine = notice.routine().unwrap_or_default();
-    if logged.get(routine).is_some_and(|at| at.elapsed() < REPEAT) {
+    if logged.get(routine).is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
         return;
     }
     logged.insert(routine.to_owned(), Instant::now());

@@ -23,7 +23,7 @@ async fn all_addresses_of_a_name_are_tried_until_one_takes_writes() {
     let made = Command::new(script).args(["standby", &port, "127.0.0.2"]).output().expect(script);
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     let ip = |last| IpAddr::from([127, 0, 0, last]);
-    // The first two are a standby and nobody.
+    // The first address is a standby, and the second has no server.
     let addresses = vec![ip(2), ip(3), ip(1)];
     let link = Link::any_of(&address, &host, addresses, false).await.expect("the primary");
     let seen = link.client.query_one("SELECT host(inet_server_addr())", &[]).await.expect("asked");

@@ -1,9 +1,10 @@
-//! Managed services that call themselves plain PostgreSQL, and what each does with an acknowledged write.
+//! Recognises managed services that report themselves as plain PostgreSQL, and describes their
+//! durability.
 
-/// Who runs the server.
+/// The provider of the server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Service {
-    /// Its operator, as far as can be seen.
+    /// Self-managed or not recognised.
     #[default]
     Unknown,
     /// A commit waits for a majority of the safekeepers; `fsync=off` is by design.
@@ -18,8 +19,8 @@ pub(crate) enum Service {
     AlloyDb,
 }
 
-/// Roles that a service creates. A dump that was restored elsewhere may have brought them along, so they are enough for a
-/// name and never for a promise.
+/// Roles that a service creates. A restored dump can carry them elsewhere, so they determine only
+/// the name, never the guarantee.
 const ROLES: [(&str, Service); 4] = [
     ("azure_pg_admin", Service::Azure),
     ("cloudsqlsuperuser", Service::CloudSql),
@@ -49,7 +50,7 @@ impl Service {
         }
     }
 
-    /// How the storage itself keeps an acknowledged write through the death of a machine, where that is certain.
+    /// Describes the storage's own replication, if it certainly survives the loss of a machine.
     pub(crate) const fn copies(self) -> Option<&'static str> {
         match self {
             Self::Neon { safekeepers: 3.. } => Some("a majority of the safekeepers"),
@@ -58,7 +59,7 @@ impl Service {
         }
     }
 
-    /// What an operator may know and a session cannot see: a copy that the service keeps beneath the server.
+    /// Describes replication that the service may have but that a session cannot detect.
     pub(crate) const fn hidden_copy(self) -> Option<&'static str> {
         match self {
             Self::Rds => Some("a Multi-AZ instance keeps a synchronous copy in a second zone"),
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn services_are_recognised_by_what_they_leave_in_the_server() {
+    fn services_are_recognised_by_roles_and_settings() {
         let neon = Service::recognise("", "a:1,b:1,c:1");
         assert_eq!(neon, Service::Neon { safekeepers: 3 });
         assert!(neon.copies().is_some());

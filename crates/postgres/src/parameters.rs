@@ -3,14 +3,14 @@
 //! The list is that of PostgreSQL 18. A parameter that cannot be honoured is refused by name, so that nothing an
 //! operator asks for is silently left out.
 
-/// What is done with a parameter.
+/// The level of support for a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Treatment {
-    /// It means what it means in libpq.
+    /// Same meaning as in libpq.
     Honoured,
     /// It concerns something that is never used here, so no value has an effect.
     WithoutEffect,
-    /// Only these values, which ask for what is done anyway; with the reason.
+    /// Only these values, which match the fixed behaviour; with the reason.
     Only(&'static [&'static str], &'static str),
     /// Refused whatever its value is; the reason, and what to use instead.
     Refused(&'static str),
@@ -157,9 +157,9 @@ pub(crate) const PARAMETERS: &[Parameter] = &[
     without_variable("oauth_client_id", Refused(NO_OAUTH)),
     without_variable("oauth_client_secret", Refused(NO_OAUTH)),
     without_variable("oauth_scope", Refused(NO_OAUTH)),
-    // JDBC's word, which libpq takes in a URL.
+    // A JDBC parameter that libpq accepts in URLs.
     without_variable("ssl", Only(&["true"], "write sslmode=disable for an unencrypted connection")),
-    // Ours.
+    // Meridian's own parameters.
     without_variable("password_file", Honoured),
     without_variable("durability", Honoured),
     without_variable("barrier_interval", Honoured),

@@ -1,5 +1,5 @@
-//! Where the password comes from. It is read at each connection, so it can be changed under a
-//! running server, and it is never kept, printed or logged.
+//! Finds the password. It is read for each connection, so it can be rotated without a restart, and
+//! is never kept, printed or logged.
 
 use std::ffi::OsString;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::host::Host;
 
-/// The places that the address names.
+/// The password files named in the address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Passwords {
     /// A file that holds nothing but the password (or a token that something else renews).
@@ -17,13 +17,13 @@ pub(crate) struct Passwords {
     pub(crate) passfile: Option<PathBuf>,
 }
 
-/// What the environment says of passwords.
-pub(crate) struct Surroundings {
+/// The password settings of the environment.
+pub(crate) struct PasswordEnvironment {
     pub(crate) password: Option<Vec<u8>>,
     pub(crate) passfile: Option<PathBuf>,
 }
 
-impl Surroundings {
+impl PasswordEnvironment {
     pub(crate) fn of_process() -> Self {
         let home = || std::env::var_os("HOME").map(|home| Path::new(&home).join(".pgpass"));
         Self {
@@ -40,7 +40,7 @@ impl Passwords {
     /// `PGPASSFILE`, `~/.pgpass`, in this order. The error names the file, never what is in it.
     pub(crate) fn find(
         &self,
-        around: &Surroundings,
+        environment: &PasswordEnvironment,
         host: &Host,
         database: &str,
         user: &str,
@@ -49,10 +49,10 @@ impl Passwords {
             let password = text::read_secret(path);
             return password.map(Some).map_err(|error| format!("password_file {error}"));
         }
-        if let Some(password) = &around.password {
+        if let Some(password) = &environment.password {
             return Ok(Some(password.clone()));
         }
-        let Some(path) = self.passfile.as_ref().or(around.passfile.as_ref()) else {
+        let Some(path) = self.passfile.as_ref().or(environment.passfile.as_ref()) else {
             return Ok(None);
         };
         let text = match text::read(path) {
@@ -92,7 +92,8 @@ fn lookup(text: &str, host: &Host, database: &str, user: &str) -> Option<Vec<u8>
     })
 }
 
-/// Five fields between colons, the last one to the end; a backslash takes the next as it is.
+/// Splits a line into five colon-separated fields, the last up to the end. A backslash escapes the
+/// next character.
 fn fields(line: &str) -> Vec<String> {
     let mut fields = vec![String::new()];
     let mut rest = line.chars();
@@ -112,14 +113,17 @@ mod tests {
 
     use super::*;
 
-    const NOTHING: Surroundings = Surroundings { password: None, passfile: None };
+    const NOTHING: PasswordEnvironment = PasswordEnvironment { password: None, passfile: None };
 
     fn host() -> Host {
         Host { name: "h1".into(), port: 5433 }
     }
 
-    fn find(passwords: &Passwords, around: &Surroundings) -> Result<Option<Vec<u8>>, String> {
-        passwords.find(around, &host(), "db", "me")
+    fn find(
+        passwords: &Passwords,
+        environment: &PasswordEnvironment,
+    ) -> Result<Option<Vec<u8>>, String> {
+        passwords.find(environment, &host(), "db", "me")
     }
 
     #[test]
@@ -129,16 +133,16 @@ mod tests {
         let passwords = Passwords { file: Some(path.clone()), passfile: None };
         assert!(find(&passwords, &NOTHING).expect_err("absent").contains("token"));
         fs::write(&path, " one\n").expect("written");
-        let around = Surroundings { password: Some("other".into()), passfile: None };
-        assert_eq!(find(&passwords, &around), Ok(Some(b" one".to_vec())));
+        let environment = PasswordEnvironment { password: Some("other".into()), passfile: None };
+        assert_eq!(find(&passwords, &environment), Ok(Some(b" one".to_vec())));
         fs::write(&path, "two").expect("written");
-        assert_eq!(find(&passwords, &around), Ok(Some(b"two".to_vec())));
+        assert_eq!(find(&passwords, &environment), Ok(Some(b"two".to_vec())));
         fs::write(&path, b"\xef\xbb\xbfthree \r\n").expect("written");
-        assert_eq!(find(&passwords, &around), Ok(Some(b"three ".to_vec())));
+        assert_eq!(find(&passwords, &environment), Ok(Some(b"three ".to_vec())));
         fs::write(&path, b"\xff\xfe4\0\r\0\n\0").expect("written");
-        assert_eq!(find(&passwords, &around), Ok(Some(b"4".to_vec())));
+        assert_eq!(find(&passwords, &environment), Ok(Some(b"4".to_vec())));
         fs::write(&path, "\n").expect("written");
-        assert!(find(&passwords, &around).expect_err("empty").contains("empty"));
+        assert!(find(&passwords, &environment).expect_err("empty").contains("empty"));
     }
 
     #[test]
@@ -153,8 +157,8 @@ mod tests {
         assert!(find(&passwords, &NOTHING).expect_err("others").contains("0600"));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("chmod");
         assert_eq!(find(&passwords, &NOTHING), Ok(Some(b"a:b\\c:d".to_vec())));
-        let around = Surroundings { password: None, passfile: Some(path) };
-        assert_eq!(find(&Passwords::default(), &around), Ok(Some(b"a:b\\c:d".to_vec())));
+        let environment = PasswordEnvironment { password: None, passfile: Some(path) };
+        assert_eq!(find(&Passwords::default(), &environment), Ok(Some(b"a:b\\c:d".to_vec())));
         assert_eq!(find(&Passwords::default(), &NOTHING), Ok(None));
     }
 }

@@ -1,4 +1,4 @@
-//! Statements on their way to the server: values that are not copied, and answers that come later.
+//! Sends pipelined statements without copying their parameters, and decodes result columns.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,10 +13,10 @@ use tokio_postgres::{Client, Row, Statement};
 
 use crate::failure::{Failure, Kind};
 
-/// A statement's answer.
+/// The result of a statement.
 pub(crate) type Answer<T> = Result<T, Failure>;
 
-/// A value on its way into a statement. Bytes are not copied before they are encoded.
+/// A statement parameter. Bytes are not copied before they are encoded.
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
     Text(Arc<str>),
@@ -59,8 +59,8 @@ impl ToSql for Value {
     to_sql_checked!();
 }
 
-/// Sends a question now; the rows come later.
-pub(crate) fn ask<const N: usize>(
+/// Sends a query now and returns a future of its rows.
+pub(crate) fn query<const N: usize>(
     client: Arc<Client>,
     statement: &Statement,
     values: [Value; N],
@@ -72,7 +72,7 @@ pub(crate) fn ask<const N: usize>(
     })
 }
 
-/// Sends a change now; how many rows it changed comes later.
+/// Sends a modifying statement now and returns a future of its row count.
 pub(crate) fn change<const N: usize>(
     client: Arc<Client>,
     statement: &Statement,
@@ -85,7 +85,7 @@ pub(crate) fn change<const N: usize>(
     })
 }
 
-/// A column, or what is wrong with the table.
+/// Decodes a column. A type mismatch is a schema error.
 pub(crate) fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
     row: &'a Row,
     at: usize,
@@ -95,27 +95,25 @@ pub(crate) fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
     })
 }
 
-/// A slot as it stands in a row.
 pub(crate) fn slot_of(row: &Row, at: usize) -> Answer<u64> {
     u64::try_from(column::<i64>(row, at)?)
         .map_err(|_| Failure::new(Kind::Schema, "a slot is below zero"))
 }
 
-/// A nonce as it stands in a row; what is none is nobody's.
+/// Decodes a nonce. A value of the wrong length becomes 0, which no append uses.
 pub(crate) fn nonce_of(row: &Row, at: usize) -> Answer<Nonce> {
     let bytes: &[u8] = column(row, at)?;
     Ok(Nonce(bytes.try_into().map_or(0, u128::from_le_bytes)))
 }
 
-/// Starts a question at once, so that those started one after the other reach the server in this
-/// order.
+/// Polls a future once, so that statements reach the server in the order of the calls.
 pub(crate) fn launch<T: Send + 'static>(
-    question: impl Future<Output = T> + Send + 'static,
+    future: impl Future<Output = T> + Send + 'static,
 ) -> BoxFuture<'static, T> {
-    let mut question: BoxFuture<'static, T> = Box::pin(question);
+    let mut future: BoxFuture<'static, T> = Box::pin(future);
     let mut context = std::task::Context::from_waker(Waker::noop());
-    match Pin::new(&mut question).poll(&mut context) {
+    match Pin::new(&mut future).poll(&mut context) {
         Poll::Ready(answer) => Box::pin(std::future::ready(answer)),
-        Poll::Pending => question,
+        Poll::Pending => future,
     }
 }

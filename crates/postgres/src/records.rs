@@ -13,7 +13,7 @@ use crate::failure::{Failure, Kind};
 use crate::query::{Answer, Value, column, nonce_of, slot_of};
 use crate::statements as sql;
 
-/// In place of the number of chunks: an upload.
+/// The value of `parts` that marks an upload.
 const UPLOAD: i64 = -1;
 
 fn now() -> i64 {
@@ -45,8 +45,8 @@ fn read(row: &Row) -> Answer<Record> {
     Ok(Record { key, upload, note: Note::Object { size, chunks, checksum: None }, version: None })
 }
 
-/// Takes a row that is there already for one that was just made.
-fn made(changed: Answer<u64>) -> Answer<()> {
+/// Treats a duplicate row as success.
+fn ignore_duplicate(changed: Answer<u64>) -> Answer<()> {
     match changed {
         Err(failure) if failure.kind == Kind::Duplicate => Ok(()),
         changed => changed.map(drop),
@@ -56,7 +56,7 @@ fn made(changed: Answer<u64>) -> Answer<()> {
 impl Connection {
     pub(crate) async fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()> {
         let (log, bytes) = (self.database.text(), Value::Bytes(bytes));
-        made(match owner {
+        ignore_duplicate(match owner {
             Owner::Entry(slot, nonce) => {
                 let values = [log, slot.0.into(), nonce.into(), number.into(), bytes];
                 self.change(sql::PART, values).await
@@ -72,16 +72,16 @@ impl Connection {
         let rows = match owner {
             Owner::Entry(slot, nonce) => {
                 let values = [log, slot.0.into(), nonce.into(), number.into()];
-                self.ask(sql::PART_OF, values).await?
+                self.query(sql::PART_OF, values).await?
             }
             Owner::Upload(upload) => {
-                self.ask(sql::CHUNK_OF, [log, upload.into(), number.into()]).await?
+                self.query(sql::CHUNK_OF, [log, upload.into(), number.into()]).await?
             }
         };
         rows.first().map(|row| Ok(Bytes::copy_from_slice(column(row, 0)?))).transpose()
     }
 
-    /// Of an entry all go at once.
+    /// Deletes all chunks of an entry at once, regardless of `numbers`.
     pub(crate) async fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Answer<()> {
         let log = self.database.text();
         match owner {
@@ -97,7 +97,7 @@ impl Connection {
     }
 
     pub(crate) async fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>> {
-        let rows = self.ask(sql::LOWEST_CHUNK, [self.database.text(), upload.into()]).await?;
+        let rows = self.query(sql::LOWEST_CHUNK, [self.database.text(), upload.into()]).await?;
         rows.first().map(|row| slot_of(row, 0)).transpose()
     }
 
@@ -115,18 +115,18 @@ impl Connection {
     }
 
     pub(crate) async fn record(&self, key: Key) -> Answer<Option<Record>> {
-        let rows = self.ask(sql::OBJECT_OF, [self.database.text(), name(&key)]).await?;
+        let rows = self.query(sql::OBJECT_OF, [self.database.text(), name(&key)]).await?;
         rows.first().map(read).transpose()
     }
 
     pub(crate) async fn records(&self, uploads: bool) -> Answer<Vec<Record>> {
-        let rows = self.ask(sql::OBJECTS, [self.database.text()]).await?;
+        let rows = self.query(sql::OBJECTS, [self.database.text()]).await?;
         let records = rows.iter().map(read).collect::<Answer<Vec<_>>>()?;
         let wanted = |record: &Record| matches!(record.key, Key::Upload(_)) == uploads;
         Ok(records.into_iter().filter(wanted).collect())
     }
 
-    /// Uploads are all that is ever replaced.
+    /// Only upload records are ever replaced.
     pub(crate) async fn replace_record(&self, record: Record) -> Answer<bool> {
         let Note::Upload { touched } = record.note else {
             return Err(Failure::new(Kind::Local, "an object is never replaced"));

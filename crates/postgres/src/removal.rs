@@ -1,5 +1,5 @@
-//! Trimming. Rows can go at once: a slot is only created behind its predecessor, so one that was removed cannot be taken by
-//! an append that was held up.
+//! Trimming. Rows can be deleted immediately: a slot is only created after its predecessor, so a
+//! delayed append cannot recreate a deleted one.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -22,18 +22,18 @@ const VACUUM_AFTER: u64 = 5000;
 const VACUUM_DEADLINE: Duration = Duration::from_secs(600);
 
 impl Connection {
-    /// Forgets the slots before `first`.
+    /// Marks the slots before `first` as trimmed.
     pub(crate) async fn trim(&self, first: u64) -> Answer<()> {
         self.change(sql::TRIM, [self.database.text(), first.into()]).await?;
         self.database.removal.first.fetch_max(first, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Removes some of what was trimmed. True while there is more.
+    /// Deletes some trimmed rows. Returns true if there may be more.
     pub(crate) async fn remove(&self) -> Answer<bool> {
         let removal = &self.database.removal;
         let first = removal.first.load(Ordering::Relaxed);
-        // The row before the first one that is kept stays: it holds the place of all before it.
+        // Keep the row before the first readable slot as its predecessor.
         if self.remove_slots(first.saturating_sub(1)).await? || self.remove_parts(first).await? {
             return Ok(true);
         }
@@ -55,7 +55,7 @@ impl Connection {
         if cleared >= before {
             return Ok(false);
         }
-        let rows = self.ask(sql::LOWEST, [self.database.text(), cleared.into()]).await?;
+        let rows = self.query(sql::LOWEST, [self.database.text(), cleared.into()]).await?;
         let lowest = rows.first().map(|row| slot_of(row, 0)).transpose()?;
         let Some(from) = lowest.filter(|from| *from < before) else { return Ok(false) };
         let end = before.min(from + REMOVED_AT_ONCE);
@@ -67,7 +67,7 @@ impl Connection {
     }
 
     async fn remove_parts(&self, before: u64) -> Answer<bool> {
-        let rows = self.ask(sql::LOWEST_PART, [self.database.text(), before.into()]).await?;
+        let rows = self.query(sql::LOWEST_PART, [self.database.text(), before.into()]).await?;
         let Some(row) = rows.first() else { return Ok(false) };
         let (slot, nonce) = (slot_of(row, 0)?, nonce_of(row, 1)?);
         let values = [self.database.text(), slot.into(), nonce.into()];
@@ -75,7 +75,7 @@ impl Connection {
         Ok(true)
     }
 
-    /// Makes the room of removed rows usable again, where the role may do that.
+    /// Reclaims the space of deleted rows, if the role may vacuum.
     async fn vacuum(&self) -> Answer<()> {
         if self.link.dialect == Dialect::Portable {
             return Ok(());
@@ -96,8 +96,8 @@ impl Connection {
         if let Ok(done) = timeout(VACUUM_DEADLINE, vacuum).await {
             return Ok(done?);
         }
-        // It may still run there, and would hold up what is asked next.
-        self.break_off();
+        // The vacuum may still be running and would block the next statement.
+        self.mark_broken();
         Err(Failure::new(Kind::Ambiguous, format!("not done within {VACUUM_DEADLINE:?}")))
     }
 }

@@ -1,4 +1,5 @@
-//! The tables: made at the first start, checked at each one. docs/format.md draws their rows.
+//! Creates the tables at the first start and checks them at every start. docs/format.md describes
+//! their rows.
 
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
@@ -9,9 +10,9 @@ use crate::guarantee::Dialect;
 /// The version of a log's rows that this program writes, and the newest that it reads.
 pub(crate) const VERSION: i64 = 1;
 
-/// What a row of the journal is.
+/// The values of `meridian_journal.kind`.
 pub(crate) mod kind {
-    /// A body as it is.
+    /// An inline body.
     pub(crate) const BODY: i64 = 0;
     /// A body in parts; the row has its length and checksum.
     pub(crate) const PARTS: i64 = 1;
@@ -38,9 +39,8 @@ const TABLES: [&str; 5] = [
      part BIGINT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (log, upload, part))",
 ];
 
-/// What PostgreSQL itself is told about these tables, if it lets us: small bodies stay in the row
-/// and are not compressed again, dead rows are cleared soon, and clearing never takes the lock
-/// that would hold up an append.
+/// Best-effort storage settings for PostgreSQL: small bodies stay inline and uncompressed, dead
+/// rows are vacuumed early, and vacuum never takes the truncation lock that would block an append.
 const SETTINGS: [&str; 4] = [
     "ALTER TABLE meridian_journal ALTER COLUMN body SET STORAGE EXTERNAL",
     "ALTER TABLE meridian_journal SET (toast_tuple_target = 8160, vacuum_truncate = off, \
@@ -52,7 +52,7 @@ const SETTINGS: [&str; 4] = [
     "ALTER TABLE meridian_chunk ALTER COLUMN data SET STORAGE EXTERNAL",
 ];
 
-/// Makes what is not there and checks what is.
+/// Creates missing tables and rows, and validates existing ones.
 pub(crate) async fn prepare(
     client: &Client,
     dialect: Dialect,
@@ -81,7 +81,7 @@ pub(crate) async fn prepare(
         let empty: &[u8] = &[];
         let values: [(&(dyn ToSql + Sync), Type); 3] =
             [(&log, Type::TEXT), (&empty, Type::BYTEA), (&kind::ORIGIN, Type::INT8)];
-        once(client, origin, &values).await?;
+        insert_if_absent(client, origin, &values).await?;
     }
     Ok(())
 }
@@ -119,7 +119,7 @@ pub(crate) async fn check_indexes(client: &Client) -> Result<(), Failure> {
 const NAMES: [&str; 5] =
     ["meridian_log", "meridian_journal", "meridian_part", "meridian_object", "meridian_chunk"];
 
-/// Which tables are not there.
+/// Returns the missing tables.
 async fn absent(client: &Client) -> Result<Vec<&'static str>, Failure> {
     let mut all = Vec::new();
     for table in NAMES {
@@ -130,10 +130,10 @@ async fn absent(client: &Client) -> Result<Vec<&'static str>, Failure> {
     Ok(all)
 }
 
-/// Whether a table has rows; nothing if there is no such table.
+/// Returns true if a table has rows, or `None` if it does not exist.
 async fn rows(client: &Client, table: &str) -> Result<Option<bool>, Failure> {
-    let question = format!("SELECT log FROM {table} LIMIT 1");
-    match client.simple_query(&question).await.map_err(Failure::from) {
+    let query = format!("SELECT log FROM {table} LIMIT 1");
+    match client.simple_query(&query).await.map_err(Failure::from) {
         Ok(all) => Ok(Some(
             all.iter().any(|each| matches!(each, tokio_postgres::SimpleQueryMessage::Row(_))),
         )),
@@ -142,8 +142,8 @@ async fn rows(client: &Client, table: &str) -> Result<Option<bool>, Failure> {
     }
 }
 
-/// Rows are written when all tables are there: one that is missing beside them was taken away, and
-/// a new one in its place would be a new and empty world.
+/// Fails if a table is missing while another has rows. Rows are only written once all tables exist,
+/// so it was dropped, and recreating it would silently start an empty cluster.
 async fn refuse_if_lost(client: &Client) -> Result<(), Failure> {
     let mut used = None;
     for table in NAMES {
@@ -152,7 +152,7 @@ async fn refuse_if_lost(client: &Client) -> Result<(), Failure> {
         }
     }
     let Some(used) = used else { return Ok(()) };
-    // Looked at again: another replica may have made them all, and written, in between.
+    // Check again: another member may have created the tables and written rows meanwhile.
     let lost = absent(client).await?;
     if lost.is_empty() {
         return Ok(());
@@ -170,7 +170,7 @@ async fn refuse_if_lost(client: &Client) -> Result<(), Failure> {
 async fn create(client: &Client, dialect: Dialect) -> Result<(), Failure> {
     tracing::info!("making the journal's tables in the database");
     for table in TABLES {
-        // Another replica may be making it at this moment.
+        // Another member may be creating the table concurrently.
         for attempt in 0.. {
             match client.batch_execute(table).await.map_err(Failure::from) {
                 Ok(()) => break,
@@ -206,21 +206,21 @@ async fn create(client: &Client, dialect: Dialect) -> Result<(), Failure> {
 }
 
 /// A log's own row.
-struct Found {
+struct LogRow {
     version: i64,
     cluster: String,
 }
 
-async fn row(client: &Client, log: &str) -> Result<Option<Found>, Failure> {
-    let question = "SELECT version, cluster FROM meridian_log WHERE log = $1";
-    let rows = client.query_typed(question, &[(&log, Type::TEXT)]).await?;
+async fn row(client: &Client, log: &str) -> Result<Option<LogRow>, Failure> {
+    let query = "SELECT version, cluster FROM meridian_log WHERE log = $1";
+    let rows = client.query_typed(query, &[(&log, Type::TEXT)]).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let wrong = |_| Failure::new(Kind::Schema, "meridian_log is not the table we make");
     let (version, cluster) = (row.try_get(0).map_err(wrong)?, row.try_get(1).map_err(wrong)?);
-    Ok(Some(Found { version, cluster }))
+    Ok(Some(LogRow { version, cluster }))
 }
 
-fn check(log: &str, cluster: &str, found: &Found) -> Result<(), Failure> {
+fn check(log: &str, cluster: &str, found: &LogRow) -> Result<(), Failure> {
     if found.version > VERSION {
         let (theirs, ours) = (found.version, VERSION);
         return Err(Failure::new(
@@ -248,17 +248,17 @@ async fn begin(client: &Client, log: &str, cluster: &str) -> Result<(), Failure>
     let text = "INSERT INTO meridian_log (log, version, cluster, trim_to) VALUES ($1, $2, $3, 1)";
     let values: [(&(dyn ToSql + Sync), Type); 3] =
         [(&log, Type::TEXT), (&VERSION, Type::INT8), (&cluster, Type::TEXT)];
-    once(client, text, &values).await
+    insert_if_absent(client, text, &values).await
 }
 
 async fn trimmed(client: &Client, log: &str) -> Result<i64, Failure> {
-    let question = "SELECT trim_to FROM meridian_log WHERE log = $1";
-    let rows = client.query_typed(question, &[(&log, Type::TEXT)]).await?;
+    let query = "SELECT trim_to FROM meridian_log WHERE log = $1";
+    let rows = client.query_typed(query, &[(&log, Type::TEXT)]).await?;
     Ok(rows.first().map_or(0, |row| row.get(0)))
 }
 
-/// Inserts what may be there already.
-async fn once(
+/// Inserts a row unless it exists.
+async fn insert_if_absent(
     client: &Client,
     text: &str,
     values: &[(&(dyn ToSql + Sync), Type)],

@@ -1,4 +1,4 @@
-//! What a session of PostgreSQL itself needs: its settings, and the mark that shows that it is still the same one.
+//! Sets up a PostgreSQL session and verifies that later statements still run in it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,29 +16,28 @@ use crate::address::Timeouts;
 use crate::barrier::{Barrier, Identity};
 use crate::failure::{Failure, Kind};
 use crate::guarantee::{Durability, Server};
-use crate::query::{Answer, Value, ask, column, nonce_of};
+use crate::query::{Answer, Value, column, nonce_of, query};
 use crate::statements::{self as sql, prepare};
 
-/// Full barriers are at most so far apart, however quiet the log is.
-const PROVEN: Duration = Duration::from_secs(10);
+/// The maximum interval between full barriers on an idle log.
+const MAX_BARRIER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The session of one connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) identity: Identity,
     barrier: Option<Barrier>,
-    /// Asked behind each append and barrier where the operator insists on a standby.
+    /// With `durability=standby`, runs after each append and barrier.
     check: Option<Statement>,
     /// When the session read the server's configuration files last, as far as known.
     configured: Arc<Mutex<String>>,
     changed: Arc<AtomicBool>,
-    /// When a barrier came back last.
-    proven: Arc<Mutex<Option<Instant>>>,
+    /// The time at which the last barrier returned.
+    last_barrier: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Session {
-    /// Sets the session up.
-    pub(crate) async fn settle(
+    pub(crate) async fn set_up(
         client: &Client,
         server: &Server,
         timeouts: &Timeouts,
@@ -57,12 +56,12 @@ impl Session {
             check,
             configured: Arc::new(Mutex::new(server.configured.clone())),
             changed: Arc::default(),
-            proven: Arc::default(),
+            last_barrier: Arc::default(),
         })
     }
 
-    /// Whether the server's configuration files were read again since this was asked last.
-    pub(crate) fn takes_change(&self) -> bool {
+    /// Returns true if the configuration was reloaded since the last call.
+    pub(crate) fn take_reconfigured(&self) -> bool {
         self.changed.swap(false, Ordering::Relaxed)
     }
 
@@ -90,34 +89,34 @@ impl Session {
             if by_commit {
                 session.kept(&client).await?;
             }
-            *session.proven.lock() = Some(Instant::now());
+            *session.last_barrier.lock() = Some(Instant::now());
             Ok(())
         }
         .boxed()
     }
 
-    /// Whether commits waited for a standby until now, for an operator who insists on it. A standby that is no longer
-    /// asked for releases the commits that wait, without a word: but the session reads the changed configuration
-    /// before its next statement.
+    /// With `durability=standby`, checks that commits so far have waited for a standby. Removing
+    /// the standby from the configuration silently releases waiting commits, but the session
+    /// reloads the configuration before its next statement.
     pub(crate) fn kept(&self, client: &Arc<Client>) -> BoxFuture<'static, Answer<()>> {
         let Some(check) = &self.check else { return ready(Ok(())).boxed() };
         let (identity, before) = (self.identity.clone(), self.configured.lock().clone());
-        let asked = ask(Arc::clone(client), check, []);
+        let asked = query(Arc::clone(client), check, []);
         async move { if identity.check(&asked.await?)? == before { Ok(()) } else { Err(changed()) } }.boxed()
     }
 
-    /// The slot and the nonce of a log's last entry, by [`sql::LAST`], for one who only looks for newer ones and need not
-    /// know for certain. `None` when it is time for a barrier, the log has ended, or commits wait for a standby.
+    /// Returns the slot and nonce of the last entry, by [`sql::LAST`], for polls that may lag.
+    /// Returns `None` if a barrier is due, the log is sealed, or commits are waiting for a standby.
     pub(crate) async fn last_entry(
         &self,
         client: &Arc<Client>,
         last: &Statement,
         log: Value,
     ) -> Answer<Option<(u64, Nonce)>> {
-        if self.proven.lock().is_none_or(|at| at.elapsed() > PROVEN) {
+        if self.last_barrier.lock().is_none_or(|at| at.elapsed() > MAX_BARRIER_INTERVAL) {
             return Ok(None);
         }
-        let rows = ask(Arc::clone(client), last, [log]).await?;
+        let rows = query(Arc::clone(client), last, [log]).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         if self.identity.check(&rows)? != *self.configured.lock() {
             return Ok(None);
@@ -127,7 +126,7 @@ impl Session {
     }
 
     /// Refuses a server that runs this session's statements elsewhere.
-    pub(crate) async fn is_kept(&self, client: &Client) -> Answer<()> {
+    pub(crate) async fn check_identity(&self, client: &Client) -> Answer<()> {
         let statement = "SELECT current_setting('meridian.session', true), ''";
         self.identity.check(&client.query_typed(statement, &[]).await?).map(drop)
     }
@@ -138,8 +137,8 @@ fn changed() -> Failure {
     Failure::new(Kind::Ambiguous, why)
 }
 
-/// Sets what this version of the server knows. Nothing may weaken a commit, cut its wait for the standbys short, hide
-/// the warning that says so, read a table as a whole, or keep the session of a client that is gone.
+/// Returns SQL that applies the settings that this server version has. They prevent weaker commits,
+/// interrupted waits for standbys, suppressed warnings, sequential scans and orphaned sessions.
 fn settings(mark: &str, timeouts: &Timeouts) -> String {
     let idle = timeouts.idle.as_secs();
     let (interval, count) = (timeouts.interval.as_secs(), timeouts.count);
@@ -158,10 +157,10 @@ fn settings(mark: &str, timeouts: &Timeouts) -> String {
     )
 }
 
-/// Keeps the values of statements, which are the keys and values of the cluster, out of the server's log. Only some
-/// roles may ask for that; an administrator is told once what to do, and once more when the server does log them.
+/// Keeps statement parameters, which hold the cluster's keys and values, out of the server's log.
+/// If the role may not, logs the remedy once, and once more if the server does log them.
 pub(crate) async fn hide_values(client: &Client) {
-    static TOLD: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
+    static LOGGED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
     let Ok(rows) = client.query_typed(sql::LOGS_VALUES, &[]).await else { return };
     for row in rows {
         let (Ok(name), Ok(logs)) = (row.try_get::<_, String>(0), row.try_get::<_, bool>(1)) else {
@@ -169,7 +168,7 @@ pub(crate) async fn hide_values(client: &Client) {
         };
         let hidden = if name == "pgaudit.log_parameter" { "off" } else { "0" };
         let set = client.batch_execute(&format!("SET {name} = {hidden}")).await;
-        if set.is_ok() || TOLD[usize::from(logs)].swap(true, Ordering::Relaxed) {
+        if set.is_ok() || LOGGED[usize::from(logs)].swap(true, Ordering::Relaxed) {
             continue;
         }
         let role = row.try_get::<_, String>(2).unwrap_or_default();

@@ -26,13 +26,13 @@ pub(crate) const APPEND: (&str, &[Type]) = (
     ],
 );
 
-/// Who created a slot. $1 log, $2 slot.
+/// The nonce and kind of a slot. $1 log, $2 slot.
 pub(crate) const HELD: (&str, &[Type]) = (
     "SELECT nonce, kind FROM meridian_journal WHERE log = $1 AND slot = $2",
     &[Type::TEXT, Type::INT8],
 );
 
-/// What the end says, and the nonce in slot $2 at the same instant. $1 log.
+/// The last row, and the nonce in slot $2 at the same instant. $1 log.
 pub(crate) const STATE: (&str, &[Type]) = (
     "SELECT slot, kind, CASE WHEN kind = 2 THEN body ELSE nonce END, \
      (SELECT k.nonce FROM meridian_journal k WHERE k.log = $1 AND k.slot = $2) \
@@ -52,7 +52,7 @@ pub(crate) const READ: (&str, &[Type]) = (
 pub(crate) const TRIMMED: (&str, &[Type]) =
     ("SELECT trim_to FROM meridian_log WHERE log = $1", &[Type::TEXT]);
 
-/// Says that slots before $2 are forgotten. $1 log.
+/// Marks the slots before $2 as trimmed. $1 log.
 pub(crate) const TRIM: (&str, &[Type]) = (
     "UPDATE meridian_log SET trim_to = $2 WHERE log = $1 AND trim_to < $2",
     &[Type::TEXT, Type::INT8],
@@ -82,29 +82,29 @@ pub(crate) const PART_OF: (&str, &[Type]) = (
     &[Type::TEXT, Type::INT8, Type::BYTEA, Type::INT8],
 );
 
-/// The lowest slot with parts, from $2 on. $1 log.
+/// The lowest slot below $2 that has parts. $1 log.
 pub(crate) const LOWEST_PART: (&str, &[Type]) = (
     "SELECT slot, nonce FROM meridian_part WHERE log = $1 AND slot < $2 \
      ORDER BY slot, nonce, part LIMIT 1",
     &[Type::TEXT, Type::INT8],
 );
 
-/// Removes the parts of one offer. $1 log, $2 slot, $3 nonce.
+/// Removes the parts of one append. $1 log, $2 slot, $3 nonce.
 pub(crate) const REMOVE_PARTS: (&str, &[Type]) = (
     "DELETE FROM meridian_part WHERE log = $1 AND slot = $2 AND nonce = $3",
     &[Type::TEXT, Type::INT8, Type::BYTEA],
 );
 
-/// PostgreSQL only: commits a record that means nothing, and so waits for the standbys as any write does. Answers with
-/// the session's mark and the time of its configuration.
+/// PostgreSQL only: commits an empty WAL message, which waits for the standbys like any write.
+/// Returns the session's identity and its configuration load time.
 pub(crate) const BARRIER: (&str, &[Type]) = (
     "SELECT current_setting('meridian.session', true), pg_conf_load_time()::text, \
      pg_logical_emit_message(true, 'meridian', '')",
     &[],
 );
 
-/// PostgreSQL only: writes such a record outside of any transaction. Answers also where it ends, and whether it is as
-/// durable as a commit already.
+/// PostgreSQL only: writes such a message outside any transaction. Also returns its end LSN, and
+/// true if it is already as durable as a commit.
 pub(crate) const RECORD: (&str, &[Type]) = (
     "SELECT current_setting('meridian.session', true), pg_conf_load_time()::text, \
      pg_logical_emit_message(false, 'meridian', '')::text, false",
@@ -206,7 +206,7 @@ pub(crate) const REMOVE_CHUNKS: (&str, &[Type]) = (
     &[Type::TEXT, Type::BYTEA, Type::INT8, Type::INT8],
 );
 
-/// Names an object. $1 log, $2 name, $3 upload, $4 second it began, $5 size, $6 pieces.
+/// Creates an object's record. $1 log, $2 name, $3 upload, $4 start time, $5 size, $6 pieces.
 pub(crate) const OBJECT: (&str, &[Type]) = (
     "INSERT INTO meridian_object (log, name, upload, started, size, parts) \
      VALUES ($1, $2, $3, $4, $5, $6)",
@@ -235,6 +235,6 @@ pub(crate) const TOUCH_UPLOAD: (&str, &[Type]) = (
     &[Type::TEXT, Type::TEXT, Type::INT8, Type::INT8],
 );
 
-/// Takes an object's name away. $1 log, $2 name.
+/// Deletes an object's record. $1 log, $2 name.
 pub(crate) const REMOVE_OBJECT: (&str, &[Type]) =
     ("DELETE FROM meridian_object WHERE log = $1 AND name = $2", &[Type::TEXT, Type::TEXT]);

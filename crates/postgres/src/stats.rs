@@ -6,12 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use journal::{Latency, remote};
 
-/// What happened so far.
+/// The counters of one journal.
 #[derive(Debug, Default)]
 pub struct Stats {
     /// From sending reads to the end of the barrier behind them.
     pub barrier: Latency,
-    /// Of the shared client.
     pub(crate) client: Arc<remote::Stats>,
     doubts: AtomicU64,
     weakened: AtomicU64,

@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::address::{Ssl, SslMode};
 
-/// Where systems keep the certificates that everybody trusts.
+/// The usual locations of the system's CA bundle.
 const SYSTEM_ROOTS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
@@ -37,15 +37,17 @@ impl Tls {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier(ssl)?));
         let config = match (&ssl.cert, &ssl.key) {
-            (Some(cert), Some(key)) => config.with_client_cert_resolver(Arc::new(own(cert, key)?)),
+            (Some(cert), Some(key)) => {
+                config.with_client_cert_resolver(Arc::new(client_identity(cert, key)?))
+            }
             _ => config.with_no_client_auth(),
         };
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 }
 
-/// What is shown to the server. Whether the server takes it is for the server to say.
-fn own(cert: &Path, key: &Path) -> Result<SingleCertAndKey, String> {
+/// Loads the client certificate and key. Validating the certificate is left to the server.
+fn client_identity(cert: &Path, key: &Path) -> Result<SingleCertAndKey, String> {
     let chain = certificates(cert, tls::certificates)?;
     let named = |why: &dyn std::fmt::Display| format!("cannot use {}: {why}", key.display());
     let text = text::read_bytes(key).map_err(|error| error.to_string())?;
@@ -104,7 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for T
     }
 }
 
-/// One handshake to come.
+/// A pending handshake.
 pub(crate) struct Connect {
     tls: TlsConnector,
     name: ServerName<'static>,

@@ -11,14 +11,14 @@ fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }
 
-/// What a client of `host` makes of a server that shows the certificate in `shown`.
+/// Connects as a client of `host` to a server that presents the certificate in `shown`.
 async fn connects(
     shown: &str,
     root: Option<&str>,
     mode: SslMode,
     host: &str,
 ) -> Result<Stream<tokio::io::DuplexStream>, String> {
-    let identity = own(&fixture(shown), &fixture(shown)).unwrap();
+    let identity = client_identity(&fixture(shown), &fixture(shown)).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -70,7 +70,7 @@ async fn certificates_by_the_manual_are_taken_as_libpq_takes_them() {
     }
 }
 
-/// What binds a password to the connection: `openssl x509 -outform DER | sha256sum` of the certificate.
+/// The channel binding value is `openssl x509 -outform DER | sha256sum` of the certificate.
 #[test]
 fn a_certificate_has_the_digest_that_the_server_computes() {
     let certificate =

@@ -14,7 +14,7 @@ use postgres_journal::Options;
 use crate::server::{address, name, open, run};
 use crate::suite::{Log, contract};
 
-/// A log of its own in the server, or the end of the test where there is no server.
+/// Creates a fresh log, or returns from the test if there is no server.
 macro_rules! database {
     ($seed:expr, $pipeline:expr) => {
         match address() {

@@ -19,7 +19,7 @@ async fn open(pair: &Pair) -> PostgresJournal {
     PostgresJournal::open(address, options).await.expect("open")
 }
 
-/// Appends until it is known what became of it.
+/// Retries an append until its outcome is known.
 async fn append(journal: &PostgresJournal, slot: u64, nonce: u128) -> Append {
     let began = Instant::now();
     while began.elapsed() < PATIENCE {
@@ -47,7 +47,7 @@ async fn tail(journal: &PostgresJournal) -> Result<Slot, JournalError> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_standby_that_lacks_entries_is_noticed_by_all_who_know_them() {
+async fn clients_detect_entries_lost_in_a_failover() {
     let Some(pair) = Pair::start() else { return };
     let [writer, reader, behind] = [open(&pair).await, open(&pair).await, open(&pair).await];
     for slot in 1..=6 {

@@ -1,4 +1,4 @@
-//! Objects in a real database: whole or not at all, and so where their bytes stand in a folder.
+//! The contract suite for objects on a real database, also with their bytes in a folder.
 
 #[path = "../../journal/tests/contract/objects.rs"]
 mod objects;
@@ -13,7 +13,7 @@ use postgres_journal::Options;
 use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};
 use crate::server::{address, name, open};
 
-/// Two openers of one log; none, where there is no server.
+/// Returns two clients of one log, or `None` without a server.
 fn openers() -> Option<[Arc<dyn Objects>; 2]> {
     address()?;
     let options = Options { log: name(), ..Options::default() };

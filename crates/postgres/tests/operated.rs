@@ -1,5 +1,5 @@
-//! Databases as they are operated: restored while members run, behind a pooler, with a standby that goes away, with
-//! statements in the log. One after the other: most of them change the server's settings.
+//! Operational situations: a restore under running members, poolers, a missing standby, statement
+//! logging. The tests run serially, because most change the server's settings.
 
 #[allow(dead_code)]
 mod server;
@@ -20,7 +20,7 @@ use crate::server::{
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// The server to oneself; `None` where there is none.
+/// Takes exclusive use of the server, if there is one.
 fn alone() -> Option<MutexGuard<'static, ()>> {
     address()?;
     Some(ONE_AT_A_TIME.lock())
@@ -64,7 +64,7 @@ fn without_its_unique_index_a_table_is_not_written_to() {
     let refused = refusal(&url);
     assert_eq!(refused.kind, Kind::Index);
     assert!(refused.text.contains("meridian_journal has no valid unique index"), "{refused}");
-    // An index on other columns, or on some rows, is none.
+    // An index on other columns, or a partial one, does not count.
     run("CREATE UNIQUE INDEX other ON restored.meridian_journal (log, slot, nonce)");
     run("CREATE UNIQUE INDEX part ON restored.meridian_journal (log, slot) WHERE slot > 5");
     assert_eq!(refusal(&url).kind, Kind::Index);
@@ -136,12 +136,12 @@ fn a_server_whose_transaction_ids_run_out_warns_and_is_used() {
 }
 
 #[test]
-fn tables_are_never_read_as_a_whole() {
+fn statements_use_no_sequential_scans() {
     let Some(_alone) = alone() else { return };
     run("DROP SCHEMA IF EXISTS young CASCADE; CREATE SCHEMA young");
     let journal = open_at(&with("options=-c%20search_path%3Dyoung"), options()).expect("open");
     settle(&journal, 1);
-    // A table of one page: without more ado a sequential scan is the cheapest plan.
+    // For a one-page table, the planner would prefer a sequential scan by default.
     run("VACUUM ANALYZE young.meridian_journal");
     let scans = "SELECT coalesce(sum(seq_scan), 0)::int8 FROM pg_stat_all_tables WHERE schemaname = 'young' \
                  AND relname = 'meridian_journal'";
@@ -154,7 +154,7 @@ fn tables_are_never_read_as_a_whole() {
     // A session reports its counts when it ends, if not before.
     drop(journal);
     until("the scans are counted", || count(indexed) > 40);
-    // To make the tables takes a few.
+    // Creating the tables causes a few scans.
     assert!(count(scans) < 10, "{} sequential scans", count(scans));
 }
 
@@ -232,7 +232,7 @@ fn reads_beside_a_writer_are_free(url: &str) {
     });
 }
 
-/// PostgreSQL 17 flushes a record without a commit, so nobody else has to write.
+/// PostgreSQL 17 flushes a record without a commit, so no concurrent writer is needed.
 fn reads_alone_are_free_from_17_on(url: &str) {
     if count("SELECT current_setting('server_version_num')::int8") < 170_000 {
         return;
@@ -291,7 +291,7 @@ fn an_idle_member_notices_lost_entries_with_its_next_read() {
         for slot in 1..=5 {
             settle(&member, slot);
         }
-        // The first one passes a barrier, behind which the next ones need none.
+        // The first read passes a barrier, so the next ones need none.
         for _ in 0..3 {
             assert_eq!(block_on(member.read(Slot(6), 100)), Ok(Vec::new()));
         }
@@ -346,7 +346,7 @@ impl Drop for Standby {
 }
 
 #[test]
-fn a_standby_that_is_no_longer_asked_for_is_noticed_and_ends_writes_if_it_was_insisted_on() {
+fn removed_standby_is_detected_and_stops_writes_if_required() {
     let Some(_alone) = alone() else { return };
     assert_eq!(refusal(&with("durability=standby")).kind, Kind::Unsafe);
     let standby = Standby::start();
@@ -422,14 +422,14 @@ fn values_do_not_appear_in_the_log_of_the_server() {
     assert!(matches!(append(&journal, 1, secret.as_bytes()), Append::Committed));
     let logged = |text: &str| {
         let hex: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-        // The question is logged too, so it has them in two pieces.
+        // This query is logged too, so it splits the values in two.
         let (one, two) = hex.split_at(hex.len() / 2);
         let log = "pg_read_binary_file('log')";
         let question =
             format!("SELECT position(convert_to('{one}' || '{two}', 'UTF8') IN {log})::int8");
         count(&question) > 0
     };
-    // What a driver that does not ask for silence leaves there.
+    // Control: a session without the setting does log its values.
     let other = name();
     runtime().block_on(async {
         let url = url().expect("there");

@@ -1,4 +1,5 @@
-//! Bad input to a real server: each its own message, at once where waiting cannot help.
+//! Misconfiguration against a real server: each case has its own message, and fails immediately if
+//! waiting cannot help.
 
 #[allow(dead_code)]
 mod server;
@@ -58,7 +59,7 @@ fn a_host_that_does_not_answer_is_waited_for_and_then_named() {
 }
 
 #[test]
-fn a_server_that_is_no_postgres_is_named_so() {
+fn non_postgres_server_is_reported() {
     let port = other_server(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");
     let url = format!("postgres://me@127.0.0.1:{port}/db?sslmode=disable");
     let (_, text) = kind(&url, options());
@@ -78,7 +79,7 @@ fn no_such_database_and_no_such_role() {
 }
 
 #[test]
-fn a_role_without_rights_is_told_which_and_one_with_the_least_is_served() {
+fn missing_privileges_are_named_and_the_minimum_suffices() {
     if address().is_none() {
         return;
     }
@@ -103,7 +104,7 @@ fn a_role_without_rights_is_told_which_and_one_with_the_least_is_served() {
 }
 
 #[test]
-fn a_server_that_takes_no_writes_is_named_so() {
+fn read_only_server_is_reported() {
     if address().is_none() {
         return;
     }
@@ -136,7 +137,7 @@ fn a_log_of_another_cluster_or_a_newer_version_is_refused() {
 }
 
 #[test]
-fn tables_of_somebody_else_are_refused() {
+fn foreign_tables_are_refused() {
     if address().is_none() {
         return;
     }
@@ -150,7 +151,7 @@ fn tables_of_somebody_else_are_refused() {
 }
 
 #[test]
-fn a_table_that_is_gone_is_not_made_anew_beside_the_others() {
+fn dropped_table_is_not_recreated() {
     if address().is_none() {
         return;
     }
@@ -211,7 +212,7 @@ fn a_wrong_password_is_named_and_a_file_may_be_renewed() {
 }
 
 #[test]
-fn a_password_exchange_is_tied_to_the_encryption_where_the_address_asks_for_it() {
+fn channel_binding_is_used_when_required() {
     if address().is_none() {
         return;
     }
@@ -240,7 +241,7 @@ fn certificates() -> Option<std::path::PathBuf> {
 }
 
 #[test]
-fn the_certificate_is_looked_at_as_far_as_asked() {
+fn certificate_is_verified_according_to_sslmode() {
     let Some(certs) = certificates() else { return };
     let ca = certs.join("ca.pem").display().to_string();
     let foreign = certs.join("meridian_cert.pem").display().to_string();
@@ -269,7 +270,7 @@ fn the_certificate_is_looked_at_as_far_as_asked() {
 }
 
 #[test]
-fn a_client_certificate_opens_the_door() {
+fn client_certificate_authenticates() {
     let Some(certs) = certificates() else { return };
     run("DO $$ BEGIN CREATE ROLE meridian_cert LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
          THEN NULL; END $$");

@@ -1,6 +1,6 @@
-//! The traps of PostgreSQL, sprung on a real one: waits for standbys that are cut short, answers
-//! that are lost, statements that land late, connections that are killed. One after the other:
-//! some of them change the server's settings.
+//! Failure modes of a real PostgreSQL: interrupted waits for standbys, lost responses, delayed
+//! statements and killed connections. The tests run serially, because some change the server's
+//! settings.
 
 mod proxy;
 #[allow(dead_code)]
@@ -21,7 +21,7 @@ use crate::server::{Reset, address, count, name, open, open_at, run, runtime, se
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// The server to oneself; `None` where there is none.
+/// Takes exclusive use of the server, if there is one.
 fn alone() -> Option<MutexGuard<'static, ()>> {
     address()?;
     Some(ONE_AT_A_TIME.lock())
@@ -39,7 +39,7 @@ fn append(journal: &PostgresJournal, slot: u64, nonce: u128) -> Append {
     block_on(journal.append(Slot(slot), Nonce(nonce), Bytes::from_static(b"body")))
 }
 
-/// Offers again and again until the slot is decided.
+/// Retries an append until its outcome is known.
 fn settle(journal: &PostgresJournal, slot: u64, nonce: u128) -> bool {
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(20) {
@@ -88,7 +88,7 @@ fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
 }
 
 #[test]
-fn a_server_that_hangs_is_given_up_soon_and_the_append_settled() {
+fn hung_connection_is_dropped_and_the_append_resolved() {
     let Some(_alone) = alone() else { return };
     let to = runtime().block_on(async {
         let hosts = url().expect("looked at before");
@@ -99,7 +99,7 @@ fn a_server_that_hangs_is_given_up_soon_and_the_append_settled() {
     let through = url()
         .expect("looked at before")
         .replace(&to.to_string(), &format!("127.0.0.1:{}", proxy.port));
-    // As it is for people: nothing but the log's name is said.
+    // The default options, as in production.
     let options = Options { log: name(), ..Options::default() };
     let journal = open_at(&through, options.clone()).expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
@@ -107,11 +107,11 @@ fn a_server_that_hangs_is_given_up_soon_and_the_append_settled() {
     let began = Instant::now();
     assert!(settle(&journal, 2, 2), "it is ours, whichever of the two that were sent landed");
     assert!(began.elapsed() < options.deadline, "{:?}", began.elapsed());
-    // Those who read had a connection of their own, and are told when it is given up.
+    // Reads have their own connection, and fail when it is dropped.
     let tail = std::iter::repeat_with(|| block_on(journal.tail())).take(3).find_map(Result::ok);
     assert_eq!(tail, Some(Slot(3)));
     assert!(began.elapsed() < options.deadline * 2, "{:?}", began.elapsed());
-    // What was held back arrives in the end, and changes nothing.
+    // The delayed statement finally arrives and changes nothing.
     proxy.set(Wire::Open);
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(rows(&options.log), 2);
@@ -149,7 +149,7 @@ fn settings_that_change_are_seen_without_a_new_connection() {
     drop(reset);
     until("no standby is asked for", || journal.guarantee().level == Level::OneMachine);
     assert_eq!(journal.stats().reconnects(), reconnects);
-    // One that loses what it acknowledges is not written to any more.
+    // A server that can lose acknowledged writes gets no more of them.
     set("SET fsync = off");
     let reset = Reset("fsync");
     until("fsync is off", || journal.guarantee().level == Level::Nothing);
@@ -167,7 +167,7 @@ fn a_slow_standby_holds_up_tails_and_they_share_what_they_wait_for() {
     let reset = Reset("synchronous_standby_names");
     let before = journal.stats().barrier.count();
     let ask = || async {
-        // Those that waited too long are told so, and ask again.
+        // Calls that time out are retried.
         let began = Instant::now();
         loop {
             match journal.tail().await {
@@ -225,7 +225,7 @@ fn connections_that_are_killed_lose_nothing_and_double_nothing() {
     });
 }
 
-/// A journal whose wire we hold.
+/// Opens a journal through the proxy.
 fn behind_proxy(options: Options) -> (Proxy, PostgresJournal) {
     let url = url().expect("looked at before");
     let to = url.split(['@', '/']).find(|part| part.starts_with("127.0.0.1:"));
@@ -252,7 +252,7 @@ fn an_answer_that_is_lost_after_the_commit_is_found_by_its_nonce() {
 }
 
 #[test]
-fn an_append_that_lands_late_loses_to_who_came_before_and_wins_if_nobody_did() {
+fn delayed_append_competes_by_arrival_order() {
     let Some(_alone) = alone() else { return };
     let options = options();
     let (proxy, journal) = behind_proxy(options.clone());

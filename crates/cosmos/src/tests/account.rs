@@ -13,7 +13,7 @@ use super::objects_suite::{
 use crate::suite::{Log, contract};
 use crate::{Address, CosmosJournal, Options, Plan, Purpose, Throughput};
 
-/// The address, or a word that there is none.
+/// Returns the address, or prints that the test is skipped.
 #[allow(clippy::print_stderr)]
 pub(crate) fn address() -> Option<Address> {
     let Ok(url) = std::env::var("MERIDIAN_TEST_COSMOS") else {
@@ -25,7 +25,7 @@ pub(crate) fn address() -> Option<Address> {
     Some(Address::parse(&url).expect("MERIDIAN_TEST_COSMOS"))
 }
 
-/// A log of its own in the account, or the end of the test where there is none.
+/// Creates a fresh log in the account, or returns from the test if there is no account.
 macro_rules! account {
     () => {
         match address() {
@@ -68,7 +68,7 @@ impl Log for Account {
         Some(())
     }
 
-    /// Only where the account's settings allow a loss do clients that are open look for it at once.
+    /// Open clients check for a loss only if the account's settings allow one.
     fn forget(&mut self, from: Slot) -> bool {
         let journal = self.open();
         let layout = Layout::new(&self.log).expect("a log");

@@ -1,4 +1,4 @@
-//! What becomes of an offer when the service does not say plainly that it was created.
+//! Outcomes of appends under throttling, lost responses and delays.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -9,18 +9,18 @@ use futures::future::join_all;
 use journal::{Append, Journal, JournalError, Nonce, Slot, Successor};
 use tokio::time::{Instant, sleep};
 
-use super::{body, fill, offer, open, open_with, options};
-use crate::fake::{Container, Fate};
+use super::{append, body, fill, open, open_with, options};
+use crate::fake::{Container, Fault};
 use crate::{CosmosJournal, Options, Stats};
 
 #[tokio::test(start_paused = true)]
-async fn too_much_asked_is_nobodys_error_and_keeps_the_order() {
+async fn throttled_appends_are_retried_in_order() {
     let container = Container::new(1);
     let journal = open(&container).await;
-    container.script(repeat_n(Fate::Throttled, 20));
+    container.script(repeat_n(Fault::Throttled, 20));
     // Backwards, so that every one but the last waits for its predecessor.
-    let offers = (1..=10).rev().map(|slot| offer(&journal, slot, slot.into()));
-    for outcome in join_all(offers).await {
+    let appends = (1..=10).rev().map(|slot| append(&journal, slot, slot.into()));
+    for outcome in join_all(appends).await {
         assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     }
     assert_eq!(journal.stats().throttles(), 20);
@@ -31,79 +31,79 @@ async fn too_much_asked_is_nobodys_error_and_keeps_the_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn too_much_asked_for_too_long_is_unknown_at_the_deadline() {
+async fn persistent_throttling_is_unknown_at_the_deadline() {
     let container = Container::new(1);
     let journal = open(&container).await;
-    container.script(repeat_n(Fate::Throttled, 10_000));
+    container.script(repeat_n(Fault::Throttled, 10_000));
     let began = Instant::now();
-    let outcome = offer(&journal, 1, 1).await;
+    let outcome = append(&journal, 1, 1).await;
     assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
     assert!(began.elapsed().abs_diff(options().deadline) < Duration::from_millis(50));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_reply_is_settled_by_its_nonce() {
+async fn lost_response_is_resolved_by_the_nonce() {
     let container = Container::new(1);
     let journal = open(&container).await;
-    container.script([Fate::LostReply, Fate::Honest, Fate::LostRequest]);
-    let outcome = offer(&journal, 1, 7).await;
+    container.script([Fault::LostReply, Fault::None, Fault::LostRequest]);
+    let outcome = append(&journal, 1, 7).await;
     assert!(matches!(outcome, Append::Unknown(JournalError::Unavailable(_))), "{outcome:?}");
-    let outcome = offer(&journal, 1, 7).await;
+    let outcome = append(&journal, 1, 7).await;
     assert!(matches!(outcome, Append::Committed), "{outcome:?}");
-    let outcome = offer(&journal, 1, 8).await;
+    let outcome = append(&journal, 1, 8).await;
     assert!(matches!(outcome, Append::Lost), "{outcome:?}");
-    let outcome = offer(&journal, 2, 9).await;
+    let outcome = append(&journal, 2, 9).await;
     assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
-    let outcome = offer(&journal, 2, 9).await;
+    let outcome = append(&journal, 2, 9).await;
     assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     assert_eq!(journal.stats().unknown_outcomes(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_create_that_was_held_up_loses_to_whoever_came_first() {
+async fn delayed_create_competes_by_arrival_order() {
     let container = Container::new(1);
     let (journal, other) = (open(&container).await, open(&container).await);
-    container.script([Fate::Late(1000)]);
-    assert!(matches!(offer(&journal, 1, 7).await, Append::Unknown(_)));
-    assert!(matches!(offer(&other, 1, 8).await, Append::Committed));
+    container.script([Fault::Late(1000)]);
+    assert!(matches!(append(&journal, 1, 7).await, Append::Unknown(_)));
+    assert!(matches!(append(&other, 1, 8).await, Append::Committed));
     container.deliver();
-    assert!(matches!(offer(&journal, 1, 7).await, Append::Lost));
-    container.script([Fate::Late(1000)]);
-    assert!(matches!(offer(&journal, 2, 9).await, Append::Unknown(_)));
+    assert!(matches!(append(&journal, 1, 7).await, Append::Lost));
+    container.script([Fault::Late(1000)]);
+    assert!(matches!(append(&journal, 2, 9).await, Append::Unknown(_)));
     container.deliver();
-    assert!(matches!(offer(&other, 2, 10).await, Append::Lost));
-    assert!(matches!(offer(&journal, 2, 9).await, Append::Committed));
+    assert!(matches!(append(&other, 2, 10).await, Append::Lost));
+    assert!(matches!(append(&journal, 2, 9).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_never_comes_is_given_up_soon_and_later_each_time() {
+async fn append_timeout_starts_short_and_doubles() {
     let container = Container::new(1);
     let journal = open_with(&container, Options::default()).await.expect("open");
-    container.script(repeat_n(Fate::Silence, 5));
+    container.script(repeat_n(Fault::Hang, 5));
     for seconds in [1.5, 3.0, 6.0, 10.0, 10.0] {
         let began = Instant::now();
-        let outcome = offer(&journal, 1, 1).await;
+        let outcome = append(&journal, 1, 1).await;
         assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
         let late = began.elapsed().as_secs_f64() - seconds;
         assert!(late.abs() < 0.3, "{late} after {seconds}");
     }
-    assert!(matches!(offer(&journal, 1, 1).await, Append::Committed));
-    container.script([Fate::Silence]);
+    assert!(matches!(append(&journal, 1, 1).await, Append::Committed));
+    container.script([Fault::Hang]);
     let began = Instant::now();
-    assert!(matches!(offer(&journal, 2, 2).await, Append::Unknown(_)));
+    assert!(matches!(append(&journal, 2, 2).await, Append::Unknown(_)));
     assert!(began.elapsed() < Duration::from_secs(2));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_journal_that_is_closed_lets_go_of_an_account_that_does_not_answer() {
+async fn dropped_journal_releases_an_unresponsive_account() {
     let container = Container::new(1);
     let stats = Arc::new(Stats::default());
-    let way = container.way(&stats);
+    let way = container.client(&stats);
     let account = Arc::downgrade(&way);
     let journal = CosmosJournal::over(way, stats, Options::default()).await.expect("open");
-    container.script(repeat_n(Fate::Silence, 1000));
-    let appends = (1..=5).map(|slot| offer(&journal, slot, slot.into()));
-    // Dropping the calls withdraws nothing.
+    container.script(repeat_n(Fault::Hang, 1000));
+    let appends = (1..=5).map(|slot| append(&journal, slot, slot.into()));
+    // Dropping the futures does not cancel the appends.
     assert!(join_all(appends).now_or_never().is_none());
     drop(journal);
     sleep(Duration::from_secs(10)).await;
@@ -114,35 +114,35 @@ async fn a_journal_that_is_closed_lets_go_of_an_account_that_does_not_answer() {
 async fn no_room_is_refused_unless_it_may_have_landed() {
     let container = Container::new(1);
     let journal = open(&container).await;
-    container.script([Fate::Full]);
-    let (first, second) = futures::join!(offer(&journal, 1, 1), offer(&journal, 2, 2));
-    for outcome in [first, second, offer(&journal, 3, 3).await] {
+    container.script([Fault::Full]);
+    let (first, second) = futures::join!(append(&journal, 1, 1), append(&journal, 2, 2));
+    for outcome in [first, second, append(&journal, 3, 3).await] {
         assert!(matches!(outcome, Append::Refused(JournalError::Full(_))), "{outcome:?}");
     }
-    container.script([Fate::Late(1000), Fate::Full]);
+    container.script([Fault::Late(1000), Fault::Full]);
     for _ in 0..2 {
-        let outcome = offer(&journal, 1, 4).await;
+        let outcome = append(&journal, 1, 4).await;
         assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
     }
     container.deliver();
-    assert!(matches!(offer(&journal, 1, 4).await, Append::Committed));
+    assert!(matches!(append(&journal, 1, 4).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_allowed_is_unknown_and_says_why() {
+async fn denied_append_is_unknown_and_reports_the_cause() {
     let container = Container::new(1);
     let journal = open(&container).await;
-    container.script([Fate::Denied]);
-    let Append::Unknown(why) = offer(&journal, 1, 1).await else { panic!("denied") };
+    container.script([Fault::Denied]);
+    let Append::Unknown(why) = append(&journal, 1, 1).await else { panic!("denied") };
     assert!(why.to_string().contains("403"), "{why}");
-    assert!(matches!(offer(&journal, 1, 1).await, Append::Committed));
+    assert!(matches!(append(&journal, 1, 1).await, Append::Committed));
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_offer_waits_for_what_another_replica_appends() {
+async fn append_waits_for_predecessors_from_another_member() {
     let container = Container::new(1);
     let (journal, other) = (open(&container).await, open(&container).await);
-    let mut waiting = offer(&journal, 3, 3).boxed();
+    let mut waiting = append(&journal, 3, 3).boxed();
     assert!(futures::poll!(&mut waiting).is_pending());
     sleep(Duration::from_secs(60)).await;
     assert!(futures::poll!(&mut waiting).is_pending());
@@ -154,28 +154,28 @@ async fn an_offer_waits_for_what_another_replica_appends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_end_whose_reply_was_lost_is_the_end() {
+async fn seal_with_a_lost_response_takes_effect() {
     let container = Container::new(1);
     let (journal, other) = (open(&container).await, open(&container).await);
     fill(&journal, 2).await;
-    container.script([Fate::LostReply]);
+    container.script([Fault::LostReply]);
     let next = Successor("the next one".into());
     journal.seal(next.clone()).await.expect_err("nobody knows");
-    let outcome = offer(&other, 3, 3).await;
+    let outcome = append(&other, 3, 3).await;
     let Append::Refused(JournalError::Sealed(to)) = outcome else { panic!("{outcome:?}") };
     assert_eq!(to, next);
     assert_eq!(journal.seal(next).await, Ok(Slot(3)));
-    let waiting = [4, 5].map(|slot| offer(&journal, slot, slot.into()));
+    let waiting = [4, 5].map(|slot| append(&journal, slot, slot.into()));
     for outcome in join_all(waiting).await {
         assert!(matches!(outcome, Append::Refused(JournalError::Sealed(_))), "{outcome:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_reaches_those_that_wait_behind_it() {
+async fn seal_refuses_waiting_appends() {
     let container = Container::new(1);
     let (journal, other) = (open(&container).await, open(&container).await);
-    let waiting = offer(&journal, 9, 9);
+    let waiting = append(&journal, 9, 9);
     let sealing = async {
         sleep(Duration::from_millis(50)).await;
         other.seal(Successor("the next one".into())).await
@@ -186,13 +186,13 @@ async fn the_end_reaches_those_that_wait_behind_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_body_stands_in_parts_and_leaves_none_when_it_loses() {
+async fn long_body_is_chunked_and_a_lost_append_deletes_its_chunks() {
     let container = Container::new(1);
     let (journal, other) = (open(&container).await, open(&container).await);
     let long: bytes::Bytes = (0..5 << 20).map(|at| (at >> 8) as u8).collect::<Vec<_>>().into();
     let parts =
         || container.names().iter().filter(|name| name.partition.contains("/part/")).count();
-    container.script([Fate::Throttled, Fate::LostReply]);
+    container.script([Fault::Throttled, Fault::LostReply]);
     let mut won = false;
     for _ in 0..10 {
         won |= matches!(journal.append(Slot(1), Nonce(1), long.clone()).await, Append::Committed);
@@ -201,7 +201,7 @@ async fn a_long_body_stands_in_parts_and_leaves_none_when_it_loses() {
     assert_eq!(parts(), 15);
     let read = other.read(Slot(1), 1).await.expect("read");
     assert!(read[0].body == long, "it came back changed");
-    // Both race, so that the one who loses has written its parts.
+    // Race, so that the loser has already written its chunks.
     let (one, two) = futures::join!(
         journal.append(Slot(2), Nonce(2), long.clone()),
         other.append(Slot(2), Nonce(3), long.clone())

@@ -10,17 +10,17 @@ use crate::fake::{Container, Odds};
 use crate::suite::{Log, contract};
 use crate::{CosmosJournal, Options, Stats};
 
-contract!(in_a_container, Held::new(Odds { creates: 0, others: 0 }, None));
-contract!(with_faults, Held::new(Odds { creates: 200, others: 50 }, None));
-contract!(under_a_faulty_one, Held::new(Odds { creates: 0, others: 0 }, Some(11)));
+contract!(in_a_container, FakeLog::new(Odds { creates: 0, others: 0 }, None));
+contract!(with_faults, FakeLog::new(Odds { creates: 200, others: 50 }, None));
+contract!(under_a_faulty_one, FakeLog::new(Odds { creates: 0, others: 0 }, Some(11)));
 
-struct Held {
+struct FakeLog {
     runtime: Runtime,
     container: Container,
     seed: Option<u64>,
 }
 
-impl Held {
+impl FakeLog {
     fn new(odds: Odds, seed: Option<u64>) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread();
         let container = Container::new(7);
@@ -31,7 +31,7 @@ impl Held {
 
     fn open(&self, opener: u64) -> Arc<dyn Journal> {
         let stats = Arc::new(Stats::default());
-        let opening = CosmosJournal::over(self.container.way(&stats), stats, Options::default());
+        let opening = CosmosJournal::over(self.container.client(&stats), stats, Options::default());
         let journal = self.runtime.block_on(opening).expect("open");
         match self.seed {
             None => Arc::new(journal),
@@ -40,7 +40,7 @@ impl Held {
     }
 }
 
-impl Log for Held {
+impl Log for FakeLog {
     fn openers(&self) -> [Arc<dyn Journal>; 2] {
         [self.open(0), self.open(1)]
     }

@@ -3,13 +3,13 @@
 pub(crate) mod account;
 mod appending;
 mod contract;
-mod keeping;
 mod model;
 mod objects;
 #[path = "../../../journal/tests/contract/objects.rs"]
 mod objects_suite;
 mod reading;
 mod stored;
+mod trimming;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,14 +37,14 @@ async fn open(container: &Container) -> CosmosJournal {
 
 async fn open_with(container: &Container, options: Options) -> Result<CosmosJournal, Failure> {
     let stats = Arc::new(Stats::default());
-    CosmosJournal::over(container.way(&stats), stats, options).await
+    CosmosJournal::over(container.client(&stats), stats, options).await
 }
 
 fn body(of: impl std::fmt::Display) -> Bytes {
     Bytes::from(format!("body {of}"))
 }
 
-async fn offer(journal: &CosmosJournal, slot: u64, nonce: u128) -> Append {
+async fn append(journal: &CosmosJournal, slot: u64, nonce: u128) -> Append {
     journal.append(Slot(slot), Nonce(nonce), body(nonce)).await
 }
 
@@ -52,7 +52,7 @@ async fn offer(journal: &CosmosJournal, slot: u64, nonce: u128) -> Append {
 async fn fill(journal: &CosmosJournal, count: u64) {
     let tail = journal.tail().await.expect("tail").0;
     for slot in tail..tail + count {
-        let outcome = offer(journal, slot, slot.into()).await;
+        let outcome = append(journal, slot, slot.into()).await;
         assert!(matches!(outcome, Append::Committed), "slot {slot}: {outcome:?}");
     }
 }

@@ -1,6 +1,5 @@
-//! Replicas contend for slots while requests and replies are lost, land late, or are one too many; some die and
-//! come back, the log is trimmed, and its items removed. Whatever happens, a slot has one winner, and whoever
-//! was told so is in it.
+//! Members compete for slots under lost, delayed and throttled requests, restarts, trims and
+//! deletions. Each slot must hold one entry: the one reported as committed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,17 +16,17 @@ use super::{body, open_with};
 use crate::fake::{Container, Odds};
 use crate::{CosmosJournal, Options};
 
-/// Records that each replica appends.
+/// The number of entries that each member appends.
 const EACH: u32 = 8;
 
-/// What anybody was told of who is in a slot.
+/// The nonce that any client has observed in each slot.
 #[derive(Default)]
-struct Told {
+struct Observed {
     seed: u64,
     held: Mutex<BTreeMap<u64, Nonce>>,
 }
 
-impl Told {
+impl Observed {
     fn is_in(&self, slot: u64, nonce: Nonce) {
         let before = self.held.lock().insert(slot, nonce);
         assert!(before.is_none_or(|before| before == nonce), "seed {}: slot {slot}", self.seed);
@@ -56,40 +55,40 @@ async fn opened(container: &Container) -> CosmosJournal {
     }
 }
 
-/// Reads on; answers the next slot.
-async fn follow(journal: &CosmosJournal, from: u64, told: &Told) -> u64 {
+/// Reads from `from` and returns the next slot.
+async fn follow(journal: &CosmosJournal, from: u64, observed: &Observed) -> u64 {
     match journal.read(Slot(from), 200).await {
         Ok(records) => {
             for (record, slot) in records.iter().zip(from..) {
-                assert_eq!(record.slot.0, slot, "seed {}: a gap", told.seed);
-                assert_eq!(record.body, body(record.nonce.0), "seed {}", told.seed);
-                told.is_in(slot, record.nonce);
+                assert_eq!(record.slot.0, slot, "seed {}: a gap", observed.seed);
+                assert_eq!(record.body, body(record.nonce.0), "seed {}", observed.seed);
+                observed.is_in(slot, record.nonce);
             }
             from + records.len() as u64
         }
         Err(JournalError::Trimmed { first }) => first.0.max(from),
         Err(JournalError::Unavailable(_)) => from,
-        Err(error) => panic!("seed {}: {error}", told.seed),
+        Err(error) => panic!("seed {}: {error}", observed.seed),
     }
 }
 
-/// Appends as an engine does: the same offer until it is settled, then the next slot.
-async fn replica(container: Container, told: Arc<Told>, number: u64) {
-    let mut random = StdRng::seed_from_u64(told.seed * 31 + number);
+/// Appends like the engine: retries one entry until its outcome is known, then moves on.
+async fn member(container: Container, observed: Arc<Observed>, number: u64) {
+    let mut random = StdRng::seed_from_u64(observed.seed * 31 + number);
     let mut journal = opened(&container).await;
-    let (mut next, mut won) = (1, 0);
-    while won < EACH {
-        next = follow(&journal, next, &told).await;
+    let (mut next, mut committed) = (1, 0);
+    while committed < EACH {
+        next = follow(&journal, next, &observed).await;
         let nonce = Nonce(random.random());
         loop {
             match journal.append(Slot(next), nonce, body(nonce.0)).await {
                 Append::Committed => {
-                    told.is_in(next, nonce);
-                    won += 1;
+                    observed.is_in(next, nonce);
+                    committed += 1;
                     break;
                 }
                 Append::Lost => {
-                    told.is_not_in(next, nonce);
+                    observed.is_not_in(next, nonce);
                     break;
                 }
                 Append::Refused(JournalError::Full(_)) => break,
@@ -98,7 +97,7 @@ async fn replica(container: Container, told: Arc<Told>, number: u64) {
                     break;
                 }
                 Append::Unknown(JournalError::Unavailable(_) | JournalError::Full(_)) => {}
-                outcome => panic!("seed {}: {outcome:?}", told.seed),
+                outcome => panic!("seed {}: {outcome:?}", observed.seed),
             }
             if random.random_range(0..20) == 0 {
                 journal = opened(&container).await;
@@ -115,26 +114,26 @@ async fn replica(container: Container, told: Arc<Told>, number: u64) {
 
 async fn run(seed: u64) {
     let container = Container::new(seed);
-    let told = Arc::new(Told { seed, ..Told::default() });
+    let observed = Arc::new(Observed { seed, ..Observed::default() });
     container.delay(Duration::from_millis(5));
     container.odds(Odds { creates: 250, others: 60 });
-    let replicas = (0..3).map(|number| replica(container.clone(), Arc::clone(&told), number));
-    join_all(replicas).await;
+    let members = (0..3).map(|number| member(container.clone(), Arc::clone(&observed), number));
+    join_all(members).await;
     container.odds(Odds { creates: 0, others: 0 });
     container.deliver();
     assert_eq!(container.holes(), Vec::<u64>::new(), "seed {seed}");
     let journal = opened(&container).await;
     let (mut next, tail) = (1, journal.tail().await.expect("tail").0);
     while next < tail {
-        next = follow(&journal, next, &told).await;
+        next = follow(&journal, next, &observed).await;
     }
-    let held = told.held.lock();
+    let held = observed.held.lock();
     assert!(held.keys().last().is_some_and(|last| *last < tail), "seed {seed}: lost");
     assert!(held.len() >= 3 * EACH as usize, "seed {seed}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slot_has_one_winner_and_whoever_was_told_so_is_in_it() {
+async fn each_slot_holds_the_one_append_reported_as_committed() {
     for seed in 0..250 {
         run(seed).await;
     }

@@ -1,4 +1,4 @@
-//! Objects in the container: the suite, and what is left of what was broken off.
+//! Objects in a container: the contract suite, and the cleanup of interrupted uploads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use super::objects_suite::{
     an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins, pieces,
 };
 use super::open;
-use crate::fake::{Container, Fate, Odds};
+use crate::fake::{Container, Fault, Odds};
 use crate::throughput::Throughput;
 use crate::{CosmosJournal, Purpose};
 
-/// What is there of objects: notes of uploads, objects, pieces.
+/// Counts upload records, object records and chunks.
 fn held(container: &Container) -> [usize; 3] {
     let names = container.names();
     let count = |is: &dyn Fn(&Name) -> bool| names.iter().filter(|name| is(name)).count();
@@ -28,7 +28,7 @@ fn held(container: &Container) -> [usize; 3] {
     ]
 }
 
-fn broken_off(sizes: &[usize]) -> Pieces {
+fn interrupted(sizes: &[usize]) -> Pieces {
     let end = JournalError::Unavailable("broken off".into());
     pieces(sizes).chain(futures::stream::iter([Err(end)])).boxed()
 }
@@ -64,12 +64,12 @@ fn in_a_container_and_listed_there_and_kept_in_a_folder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_broken_off_is_cleared_a_day_later() {
+async fn interrupted_upload_is_deleted_a_day_later() {
     let container = Container::new(1);
     let journal = open(&container).await;
     journal.put("whole", pieces(&[400_000])).await.expect("put");
     assert_eq!(held(&container), [0, 1, 2]);
-    journal.put("half", broken_off(&[900_000])).await.expect_err("broken off");
+    journal.put("half", interrupted(&[900_000])).await.expect_err("broken off");
     assert_eq!(held(&container), [1, 1, 4], "its whole pieces, and a note of them");
     journal.put("another", pieces(&[1])).await.expect("put");
     assert_eq!(held(&container), [1, 2, 5], "it may still go on");
@@ -87,7 +87,7 @@ async fn what_was_broken_off_is_cleared_a_day_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_upload_that_was_swept_meanwhile_is_not_named() {
+async fn swept_upload_does_not_become_an_object() {
     for note in [r#"{"touched":1000,"cleared":false}"#, r#"{"touched":9000000000,"cleared":true}"#]
     {
         let container = Container::new(1);
@@ -144,25 +144,25 @@ async fn objects_are_whole_or_not_there_whatever_answers_are_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_may_still_be_named_keeps_its_pieces() {
+async fn upload_with_an_uncertain_record_keeps_its_chunks() {
     let container = Container::new(1);
     let journal = open(&container).await;
-    // A note, one piece, and the name, which is held up.
-    let fates = [Fate::Honest, Fate::Honest, Fate::Late(1000), Fate::Full];
-    container.script_of(Purpose::Objects, fates);
+    // The upload record, one chunk, and the object record, which is delayed.
+    let faults = [Fault::None, Fault::None, Fault::Late(1000), Fault::Full];
+    container.script_of(Purpose::Objects, faults);
     let put = journal.put("one", pieces(&[7])).await;
     assert!(matches!(put, Err(JournalError::Unavailable(_))), "{put:?}");
     assert_eq!(read(&journal, "one").await, Ok(None));
     container.deliver();
     assert_eq!(read(&journal, "one").await, Ok(Some(vec![0; 7])));
-    container.script_of(Purpose::Objects, [Fate::Honest, Fate::Honest, Fate::Full]);
+    container.script_of(Purpose::Objects, [Fault::None, Fault::None, Fault::Full]);
     let put = journal.put("two", pieces(&[7])).await;
     assert!(matches!(put, Err(JournalError::Full(_))), "{put:?}");
     assert_eq!(held(&container), [1, 1, 1], "what cannot be named is cleared");
 }
 
 #[tokio::test(start_paused = true)]
-async fn bytes_that_changed_or_went_are_not_an_object() {
+async fn altered_or_missing_chunks_fail_the_read() {
     let container = Container::new(1);
     let journal = open(&container).await;
     journal.put("one", pieces(&[0, 800_000])).await.expect("put");
@@ -183,7 +183,7 @@ async fn bytes_that_changed_or_went_are_not_an_object() {
 #[tokio::test(start_paused = true)]
 async fn objects_take_no_more_than_their_share() {
     let container = Container::new(1);
-    container.spends(Throughput::Manual(8));
+    container.set_throughput(Throughput::Manual(8));
     let journal = open(&container).await;
     let began = Instant::now();
     journal.put("one", pieces(&[7_200_000])).await.expect("put");

@@ -1,4 +1,4 @@
-//! What reading finds, what it costs, and what damage is.
+//! Reads: results, request counts, and the detection of damage and lost entries.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use journal::remote::items::{Item, Kind as ItemKind, Layout};
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use tokio::time::sleep;
 
-use super::{body, fill, offer, open, open_with, options};
+use super::{append, body, fill, open, open_with, options};
 use crate::fake::Container;
 use crate::{CosmosJournal, Kind, Options, Purpose};
 
@@ -15,16 +15,16 @@ fn layout() -> Layout {
     Layout::new(&options().log).expect("a log")
 }
 
-fn damage<T: std::fmt::Debug>(answer: Result<T, JournalError>, words: &str) {
+fn assert_damaged<T: std::fmt::Debug>(answer: Result<T, JournalError>, words: &str) {
     let Err(JournalError::Damaged(why)) = answer else { panic!("{words}: {answer:?}") };
     assert!(why.contains(words), "{words}: {why}");
 }
 
-fn lost<T: std::fmt::Debug>(answer: Result<T, JournalError>) {
+fn assert_diverged<T: std::fmt::Debug>(answer: Result<T, JournalError>) {
     assert!(matches!(answer, Err(JournalError::Diverged(_))), "{answer:?}");
 }
 
-/// What each of some calls asks of the service.
+/// Returns the result of `calls` and the number of requests that they made.
 async fn cost<F: Future>(journal: &CosmosJournal, purpose: Purpose, calls: F) -> (F::Output, u64) {
     let before = journal.stats().requests(purpose);
     let answer = calls.await;
@@ -54,7 +54,7 @@ async fn an_idle_follower_costs_one_request_each() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_asks_for_the_tail_at_the_same_time_shares_a_round() {
+async fn concurrent_tail_calls_share_requests() {
     let container = Container::new(1);
     let journal = open(&container).await;
     fill(&journal, 3).await;
@@ -76,7 +76,7 @@ async fn a_long_log_is_measured_in_few_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_behind_reads_in_portions_across_segments() {
+async fn lagging_reader_reads_in_batches_across_partitions() {
     let container = Container::new(1);
     let (writer, follower) = (open(&container).await, open(&container).await);
     fill(&writer, 4200).await;
@@ -100,7 +100,7 @@ async fn who_is_behind_reads_in_portions_across_segments() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_never_asks_for_the_tail_catches_up_all_the_same() {
+async fn reader_catches_up_without_calling_tail() {
     let container = Container::new(1);
     let (writer, follower) = (open(&container).await, open(&container).await);
     fill(&writer, 1000).await;
@@ -120,7 +120,7 @@ async fn who_never_asks_for_the_tail_catches_up_all_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_missing_or_changed_is_damage() {
+async fn missing_or_altered_items_are_damage() {
     let container = Container::new(1);
     let journal = open(&container).await;
     fill(&journal, 9).await;
@@ -131,21 +131,21 @@ async fn what_is_missing_or_changed_is_damage() {
     container.remove(&layout.slot(5));
     let read = journal.read(Slot(1), 1 << 20).await.expect("up to the gap");
     assert_eq!(read.len(), 4);
-    damage(journal.read(Slot(5), 1 << 20).await, "slot 5");
+    assert_damaged(journal.read(Slot(5), 1 << 20).await, "slot 5");
     assert_eq!(journal.read(Slot(6), 1 << 20).await.expect("beyond it").len(), 4);
 
     container.tamper(&layout.slot(7), |item| item.kind = 99);
-    damage(journal.read(Slot(7), 1000).await, "kind 99");
+    assert_damaged(journal.read(Slot(7), 1000).await, "kind 99");
     container.tamper(&layout.slot(8), |item| item.slot = 9);
-    damage(journal.read(Slot(8), 1000).await, "another slot");
+    assert_damaged(journal.read(Slot(8), 1000).await, "another slot");
 
     let part = layout.chunk(10, Nonce(10), 1);
     container.tamper(&part, |item| item.body = vec![8; item.body.len()].into());
-    damage(journal.read(Slot(10), 1000).await, "another body");
+    assert_damaged(journal.read(Slot(10), 1000).await, "another body");
     container.remove(&part);
-    damage(journal.read(Slot(10), 1000).await, "misses a chunk");
+    assert_damaged(journal.read(Slot(10), 1000).await, "misses a chunk");
     container.tamper(&layout.slot(10), |item| item.body = body("no pointer"));
-    damage(journal.read(Slot(10), 1000).await, "does not say");
+    assert_damaged(journal.read(Slot(10), 1000).await, "does not say");
 }
 
 #[tokio::test(start_paused = true)]
@@ -165,7 +165,7 @@ async fn a_log_without_its_mark_or_of_another_cluster_is_not_opened() {
     container.remove(&layout().beginning());
     let refused = open_with(&container, options()).await.expect_err("no mark");
     assert!(refused.kind == Kind::Damaged && refused.text.contains("no mark"), "{refused}");
-    damage(journal.trim(Slot(2)).await, "the mark");
+    assert_damaged(journal.trim(Slot(2)).await, "the mark");
 }
 
 #[tokio::test(start_paused = true)]
@@ -174,11 +174,11 @@ async fn an_item_of_a_newer_version_is_not_taken_for_a_body() {
     let journal = open(&container).await;
     fill(&journal, 1).await;
     container.tamper(&layout().slot(1), |item| item.kind = ItemKind::PIECE);
-    damage(journal.read(Slot(1), 1).await, "kind 7");
+    assert_damaged(journal.read(Slot(1), 1).await, "kind 7");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_lost_region_took_along_is_missed() {
+async fn entries_lost_with_a_region_are_detected() {
     let container = Container::new(1);
     container.may_lose();
     let (writer, follower) = (open(&container).await, open(&container).await);
@@ -187,22 +187,22 @@ async fn what_a_lost_region_took_along_is_missed() {
     assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);
     assert_eq!(writer.tail().await, Ok(Slot(6)));
     container.lose(2);
-    lost(writer.tail().await);
-    // What was lost is written anew by one who knows nothing of it; who knows of it serves no more.
+    assert_diverged(writer.tail().await);
+    // A new client rewrites the lost slots; clients that knew the old entries stop serving.
     let fresh = open(&container).await;
     assert_eq!(fresh.tail().await, Ok(Slot(4)));
     for slot in 4..=7 {
-        assert!(matches!(offer(&fresh, slot, 100 + u128::from(slot)).await, Append::Committed));
+        assert!(matches!(append(&fresh, slot, 100 + u128::from(slot)).await, Append::Committed));
     }
-    lost(follower.read(Slot(6), 1000).await);
+    assert_diverged(follower.read(Slot(6), 1000).await);
     for client in [&writer, &follower] {
-        lost(client.tail().await);
-        lost(client.read(Slot(1), 1000).await);
-        lost(client.trim(Slot(2)).await);
-        let outcome = offer(client, 8, 8).await;
+        assert_diverged(client.tail().await);
+        assert_diverged(client.read(Slot(1), 1000).await);
+        assert_diverged(client.trim(Slot(2)).await);
+        let outcome = append(client, 8, 8).await;
         assert!(matches!(outcome, Append::Unknown(JournalError::Diverged(_))), "{outcome:?}");
     }
-    assert_eq!(open(&container).await.tail().await, Ok(Slot(8)), "whoever starts anew goes on");
+    assert_eq!(open(&container).await.tail().await, Ok(Slot(8)), "a new client is unaffected");
 }
 
 #[tokio::test(start_paused = true)]
@@ -215,11 +215,11 @@ async fn an_idle_follower_notices_a_lost_region_with_its_next_read() {
     assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);
     assert_eq!(follower.read(Slot(6), 1000).await, Ok(Vec::new()));
     container.lose(1);
-    lost(follower.read(Slot(6), 1000).await);
+    assert_diverged(follower.read(Slot(6), 1000).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_who_only_appends_misses_what_was_lost_with_the_next_append() {
+async fn append_only_client_detects_a_loss_with_its_next_append() {
     for missing in 1..=3 {
         for pause in 0..40 {
             let container = Container::new(pause);
@@ -230,7 +230,7 @@ async fn one_who_only_appends_misses_what_was_lost_with_the_next_append() {
             let appends = async {
                 let mut won = 5;
                 for slot in 6..20 {
-                    match offer(&writer, slot, slot.into()).await {
+                    match append(&writer, slot, slot.into()).await {
                         Append::Committed => won = slot,
                         Append::Unknown(JournalError::Diverged(_)) => break,
                         outcome => panic!("{outcome:?}"),
@@ -252,7 +252,7 @@ async fn one_who_only_appends_misses_what_was_lost_with_the_next_append() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_lost_while_the_tail_was_asked_for_is_missed_then_or_the_next_time() {
+async fn loss_during_a_tail_call_is_detected_by_the_next_at_the_latest() {
     for pause in 0..40 {
         let container = Container::new(pause);
         container.may_lose();
@@ -270,7 +270,7 @@ async fn what_was_lost_while_the_tail_was_asked_for_is_missed_then_or_the_next_t
         };
         let (tail, ()) = futures::join!(writer.tail(), losing);
         if tail.is_ok() {
-            lost(writer.tail().await);
+            assert_diverged(writer.tail().await);
         }
     }
 }
@@ -285,8 +285,8 @@ async fn a_planned_change_of_the_write_region_is_no_loss_and_hides_nothing() {
         fill(&writer, 5).await;
         assert_eq!(follower.tail().await, Ok(Slot(6)));
         assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);
-        container.moves(behind);
-        let won = offer(&writer, 6, 6).await;
+        container.fail_over(behind);
+        let won = append(&writer, 6, 6).await;
         assert!(matches!(won, Append::Committed), "{behind} behind: {won:?}");
         assert_eq!(follower.tail().await, Ok(Slot(7)), "{behind} behind");
         assert_eq!(follower.read(Slot(6), 1000).await.expect("read").len(), 1);
@@ -295,7 +295,7 @@ async fn a_planned_change_of_the_write_region_is_no_loss_and_hides_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_that_begin_a_log_together_do_not_take_it_for_damaged() {
+async fn concurrent_creation_of_a_log_is_not_damage() {
     let begun = Container::new(1);
     fill(&open(&begun).await, 2).await;
     for pause in 0..60 {

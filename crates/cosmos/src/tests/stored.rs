@@ -5,7 +5,7 @@ use futures::TryStreamExt;
 use journal::{Append, Journal, JournalError, Nonce, Objects, Slot, Successor};
 
 use super::objects_suite::pieces;
-use super::{offer, open};
+use super::{append, open};
 use crate::fake::Container;
 use crate::item::{decode, encode};
 
@@ -24,8 +24,8 @@ async fn a_log_of_version_1_opens_whole() {
     let read = journal.read(Slot(2), 100).await.expect("read");
     let read: Vec<_> = read.iter().map(|one| (one.slot.0, one.nonce, &*one.body)).collect();
     assert_eq!(read, [(2, Nonce(12), &b"second"[..]), (3, Nonce(13), b"a long body in parts")]);
-    assert!(matches!(offer(&journal, 3, 13).await, Append::Committed));
-    assert!(matches!(offer(&journal, 4, 15).await, Append::Refused(JournalError::Sealed(_))));
+    assert!(matches!(append(&journal, 3, 13).await, Append::Committed));
+    assert!(matches!(append(&journal, 4, 15).await, Append::Refused(JournalError::Sealed(_))));
 
     let object = journal.get("checkpoint 1").await.expect("get").expect("there");
     let object: Vec<Bytes> = object.try_collect().await.expect("whole");

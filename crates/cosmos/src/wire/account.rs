@@ -1,4 +1,4 @@
-//! The account's document, which Microsoft's crate reads and keeps to itself.
+//! Fetches the account document, which the SDK reads but does not expose.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use journal::remote::items::Purpose;
 use tokio::time::timeout;
 
 use super::credentials::{self, Credentials};
-use super::line::endpoint;
+use super::sdk_client::endpoint;
 use crate::account::Account;
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
@@ -20,24 +20,22 @@ const VERSION: &str = "2018-12-31";
 
 const DATE: HeaderName = HeaderName::from_static("date");
 
-/// Seconds that a clock may be wrong before it is named as the reason of a refusal.
-const MOST_SKEW: i64 = 5 * 60;
+/// The clock skew in seconds from which it is reported as the cause of a refusal.
+const MAX_SKEW: i64 = 5 * 60;
 
-/// Reads accounts.
-pub(super) struct Accounts {
+pub(super) struct AccountReader {
     client: std::sync::Arc<dyn HttpClient>,
     endpoint: Url,
     emulator: bool,
     deadline: Duration,
 }
 
-impl Accounts {
+impl AccountReader {
     pub(super) fn new(address: &Address, deadline: Duration) -> Result<Self, Failure> {
         let (endpoint, emulator) = (endpoint(address)?, address.emulator);
         Ok(Self { client: new_http_client(None), endpoint, emulator, deadline })
     }
 
-    /// The account as it is now.
     pub(super) async fn read(
         &self,
         credentials: &Credentials,
@@ -77,13 +75,13 @@ impl Accounts {
     }
 }
 
-/// By how many seconds this machine's clock is ahead of the service's, if that is so much that requests are refused for
-/// it: they are signed with the time, and so are the tokens of Entra ID.
+/// Returns the seconds by which the local clock is ahead of the service's, if the skew can explain
+/// a refusal. Signatures and Entra ID tokens depend on the time.
 fn skew(headers: &Headers) -> Option<i64> {
     let theirs = parse_rfc7231(headers.get_optional_str(&DATE)?).ok()?;
     let ours = parse_rfc7231(&credentials::date()).ok()?;
     let ahead = (ours - theirs).whole_seconds();
-    (ahead.abs() >= MOST_SKEW).then_some(ahead)
+    (ahead.abs() >= MAX_SKEW).then_some(ahead)
 }
 
 fn wrong_clock(host: &str, ahead: i64) -> String {
@@ -101,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_clock_is_told_from_a_wrong_key() {
+    fn clock_skew_is_distinguished_from_a_wrong_key() {
         let says = |minutes: i64| {
             let mut headers = Headers::new();
             let theirs = OffsetDateTime::now_utc() + Duration::minutes(minutes);

@@ -1,4 +1,4 @@
-//! The service's answers, as the journal tells them apart.
+//! Classifies the service's error responses.
 
 use std::error::Error;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use azure_data_cosmos::CosmosError;
 
 use crate::failure::{Failure, Kind};
 
-/// What the service calls the reasons beside a status; see "HTTP status codes for Azure Cosmos DB".
+/// Substatus codes; see "HTTP status codes for Azure Cosmos DB".
 mod sub {
     pub(super) const WRITE_FORBIDDEN: u16 = 3;
     pub(super) const OWNER_NOT_FOUND: u16 = 1003;
@@ -15,10 +15,10 @@ mod sub {
     pub(super) const PARTITION_FULL: u16 = 1014;
 }
 
-/// The pause after a 429 that names none.
+/// The backoff after a 429 without a retry delay.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Whether the item is just not there, and not its container.
+/// Returns true if the item is missing, as opposed to its container.
 pub(super) fn is_absent(error: &CosmosError) -> bool {
     let sub = sub_status(error);
     status(error) == 404 && (sub == 0 || sub == 1000)
@@ -40,10 +40,10 @@ fn sub_status(error: &CosmosError) -> u16 {
     error.status().sub_status().map_or(0, |sub| sub.value())
 }
 
-/// What went wrong, for the journal. What is not known for certain is [`Kind::Ambiguous`].
+/// Classifies an error. Any error of uncertain effect is [`Kind::Ambiguous`].
 pub(super) fn failure(error: &CosmosError) -> Failure {
     let (status, sub) = (status(error), sub_status(error));
-    let text = words(error, status, sub);
+    let text = describe(error, status, sub);
     let kind = match (status, sub) {
         (429, _) => {
             let after = error
@@ -61,8 +61,8 @@ pub(super) fn failure(error: &CosmosError) -> Failure {
     Failure::new(kind, text)
 }
 
-/// In few words; the service's own texts are pages long.
-fn words(error: &CosmosError, status: u16, sub: u16) -> String {
+/// A short message with a hint; the service's own texts are pages long.
+fn describe(error: &CosmosError, status: u16, sub: u16) -> String {
     let hint = match (status, sub) {
         (401, _) => "; is the key current, and the clock right?",
         (403, sub::WRITE_FORBIDDEN) => "; the write region is being changed",
@@ -75,11 +75,11 @@ fn words(error: &CosmosError, status: u16, sub: u16) -> String {
         (429, _) => "; the container's throughput is spent",
         _ => "",
     };
-    let mut said = error.to_string();
+    let mut message = error.to_string();
     if let Some(source) = error.source() {
-        said = format!("{said}: {source}");
+        message = format!("{message}: {source}");
     }
-    let said: String = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    let short: String = said.chars().take(300).collect();
+    let message: String = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    let short: String = message.chars().take(300).collect();
     format!("Azure Cosmos DB answers {status}/{sub}{hint} ({short})")
 }

@@ -1,4 +1,4 @@
-//! Databases, containers and their throughput: looked at, and made.
+//! Inspects and creates databases and containers, and reads their throughput.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use azure_data_cosmos::models::{
 use azure_data_cosmos::options::CreateContainerOptions;
 use azure_data_cosmos::{CosmosClient, CosmosError};
 
-use super::account::Accounts;
+use super::account::AccountReader;
 use super::answer::failure;
 use super::credentials::Credentials;
-use super::line::{self, Line};
+use super::sdk_client::{self, SdkClient};
 use crate::account::Account;
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
@@ -23,14 +23,14 @@ use crate::throughput::Throughput;
 /// The partition key of the container.
 pub(crate) const PARTITION_KEY: &str = "/pk";
 
-/// A container that can hold a journal: its partition key is ours, and nothing in it expires.
+/// Checks that a container can hold a journal: the right partition key, no TTL and no unique keys.
 pub(super) async fn check(container: &ContainerClient, address: &Address) -> Result<(), Failure> {
     let read = container.read(None).await.map_err(|error| failure(&error))?;
     let properties = read.into_model().map_err(|error| failure(&error))?;
-    judge(&properties, address)
+    validate(&properties, address)
 }
 
-fn judge(properties: &ContainerProperties, address: &Address) -> Result<(), Failure> {
+fn validate(properties: &ContainerProperties, address: &Address) -> Result<(), Failure> {
     let refuse = |what: &str| {
         let text = format!("the container {} {what}", address.container);
         Err(Failure::new(Kind::Unsafe, text))
@@ -52,12 +52,12 @@ fn judge(properties: &ContainerProperties, address: &Address) -> Result<(), Fail
     Ok(())
 }
 
-/// What the container may spend. Only a key may ask.
-pub(super) async fn throughput(line: &Line, credentials: &Credentials) -> Throughput {
+/// Reads the provisioned throughput, which requires an account key.
+pub(super) async fn throughput(sdk_client: &SdkClient, credentials: &Credentials) -> Throughput {
     if !credentials.is_key() {
         return Throughput::Unknown;
     }
-    read_throughput(&line.container).await.unwrap_or_else(|failure| {
+    read_throughput(&sdk_client.container).await.unwrap_or_else(|failure| {
         tracing::debug!(error = %failure, "the container's throughput cannot be read");
         Throughput::Unknown
     })
@@ -73,7 +73,7 @@ async fn read_throughput(container: &ContainerClient) -> Result<Throughput, Fail
     }
 }
 
-/// Whether this is how the service answers who asks for the throughput of a serverless account.
+/// Recognises the error for reading the throughput of a serverless account.
 fn is_serverless(answer: &str) -> bool {
     answer.contains("not supported for serverless accounts")
 }
@@ -86,40 +86,40 @@ fn known(found: &ThroughputProperties) -> Throughput {
     }
 }
 
-/// The account, as seen by who makes databases and containers.
+/// A client for creating databases and containers.
 pub(crate) struct Control {
     client: CosmosClient,
     address: Address,
     pub(crate) account: Account,
-    /// The service lets nobody but the key's holder make anything, or see what may be spent.
-    may_make: bool,
+    /// Creating resources and reading throughput require an account key.
+    can_create: bool,
 }
 
-/// What is there of an address.
+/// The resources of an address that exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
     /// Neither.
     Nothing,
     /// The database, without the container.
     Database,
-    /// Both; the container can hold a journal, and may spend so much.
+    /// The database and a valid container with this throughput.
     Container(Throughput),
 }
 
 impl Control {
     pub(crate) async fn open(address: &Address, deadline: Duration) -> Result<Self, Failure> {
         let credentials = Credentials::open(address)?;
-        let accounts = Accounts::new(address, deadline)?;
+        let accounts = AccountReader::new(address, deadline)?;
         let account = accounts.read(&credentials, &Stats::default()).await?;
-        let runtime = line::runtime(address).await?;
-        let client = line::client(address, &runtime, &credentials, &account).await?;
-        Ok(Self { client, address: address.clone(), account, may_make: credentials.is_key() })
+        let runtime = sdk_client::runtime(address).await?;
+        let client = sdk_client::client(address, &runtime, &credentials, &account).await?;
+        Ok(Self { client, address: address.clone(), account, can_create: credentials.is_key() })
     }
 
-    /// Looks at what is there.
+    /// Finds and validates the existing resources.
     pub(crate) async fn look(&self) -> Result<Found, Failure> {
-        let database = line::database(&self.client, &self.address);
-        if self.may_make
+        let database = sdk_client::database(&self.client, &self.address);
+        if self.can_create
             && let Err(error) = database.read(None).await
         {
             return if is(&error, 404) { Ok(Found::Nothing) } else { Err(failure(&error)) };
@@ -127,12 +127,12 @@ impl Control {
         let container = database.container_client(self.address.container.clone(), None).await;
         let container = match container {
             Ok(container) => container,
-            Err(error) if is(&error, 404) && self.may_make => return Ok(Found::Database),
+            Err(error) if is(&error, 404) && self.can_create => return Ok(Found::Database),
             Err(error) if is(&error, 404) => return Err(self.only_with_a_key()),
             Err(error) => return Err(failure(&error)),
         };
         check(&container, &self.address).await?;
-        if !self.may_make {
+        if !self.can_create {
             return Ok(Found::Container(Throughput::Unknown));
         }
         read_throughput(&container).await.map(Found::Container)
@@ -150,7 +150,7 @@ impl Control {
 
     pub(crate) async fn make_database(&self) -> Result<(), Failure> {
         let made = self.client.create_database(&self.address.database, None).await;
-        there(made.map(drop))
+        ignore_conflict(made.map(drop))
     }
 
     pub(crate) async fn make_container(&self, throughput: Throughput) -> Result<(), Failure> {
@@ -164,26 +164,26 @@ impl Control {
             }
             Throughput::Shared | Throughput::Unknown => {}
         }
-        let database = line::database(&self.client, &self.address);
+        let database = sdk_client::database(&self.client, &self.address);
         let properties = properties(&self.address.container);
-        there(database.create_container(properties, Some(options)).await.map(drop))
+        ignore_conflict(database.create_container(properties, Some(options)).await.map(drop))
     }
 }
 
-/// The container's settings: nothing is indexed but what ranges are asked by.
+/// The settings of a new container. Only `slot`, which range queries use, is indexed.
 fn properties(name: &str) -> ContainerProperties {
     let path = |path: &str| PropertyPath::default().with_path(path.to_owned());
     let mut indexing = IndexingPolicy::default()
         .with_indexing_mode(IndexingMode::Consistent)
         .with_included_path(path("/slot/?"))
         .with_excluded_path(path("/*"));
-    // What it should always be, by the service's documentation; the crate's default is another.
+    // The service's documentation requires this; the SDK's default differs.
     indexing.automatic = true;
     ContainerProperties::new(name.to_owned(), PARTITION_KEY.into()).with_indexing_policy(indexing)
 }
 
-/// Somebody else may have made it at the same moment.
-fn there(made: Result<(), CosmosError>) -> Result<(), Failure> {
+/// Ignores a conflict, because another client may create the resource concurrently.
+fn ignore_conflict(made: Result<(), CosmosError>) -> Result<(), Failure> {
     match made {
         Err(error) if !is(&error, 409) => Err(failure(&error)),
         _ => Ok(()),

@@ -1,4 +1,5 @@
-//! Who asks: an account's key out of a file, or Entra ID. Signs the one request that the crate does not make.
+//! Credentials: an account key from a file, or Entra ID. Also signs the one request that the SDK
+//! does not make.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,12 +19,11 @@ use base64::engine::general_purpose::STANDARD;
 use crate::address::{Address, Credential};
 use crate::failure::{Failure, Kind};
 
-/// Whom a token of Entra ID is for; the same in every cloud.
+/// The scope of Entra ID tokens; the same in every cloud.
 const SCOPE: &str = "https://cosmos.azure.com/.default";
-/// A pod's token stands in the file that this names.
+/// The variable that names a pod's token file.
 const FEDERATED: &str = "AZURE_FEDERATED_TOKEN_FILE";
 
-/// See the module. Two are equal if the service would take them for the same.
 #[derive(Clone)]
 pub(super) enum Credentials {
     Key(String),
@@ -39,7 +39,7 @@ impl Credentials {
         }
     }
 
-    /// The same key; a token renews itself.
+    /// Compares keys. Token credentials renew themselves and always count as the same.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Key(one), Self::Key(other)) => one == other,
@@ -48,7 +48,7 @@ impl Credentials {
         }
     }
 
-    /// Whether the service tells who asks so of databases, containers and throughput.
+    /// Only a key may manage databases and containers and read throughput.
     pub(super) const fn is_key(&self) -> bool {
         matches!(self, Self::Key(_))
     }
@@ -63,7 +63,7 @@ impl Credentials {
         }
     }
 
-    /// The header that lets its bearer read the account at `date`.
+    /// Returns the `authorization` header for reading the account at `date`.
     pub(super) async fn authorize(&self, date: &str) -> Result<String, Failure> {
         let header = match self {
             Self::Key(key) => format!("type=master&ver=1.0&sig={}", sign(key, date)?),
@@ -78,7 +78,8 @@ impl Credentials {
     }
 }
 
-/// Of "GET /", as the service's page on access control has it: verb, type, link and date, lower case.
+/// Signs `GET /` as the service's access control documentation specifies: verb, type, link and
+/// date, in lower case.
 fn sign(key: &str, date: &str) -> Result<String, Failure> {
     let bytes = STANDARD.decode(key).map_err(|_| {
         Failure::new(Kind::Denied, "the key file does not hold a key of an account (base64)")
@@ -97,7 +98,7 @@ fn encode(text: &str) -> String {
     encoded.collect()
 }
 
-/// Now, as HTTP writes it.
+/// The current time as an HTTP date.
 pub(super) fn date() -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = azure_core::time::OffsetDateTime::UNIX_EPOCH + now;

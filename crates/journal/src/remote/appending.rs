@@ -1,8 +1,8 @@
-//! The task that appends. It owns every append until its outcome is known, and sends them in the order of their slots:
-//! the next slot, and behind it as many as the backend creates in order.
+//! The append task. It owns every append until its outcome is known and sends them in slot order,
+//! pipelined as far as the backend allows.
 //!
-//! What an answer leaves open is settled by reading the slot. Where nothing can be learnt the outcome is unknown, and the
-//! same entry has to be appended to the same slot again.
+//! An inconclusive response is resolved by reading the slot. If that fails too, the outcome is
+//! unknown and the caller must retry the same entry in the same slot.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
@@ -20,22 +20,23 @@ use super::failure::{Failure, unavailable};
 use super::known::Mark;
 use super::log::Log;
 use super::reading::{Found, Reads};
-use super::retry::{Patience, SOON};
+use super::retry::{AdaptiveTimeout, SOON};
 use crate::{Append, JournalError, Slot};
 
-/// Appends that may wait, those on their way included.
+/// The limit on pending appends, including those in flight.
 pub(super) const MAX_WAITING: usize = 8192;
 
-/// Appends of unknown outcome that are remembered; beyond that, none is refused.
+/// The limit on remembered appends of unknown outcome. Beyond it, refusals are reported as unknown.
 const MAX_UNCERTAIN: usize = 1 << 16;
 
-/// Slots that are read at once to settle appends.
+/// The limit on concurrent reads that resolve appends.
 const MAX_READING: usize = 32;
 
-/// So often a slot is found free that the database did not create, before the append ends.
+/// An append fails after the database has this often neither created its slot nor shown it
+/// occupied.
 const MAX_FREE: u32 = 8;
 
-/// Pauses between looks at how far other members have come, and after a failure.
+/// The backoff between polls of the tail, and after a failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
@@ -64,7 +65,7 @@ impl Pending {
     }
 
     fn answer(self, outcome: Append) {
-        // The caller may have gone away: a dropped future withdraws nothing.
+        // The receiver may be gone: dropping the future does not cancel an append.
         drop(self.reply.send(outcome));
     }
 }
@@ -76,34 +77,33 @@ struct Sent {
 }
 
 type Connecting = BoxFuture<'static, Result<Arc<dyn Session>, Failure>>;
-type Settling = (Pending, Result<Found, JournalError>);
+type Resolution = (Pending, Result<Found, JournalError>);
 
-/// See the module.
+/// The state of the append task.
 pub(super) struct Appender {
     log: Arc<Log>,
     reads: Reads,
     connection: Arc<Connection>,
     session: Option<Arc<dyn Session>>,
     connecting: Option<Connecting>,
-    /// By slot; not sent.
+    /// Appends that have not been sent, by slot.
     waiting: BTreeMap<Slot, VecDeque<Pending>>,
-    /// How many these are.
     waiting_count: usize,
     sent: VecDeque<Sent>,
     answers: FuturesOrdered<Answer<Created>>,
     /// Appends whose slots are being read.
-    settling: FuturesUnordered<BoxFuture<'static, Settling>>,
-    looking: Option<BoxFuture<'static, Result<State, JournalError>>>,
-    /// Nothing is created before.
-    hold: Option<Instant>,
-    /// When to look how far other members have come.
-    look_at: Option<Instant>,
+    resolving: FuturesUnordered<BoxFuture<'static, Resolution>>,
+    tail_poll: Option<BoxFuture<'static, Result<State, JournalError>>>,
+    /// No append is sent before this time.
+    backoff_until: Option<Instant>,
+    /// The time of the next poll of the tail.
+    poll_at: Option<Instant>,
     pause: Duration,
-    patience: Patience,
+    timeout: AdaptiveTimeout,
     /// Appends that were answered without an outcome and may still land.
     uncertain: BTreeSet<(Slot, u128)>,
-    /// Whether there were too many of them to remember.
-    forgotten: bool,
+    /// Set once `uncertain` has overflowed.
+    uncertain_overflowed: bool,
     /// The slot that was refused last, until it is appended again.
     refused: Option<(Slot, JournalError)>,
     /// The failure that was logged last.
@@ -113,18 +113,18 @@ pub(super) struct Appender {
 enum Event {
     Requested(Option<Pending>),
     Answered(Result<Created, Failure>),
-    Settled(Box<Settling>),
+    Resolved(Box<Resolution>),
     Connected(Result<Arc<dyn Session>, Failure>),
-    Looked(Result<State, JournalError>),
-    Overdue,
-    GoOn,
-    Look,
+    TailPolled(Result<State, JournalError>),
+    TimedOut,
+    BackoffElapsed,
+    PollTail,
 }
 
 impl Appender {
     pub(super) fn new(log: Arc<Log>, reads: Reads) -> Self {
         Self {
-            patience: Patience::new([SOON, log.deadline]),
+            timeout: AdaptiveTimeout::new([SOON, log.deadline]),
             connection: Arc::new(Connection::new(Arc::clone(&log), Role::Append)),
             log,
             reads,
@@ -134,65 +134,65 @@ impl Appender {
             waiting_count: 0,
             sent: VecDeque::new(),
             answers: FuturesOrdered::new(),
-            settling: FuturesUnordered::new(),
-            looking: None,
-            hold: None,
-            look_at: None,
+            resolving: FuturesUnordered::new(),
+            tail_poll: None,
+            backoff_until: None,
+            poll_at: None,
             pause: FIRST_PAUSE,
             uncertain: BTreeSet::new(),
-            forgotten: false,
+            uncertain_overflowed: false,
             refused: None,
             logged: String::new(),
         }
     }
 
-    /// Runs until no append can come any more, and those that were sent are answered.
+    /// Runs until the channel is closed and all sent appends have an outcome.
     pub(super) async fn run(mut self, mut requests: mpsc::Receiver<Pending>) {
         let mut open = true;
-        while open || !self.sent.is_empty() || !self.settling.is_empty() {
+        while open || !self.sent.is_empty() || !self.resolving.is_empty() {
             match self.next(&mut requests, open).await {
                 Event::Requested(Some(append)) => {
-                    self.admit(append);
+                    self.accept(append);
                     while let Ok(append) = requests.try_recv() {
-                        self.admit(append);
+                        self.accept(append);
                     }
                 }
                 Event::Requested(None) => open = false,
                 Event::Answered(answer) => self.answered(answer),
-                Event::Settled(settled) => self.settled(*settled),
+                Event::Resolved(resolved) => self.resolved(*resolved),
                 Event::Connected(session) => self.connected(session),
-                Event::Looked(state) => self.looked(state),
-                Event::Overdue => {
-                    let why = format!("no answer within {:?}", self.patience.get());
-                    self.patience.exhausted();
+                Event::TailPolled(state) => self.tail_polled(state),
+                Event::TimedOut => {
+                    let why = format!("no answer within {:?}", self.timeout.get());
+                    self.timeout.expired();
                     self.disconnect(&why);
                 }
-                Event::GoOn => self.hold = None,
-                Event::Look => self.look(),
+                Event::BackoffElapsed => self.backoff_until = None,
+                Event::PollTail => self.poll_tail(),
             }
             self.send();
         }
     }
 
     async fn next(&mut self, requests: &mut mpsc::Receiver<Pending>, open: bool) -> Event {
-        let overdue = self.sent.front().map(|sent| sent.at + self.patience.get());
+        let overdue = self.sent.front().map(|sent| sent.at + self.timeout.get());
         tokio::select! {
             biased;
             Some(answer) = self.answers.next() => Event::Answered(answer),
-            Some(settled) = self.settling.next() => Event::Settled(Box::new(settled)),
+            Some(resolved) = self.resolving.next() => Event::Resolved(Box::new(resolved)),
             session = ready(&mut self.connecting) => Event::Connected(session),
-            state = ready(&mut self.looking) => Event::Looked(state),
+            state = ready(&mut self.tail_poll) => Event::TailPolled(state),
             append = requests.recv(), if open => Event::Requested(append),
-            () = until(overdue) => Event::Overdue,
-            () = until(self.hold) => Event::GoOn,
-            () = until(self.look_at) => Event::Look,
+            () = until(overdue) => Event::TimedOut,
+            () = until(self.backoff_until) => Event::BackoffElapsed,
+            () = until(self.poll_at) => Event::PollTail,
         }
     }
 
-    fn admit(&mut self, append: Pending) {
+    fn accept(&mut self, append: Pending) {
         let slot = append.slot();
         self.refused.take_if(|(refused, _)| slot <= *refused);
-        if self.waiting_count + self.sent.len() + self.settling.len() >= MAX_WAITING {
+        if self.waiting_count + self.sent.len() + self.resolving.len() >= MAX_WAITING {
             return self.refuse(append, unavailable("too many appends are waiting"));
         }
         self.pause = FIRST_PAUSE;
@@ -211,7 +211,7 @@ impl Appender {
         self.waiting.entry(append.slot()).or_default().push_back(append);
     }
 
-    /// Takes the append of the lowest slot out of those that wait.
+    /// Takes the waiting append with the lowest slot.
     fn take_first(&mut self) -> Option<Pending> {
         let mut entry = self.waiting.first_entry()?;
         let append = entry.get_mut().pop_front();
@@ -222,16 +222,16 @@ impl Appender {
         append
     }
 
-    /// Takes all that wait for slots from `from` on.
+    /// Takes the waiting appends for slots from `from` on.
     fn take_from(&mut self, from: Slot) -> Vec<Pending> {
         let taken: Vec<_> = self.waiting.split_off(&from).into_values().flatten().collect();
         self.waiting_count -= taken.len();
         taken
     }
 
-    /// Sends what may go: the next slot and those behind it. Slots that are taken are read.
+    /// Sends the appends whose turn it is, and resolves those whose slots are already occupied.
     fn send(&mut self) {
-        self.look_at = self.look_at.filter(|_| !self.waiting.is_empty());
+        self.poll_at = self.poll_at.filter(|_| !self.waiting.is_empty());
         if self.waiting.is_empty() {
             return;
         }
@@ -253,27 +253,32 @@ impl Appender {
         while let Some(slot) = self.waiting.keys().next().copied() {
             let tail = self.log.tail();
             if slot < tail {
-                if self.settling.len() >= MAX_READING {
+                if self.resolving.len() >= MAX_READING {
                     break;
                 }
                 let Some(append) = self.take_first() else { break };
-                self.settle(append);
+                self.resolve(append);
             } else if !self.create(slot, tail) {
                 break;
             }
         }
-        let idle = self.sent.is_empty() && self.settling.is_empty() && self.connecting.is_none();
-        if idle && self.hold.is_none() && self.looking.is_none() && !self.waiting.is_empty() {
-            self.look_at = self.look_at.or(Some(Instant::now() + self.pause));
+        let idle = self.sent.is_empty() && self.resolving.is_empty() && self.connecting.is_none();
+        if idle
+            && self.backoff_until.is_none()
+            && self.tail_poll.is_none()
+            && !self.waiting.is_empty()
+        {
+            self.poll_at = self.poll_at.or(Some(Instant::now() + self.pause));
         } else {
-            self.look_at = None;
+            self.poll_at = None;
         }
     }
 
     /// Sends the first append that waits, if its slot is next. False if it has to wait.
     fn create(&mut self, slot: Slot, tail: Slot) -> bool {
         let next = self.sent.back().map_or(tail, |sent| tail.max(sent.append.slot().next()));
-        if slot > next || self.hold.is_some() || self.sent.len() >= self.log.limits.appends {
+        if slot > next || self.backoff_until.is_some() || self.sent.len() >= self.log.limits.appends
+        {
             return false;
         }
         let Some(session) = self.session.clone() else {
@@ -292,13 +297,13 @@ impl Appender {
                 self.answers.push_back(session.append(append.entry.clone(), before));
                 self.sent.push_back(Sent { append, at: Instant::now() });
             }
-            None => self.settle(append),
+            None => self.resolve(append),
         }
         true
     }
 
-    /// The entry that must stand in the slot before, and an older one that the member relies on. `None` if the slot before
-    /// has to be read.
+    /// Returns an older entry that the member relies on and the required predecessor, or `None` if
+    /// the predecessor must be read first.
     fn before(&self, append: &Pending) -> Option<[Mark; 2]> {
         let slot = Slot(append.slot().0 - 1);
         if slot == Slot(0) {
@@ -320,17 +325,17 @@ impl Appender {
         let took = at.elapsed();
         match answer {
             Ok(created) => {
-                self.patience.answered(took);
+                self.timeout.answered(took);
                 self.pause = FIRST_PAUSE;
                 self.logged.clear();
                 if created == Created::Nothing {
-                    return self.settle(append);
+                    return self.resolve(append);
                 }
                 self.log.stats.append.record(took);
                 self.committed(append);
             }
             Err(Failure::Busy(wait, _)) if append.since.elapsed() + wait < self.log.deadline => {
-                self.hold = Some(Instant::now() + wait);
+                self.backoff_until = Some(Instant::now() + wait);
                 self.waiting_count += 1;
                 self.waiting.entry(append.slot()).or_default().push_front(append);
             }
@@ -340,7 +345,7 @@ impl Appender {
 
     fn failed(&mut self, append: Pending, failure: Failure) {
         self.report(&failure.to_string());
-        self.hold = Some(Instant::now() + self.pause);
+        self.backoff_until = Some(Instant::now() + self.pause);
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
         let is_refusal = matches!(failure, Failure::NoRoom(_));
         let why = failure.into_journal();
@@ -377,7 +382,7 @@ impl Appender {
 
     /// Refuses an append, unless an earlier attempt of the same may still land.
     fn refuse(&mut self, append: Pending, why: JournalError) {
-        if self.forgotten || self.uncertain.contains(&append.key()) {
+        if self.uncertain_overflowed || self.uncertain.contains(&append.key()) {
             return self.unknown(append, why);
         }
         append.answer(Append::Refused(why));
@@ -385,17 +390,17 @@ impl Appender {
 
     fn unknown(&mut self, append: Pending, why: JournalError) {
         self.log.stats.unknown();
-        // Slots that are taken are decided.
+        // An append to an occupied slot can no longer land.
         self.uncertain = self.uncertain.split_off(&(self.log.tail(), 0));
         if self.uncertain.len() < MAX_UNCERTAIN {
             self.uncertain.insert(append.key());
         } else {
-            self.forgotten = true;
+            self.uncertain_overflowed = true;
         }
         append.answer(Append::Unknown(why));
     }
 
-    /// Drops the session. What was sent on it may have happened, or still happen.
+    /// Drops the session. The appends in flight on it have an unknown outcome.
     fn disconnect(&mut self, why: &str) {
         if self.session.take().is_none() {
             return;
@@ -416,7 +421,7 @@ impl Appender {
             }
             Err(failure) => failure,
         };
-        // Answers those that have waited too long.
+        // Fail the appends that have passed their deadline.
         for append in self.take_from(Slot(0)) {
             if append.since.elapsed() > self.log.deadline {
                 self.unknown(append, failure.clone().into_journal());
@@ -427,12 +432,12 @@ impl Appender {
     }
 
     /// Reads the slot of an append, and the one before it.
-    fn settle(&mut self, append: Pending) {
+    fn resolve(&mut self, append: Pending) {
         let found = self.reads.slot(append.slot());
-        self.settling.push(Box::pin(async move { (append, found.await) }));
+        self.resolving.push(Box::pin(async move { (append, found.await) }));
     }
 
-    fn settled(&mut self, (mut append, found): Settling) {
+    fn resolved(&mut self, (mut append, found): Resolution) {
         let Found { state, held, before } = match found {
             Ok(found) => found,
             Err(why) => return self.unknown(append, why),
@@ -471,21 +476,21 @@ impl Appender {
         }
     }
 
-    /// Looks how far other members have come: nothing is on its way, and appends wait for slots before theirs.
-    fn look(&mut self) {
-        self.look_at = None;
+    /// Polls the tail, because the waiting appends depend on slots that other members append.
+    fn poll_tail(&mut self) {
+        self.poll_at = None;
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
-        self.looking = Some(Box::pin(self.reads.state()));
+        self.tail_poll = Some(Box::pin(self.reads.state()));
     }
 
-    fn looked(&mut self, state: Result<State, JournalError>) {
+    fn tail_polled(&mut self, state: Result<State, JournalError>) {
         if let Err(why) = state {
             self.report(&why.to_string());
         }
     }
 }
 
-/// The answer of a future that may not be there, taken out when it comes.
+/// Awaits an optional future and clears it. Never completes if there is none.
 async fn ready<T>(future: &mut Option<BoxFuture<'static, T>>) -> T {
     let Some(waiting) = future else { return pending().await };
     let answer = waiting.await;

@@ -16,7 +16,7 @@ use super::known::Mark;
 use super::retry::Retry;
 use crate::{JournalError, Nonce, Slot, Successor};
 
-/// The answer of a request, which has been sent when the caller gets this.
+/// The response to a request that has already been sent.
 pub type Answer<T> = BoxFuture<'static, Result<T, Failure>>;
 
 /// A database that keeps logs.
@@ -24,22 +24,23 @@ pub trait Backend: Send + Sync + 'static {
     /// Opens a session with the server or region that takes writes now.
     fn connect(&self, role: Role) -> BoxFuture<'_, Result<Arc<dyn Session>, Failure>>;
 
-    /// Whether the database can lose acknowledged entries while sessions are open. Every answer is then compared with
-    /// what the member knows; otherwise only after a start.
+    /// Returns true if the database can lose acknowledged entries while sessions are open. Every
+    /// response is then compared with the member's known entries; otherwise only the first after a
+    /// start.
     fn can_lose(&self) -> bool {
         true
     }
 
-    /// What the database takes, and how it is best asked.
+    /// The limits and timeouts of this backend.
     fn limits(&self) -> Limits;
 
-    /// Waits until work in the background may go on, where it must leave room for appends.
+    /// Waits until background work may send its next request without starving appends.
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         ready(()).boxed()
     }
 }
 
-/// What a session is for. Each role has a session of its own, so that none waits for another.
+/// The purpose of a session. Each role has its own, so that none blocks another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// Creating slots.
@@ -53,32 +54,32 @@ pub enum Role {
 /// See [`Backend::limits`].
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Slots end before this one.
+    /// The exclusive upper bound of slot numbers.
     pub slots: u64,
-    /// Bytes of a body that stands in its slot; longer ones are stored in chunks.
+    /// The maximum size of a body stored in its slot; longer ones are stored in chunks.
     pub inline: usize,
     /// Bytes of a chunk.
     pub chunk: usize,
-    /// Chunks of one object on their way at once.
+    /// Concurrent chunk uploads per object.
     pub uploads: usize,
-    /// Appends on their way at once. More than one only if the session creates slots in the order of the requests.
+    /// Appends in flight. More than one only if the session creates slots in request order.
     pub appends: usize,
-    /// Whether a [`Look`] sees the log at one instant, at the cost of a barrier. Then all that wait share one look;
-    /// otherwise reads are requests of their own.
+    /// True if a [`Look`] sees the log at one instant, at the cost of a barrier. All waiting reads
+    /// then share one; otherwise each read is its own request.
     pub one_instant: bool,
-    /// The least time between two looks that are shared.
+    /// The minimum interval between two shared [`Look`]s.
     pub look_interval: Duration,
-    /// How long a look may take at first, and at the most after time-outs.
+    /// The initial and maximum timeout of a [`Look`].
     pub look_within: [Duration; 2],
-    /// What an operator should look at when no answer comes, as a question.
+    /// A hint for the operator, appended to timeout errors as a question.
     pub look_advice: &'static str,
-    /// How long a request in the background may take at first, and how long it is repeated.
+    /// The timeouts of background requests.
     pub retry: Retry,
-    /// How often [`Session::remove`] is called, if what was trimmed cannot go at once.
+    /// The interval of [`Session::remove`], if trimmed slots cannot be deleted immediately.
     pub remove_every: Option<Duration>,
 }
 
-/// What stands in a slot.
+/// The kind of data in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     /// An entry's body.
@@ -96,9 +97,9 @@ pub struct Stored {
     pub slot: Slot,
     /// The nonce of the append that created it.
     pub nonce: Nonce,
-    /// What the bytes are.
+    /// The meaning of `bytes`.
     pub content: Content,
-    /// As they stand in the slot.
+    /// The stored bytes.
     pub bytes: Bytes,
 }
 
@@ -111,45 +112,46 @@ pub enum Created {
     Nothing,
 }
 
-/// What [`Session::look`] is to find out.
+/// A batch of reads for [`Session::look`].
 #[derive(Clone, Debug, Default)]
 pub struct Look {
-    /// Entries from a slot on, about so many bytes of bodies.
+    /// Ranges of entries: the first slot and the approximate limit in bytes.
     pub reads: Vec<(Slot, usize)>,
     /// Slots of which only the nonce and the content are needed.
     pub slots: Vec<Slot>,
-    /// Whether the tail is needed, and has to be linearizable.
+    /// Requests a linearizable tail.
     pub tail: bool,
     /// Entries that the member relies on, the older one first.
     pub known: Vec<Mark>,
 }
 
-/// What a [`Look`] found. All of it was in the database at one instant after the request, or became so later.
+/// The result of a [`Look`]. It is at least as new as the database at one instant after the
+/// request.
 #[derive(Clone, Debug)]
 pub struct Seen {
     /// The log as a whole. The tail may lag if it was not asked for.
     pub state: State,
-    /// For each read the entries in order, or what is damaged. The client checks that there is no gap.
+    /// For each read, its entries in order or the damage found. The client checks for gaps.
     pub reads: Vec<Result<Vec<Stored>, JournalError>>,
-    /// For each slot who created it, if it is taken.
+    /// For each requested slot, its nonce and kind if it is occupied.
     pub slots: Vec<Option<(Nonce, Content)>>,
-    /// The nonces in the slots of known entries, seen behind everything else. The older entry may be left out where
-    /// [`Session::append`] depends on its predecessor, or if no entry was found.
+    /// The nonces in the slots of the known entries, read after everything else. The older entry
+    /// may be omitted if [`Session::append`] depends on its predecessor, or if no entry was found.
     pub known: Vec<(Mark, Option<Nonce>)>,
 }
 
-/// How far the log reaches.
+/// The bounds of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// The first slot that can be read.
     pub first: Slot,
     /// The first free slot.
     pub tail: Slot,
-    /// Where the log goes on, if it has ended at the tail.
+    /// The successor, if the log is sealed.
     pub successor: Option<Successor>,
 }
 
-/// What chunks belong to.
+/// The owner of a set of chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// A long body, by the slot and the nonce of its append.
@@ -161,29 +163,29 @@ pub enum Owner {
 /// The name of a [`Record`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// Of an object.
+    /// The name of an object.
     Object(String),
-    /// Of an upload that goes on, or whose chunks are being deleted.
+    /// An upload that is in progress or whose chunks are being deleted.
     Upload(Nonce),
 }
 
-/// What the database notes of an object or an upload, beside the chunks.
+/// The metadata of an object or an upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// Its name.
     pub key: Key,
     /// The upload that the chunks belong to.
     pub upload: Nonce,
-    /// What is noted.
+    /// The fields that depend on the kind of record.
     pub note: Note,
-    /// The database's version of the record, where it was read from there.
+    /// The version for a conditional replace, if the record was read from the database.
     pub version: Option<String>,
 }
 
 /// See [`Record`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// An object that is whole.
+    /// A complete object.
     Object {
         /// Bytes.
         size: u64,
@@ -194,39 +196,40 @@ pub enum Note {
     },
     /// An upload.
     Upload {
-        /// When it was still going on, in seconds since 1970. 0 when its chunks are being deleted.
+        /// The Unix time of its last activity, or 0 while its chunks are being deleted.
         touched: u64,
     },
 }
 
 /// One connection to a database. Its requests may overlap; it repeats none whose outcome is unknown.
 pub trait Session: Send + Sync + 'static {
-    /// Whether it can still be used. After an unclear answer it may not be.
+    /// Returns false once the session is unusable, for example after an ambiguous response.
     fn is_open(&self) -> bool;
 
-    /// Creates a slot if it is free and the entry before it, the last one of `after`, is there. `after` also has an
-    /// older entry that the member relies on, or slot 0: where the two questions cannot be one request, both entries are
-    /// looked for first.
+    /// Creates a slot if it is free and its predecessor, `after[1]`, exists. `after[0]` is an older
+    /// entry that the member relies on, or slot 0. A backend that cannot check and create in one
+    /// request reads both entries first.
     ///
-    /// The caller gives up waiting after a while. Requests take effect in the order of the calls.
+    /// The caller applies a timeout. Requests take effect in the order of the calls.
     fn append(&self, entry: Stored, after: [Mark; 2]) -> Answer<Created>;
 
-    /// Reads entries and the state of the log. The caller gives up waiting after a while.
+    /// Reads entries and the state of the log. The caller applies a timeout.
     fn look(&self, look: Look) -> Answer<Seen>;
 
-    /// Forgets the slots before `first`, which are below the tail.
+    /// Marks the slots before `first` as trimmed. They are below the tail.
     fn trim(&self, first: Slot) -> Answer<()>;
 
-    /// Removes some of what was trimmed. True while there is more that can go now. Ends by itself in reasonable time.
+    /// Deletes some trimmed data, within a time limit of its own. Returns true if more can be
+    /// deleted now.
     fn remove(&self) -> Answer<bool>;
 
-    /// Stores a chunk. One that is there already is the same.
+    /// Stores a chunk. Idempotent: an existing chunk has the same bytes.
     fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()>;
 
-    /// A chunk, if it is there.
+    /// Reads a chunk.
     fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>>;
 
-    /// Deletes the chunks with these numbers, as far as they are there.
+    /// Deletes the chunks with these numbers, ignoring missing ones.
     fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Answer<()>;
 
     /// The lowest number of an upload's chunks, if there are any.
@@ -235,7 +238,7 @@ pub trait Session: Send + Sync + 'static {
     /// Creates a record whose name is free; false if it is taken.
     fn create_record(&self, record: Record) -> Answer<bool>;
 
-    /// A record, if it is there.
+    /// Reads a record.
     fn record(&self, key: Key) -> Answer<Option<Record>>;
 
     /// The records of all objects, or of all uploads.
@@ -244,7 +247,7 @@ pub trait Session: Send + Sync + 'static {
     /// Replaces a record that is still of this version; false if it is not.
     fn replace_record(&self, record: Record) -> Answer<bool>;
 
-    /// Deletes a record. One that is not there is deleted already.
+    /// Deletes a record. Succeeds if it does not exist.
     fn delete_record(&self, key: Key) -> Answer<()>;
 
     /// Waits until everything that was created through this session is durable.

@@ -1,4 +1,4 @@
-//! Requests that may be repeated, on a session of their own: chunks, objects and trims.
+//! Idempotent requests on a separate session: chunks, objects and trims.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::{Nonce, Slot};
 /// Chunks that are deleted by one request.
 const DELETED_AT_ONCE: u64 = 16;
 
-/// See the module.
+/// The background session of a client.
 pub(super) struct Background {
     pub(super) log: Arc<Log>,
     connection: Connection,
@@ -25,10 +25,11 @@ impl Background {
         Self { connection: Connection::new(Arc::clone(&log), Role::Background), log }
     }
 
-    /// Sends a request until it has an answer.
+    /// Sends a request with retries.
     ///
     /// # Errors
-    /// The last failure; at once if the database has lost entries: then nothing is written there any more.
+    /// The last failure. Fails immediately once the database has lost entries, so that nothing more
+    /// is written to it.
     pub(super) async fn request<T>(
         &self,
         send: impl Fn(&dyn Session) -> Answer<T>,
@@ -51,7 +52,7 @@ impl Background {
         Err(Failure::Unknown(format!("no answer within {within:?}")))
     }
 
-    /// Deletes the first `count` chunks, which are all that there are.
+    /// Deletes all `count` chunks of an owner.
     pub(super) async fn delete_chunks(&self, owner: Owner, count: u64) -> Result<(), Failure> {
         let mut next = 0;
         while next < count {
@@ -63,7 +64,7 @@ impl Background {
         Ok(())
     }
 
-    /// Deletes the chunks of an upload of which nobody knows how far it came.
+    /// Deletes the chunks of an upload of unknown length.
     pub(super) async fn delete_upload(&self, upload: Nonce) -> Result<(), Failure> {
         loop {
             self.log.backend.background_turn().await;
@@ -74,15 +75,15 @@ impl Background {
         }
     }
 
-    /// Forgets the slots before `first`, and removes what can go at once.
+    /// Trims the slots before `first` and deletes those that can be deleted now.
     pub(super) async fn trim(&self, first: Slot) -> Result<(), Failure> {
         self.request(|session| session.trim(first)).await?;
         self.remove().await
     }
 
-    /// Removes what was trimmed, as far as it can go now.
+    /// Deletes trimmed data as far as the backend allows now.
     pub(super) async fn remove(&self) -> Result<(), Failure> {
-        // It takes as long as there is much to remove, so the session limits it itself.
+        // The duration depends on the amount of data, so the session applies its own timeout.
         let some = |_| async {
             self.log.known.check()?;
             self.connection.session().await?.remove().await

@@ -9,10 +9,10 @@ use super::background::Background;
 use super::failure::Failure;
 use crate::{JournalError, Nonce, Slot};
 
-/// Chunks of one body on their way at once.
+/// Concurrent chunk requests per body.
 const AT_ONCE: usize = 4;
 
-/// What the slot of a long body holds: 16 bytes, numbers in little-endian order.
+/// The content of the slot of a chunked body: 16 bytes, little-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pointer {
     /// Bytes of the body.
@@ -63,7 +63,7 @@ impl Stored {
 }
 
 impl Background {
-    /// Stores the chunks of a long body. The slot that this answers may be created afterwards.
+    /// Stores the chunks of a long body and returns the entry to append afterwards.
     pub(super) async fn store_body(
         &self,
         slot: Slot,
@@ -76,7 +76,7 @@ impl Background {
             .map(|number| {
                 let from = number as usize * pointer.chunk;
                 let bytes = body.slice(from..body.len().min(from + pointer.chunk));
-                // A chunk that is there already was stored for the same append: the same bytes.
+                // An existing chunk comes from a retry of the same append and has the same bytes.
                 self.request(move |session| session.put_chunk(owner, number, bytes.clone()))
             })
             .buffer_unordered(AT_ONCE)

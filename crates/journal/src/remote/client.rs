@@ -25,17 +25,17 @@ use crate::{
     Append, Body, Journal, JournalError, Nonce, Object, Objects, Pieces, Record, Slot, Successor,
 };
 
-/// Attempts to end a log while others append to it.
+/// Attempts to seal a log while other members append to it.
 const SEAL_ATTEMPTS: usize = 1000;
 
-/// What a client is told beside its backend.
+/// The settings of a [`Client`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How long an append waits for a connection, or for a database that takes no more, before its outcome is unknown.
-    /// Also the longest time that an answer is waited for.
+    /// How long an append waits for a connection or a throttled database before its outcome is
+    /// unknown. Also the maximum timeout of a response.
     pub deadline: Duration,
-    /// The runtime of the task that appends: best that of the caller, since no other thread has to be woken then. `None`
-    /// is the runtime on which the client is opened.
+    /// The runtime of the append task. The caller's own avoids waking another thread. `None` means
+    /// the runtime on which the client is opened.
     pub appends_from: Option<Handle>,
 }
 
@@ -64,10 +64,10 @@ impl Drop for Client {
 }
 
 impl Client {
-    /// Starts the client's tasks, and learns how far the log reaches.
+    /// Starts the client's tasks and reads the bounds of the log.
     ///
     /// # Errors
-    /// When the log cannot be read.
+    /// If the log cannot be read.
     pub async fn open(
         backend: Arc<dyn Backend>,
         stats: Arc<Stats>,
@@ -77,8 +77,8 @@ impl Client {
         let background = Arc::new(Background::new(Arc::clone(&log)));
         let reads = Reads::start(&log, Arc::clone(&background));
         let (appends, requests) = mpsc::channel(MAX_WAITING);
-        let near = options.appends_from.as_ref().unwrap_or(&log.runtime);
-        near.spawn(Appender::new(Arc::clone(&log), reads.clone()).run(requests));
+        let runtime = options.appends_from.as_ref().unwrap_or(&log.runtime);
+        runtime.spawn(Appender::new(Arc::clone(&log), reads.clone()).run(requests));
         let removal = log.limits.remove_every.map(|every| {
             log.runtime.spawn(remove(Arc::clone(&background), reads.clone(), every)).abort_handle()
         });
@@ -87,7 +87,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Runs on, whatever becomes of the caller.
+    /// Spawns `work`, so that it completes even if the caller is cancelled.
     fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, JournalError>> + Send + 'static,
@@ -149,9 +149,9 @@ async fn send_long(
     }
 }
 
-/// Removes what was trimmed a while ago, again and again.
+/// Periodically deletes trimmed data.
 async fn remove(background: Arc<Background>, reads: Reads, every: Duration) {
-    // Members do not remove at the same moment: the first one that is at work is left alone by the others.
+    // Jitter, so that one member starts first and the others leave the work to it.
     let first = every.mul_f64(rand::rng().random_range(0.0..1.0));
     sleep(first).await;
     loop {
@@ -161,13 +161,13 @@ async fn remove(background: Arc<Background>, reads: Reads, every: Duration) {
             Err(why) => Err(why),
         };
         if let Err(why) = removed {
-            tracing::warn!(error = %why, "forgotten slots are not removed for now");
+            tracing::warn!(error = %why, "cannot delete trimmed slots; will retry");
         }
         sleep(every).await;
     }
 }
 
-/// A journal that is a [`Client`] and what its backend has to tell.
+/// A backend's journal type, which gets [`Journal`] and [`Objects`] from its [`Client`].
 pub trait Remote: Send + Sync + 'static {
     /// The shared client.
     fn client(&self) -> &Client;
@@ -217,12 +217,12 @@ impl<R: Remote> Journal for R {
                 let bytes = Bytes::from(successor.0.clone().into_bytes());
                 match client.send(Stored { slot: tail, nonce, content, bytes }).await {
                     Append::Committed => return Ok(tail),
-                    // Another member appended or ended it: look again.
+                    // Another member appended or sealed first; retry.
                     Append::Lost | Append::Refused(JournalError::Sealed(_)) => {}
                     Append::Unknown(why) | Append::Refused(why) => return Err(why),
                 }
             }
-            Err(unavailable("others append too fast for the log to be ended"))
+            Err(unavailable("cannot seal the log: other members keep appending"))
         }
         .boxed()
     }

@@ -11,11 +11,11 @@ use super::backend::{Role, Session};
 use super::failure::Failure;
 use super::log::Log;
 
-/// The pause after a failure to connect, and the longest.
+/// The initial and maximum backoff after a failure to connect.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// A lazily opened session with reconnect backoff.
 pub(super) struct Connection {
     log: Arc<Log>,
     role: Role,
@@ -51,7 +51,7 @@ impl Connection {
         Ok(session)
     }
 
-    /// A new session, which nobody else has.
+    /// Opens a new session that is not shared.
     pub(super) async fn connect(&self) -> Result<Arc<dyn Session>, Failure> {
         self.open(&mut *self.state.lock().await).await
     }

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use crate::JournalError;
 
-/// See the module.
+/// The failure of a backend request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// Nothing was written, and nothing of this request can be written later: there is no room.
+    /// The database is full. Nothing was written, and nothing can be written later by this request.
     NoRoom(String),
-    /// Nothing was written, and nothing of this request can be written later: the database takes no more requests for
-    /// so long.
+    /// The database is throttling for this long. Nothing was written, and nothing can be written
+    /// later by this request.
     Busy(Duration, String),
     /// The request may have taken effect, or still take effect.
     Unknown(String),
-    /// The request is refused, and each like it, until somebody changes something.
+    /// The request is refused, and retries will be until an operator intervenes.
     Refused(JournalError),
 }
 
@@ -30,7 +30,7 @@ impl Failure {
         }
     }
 
-    /// The same failure of a request that follows one that has taken effect.
+    /// Makes the outcome unknown, because an earlier step of the operation has taken effect.
     #[must_use]
     pub fn after_effect(self) -> Self {
         match self {
@@ -57,7 +57,6 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// An error without a remedy of its own.
 pub(super) fn unavailable(why: impl Into<String>) -> JournalError {
     JournalError::Unavailable(why.into())
 }

@@ -1,5 +1,5 @@
-//! The newest entry that a journal's client has shown to its member or acknowledged, compared with what the
-//! database holds.
+//! Detects lost entries: compares the newest entry that a client has returned or acknowledged with
+//! the database.
 
 use parking_lot::Mutex;
 
@@ -10,11 +10,11 @@ use crate::{JournalError, Nonce, Slot};
 pub struct Mark {
     /// Its slot.
     pub slot: Slot,
-    /// Its nonce; `None` if the member learnt of the entry from somebody who did not say.
+    /// Its nonce; `None` if the member received the entry without one.
     pub nonce: Option<Nonce>,
 }
 
-/// What the database holds, as seen at one instant after a [`Mark`] was taken.
+/// The state of the database at one instant after a [`Mark`] was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The first slot that can be read.
@@ -71,10 +71,10 @@ impl Known {
         found.and_then(|mark| mark.nonce)
     }
 
-    /// Whether the journal may still be served.
+    /// Checks that the journal may still be served.
     ///
     /// # Errors
-    /// [`JournalError::Diverged`] from the moment on at which [`conclude`](Self::conclude) was called.
+    /// [`JournalError::Diverged`] after [`conclude`](Self::conclude).
     pub fn check(&self) -> Result<(), JournalError> {
         self.0.lock().diverged.clone().map_or(Ok(()), Err)
     }
@@ -111,8 +111,8 @@ impl Known {
         }
     }
 
-    /// Ends the service of this client: the database was asked again, in a way that rules out an outdated server,
-    /// and still contradicts what the member relies on.
+    /// Marks the client as diverged for good. Call only after a second check has ruled out a stale
+    /// server.
     pub fn conclude(&self, why: &JournalError) {
         self.0.lock().diverged.get_or_insert_with(|| why.clone());
     }
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nonce_that_was_not_told_is_learnt_once() {
+    fn missing_nonce_is_filled_in_once() {
         let known = Known::default();
         known.note(Slot(8), None);
         assert_eq!(known.compare(known.last(), FOUND), Ok(()));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conclusion_is_final() {
+    fn divergence_is_permanent() {
         let known = Known::default();
         assert_eq!(known.check(), Ok(()));
         known.conclude(&JournalError::Diverged("first".into()));

@@ -1,4 +1,4 @@
-//! What one client knows of its log, shared by the tasks that append, read and store.
+//! The state that a client's append, read and background tasks share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,22 +12,23 @@ use super::known::{Found, Known, Mark};
 use super::stats::Stats;
 use crate::{JournalError, Nonce, Slot, Successor};
 
-/// See the module.
+/// A client's backend and its cached knowledge of the log.
 pub(super) struct Log {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) limits: Limits,
-    /// How long an append waits for a connection, or for a database that takes no more.
+    /// How long an append waits for a connection or a throttled database.
     pub(super) deadline: Duration,
     /// Where the client's tasks run.
     pub(super) runtime: Handle,
     pub(super) stats: Arc<Stats>,
     pub(super) known: Known,
-    /// Whether entries have to be compared though the backend loses none: the member knew them before this client.
+    /// The member knows entries from before this client was opened. They must be compared even if
+    /// the backend loses none.
     unchecked: AtomicBool,
     extent: Mutex<Extent>,
 }
 
-/// How far the log was seen to reach.
+/// The last observed end of the log.
 struct Extent {
     tail: Slot,
     successor: Option<Successor>,
@@ -52,13 +53,13 @@ impl Log {
         self.extent.lock().tail
     }
 
-    /// Where the log ends and goes on, if that was seen.
+    /// Returns the tail and successor if the log is known to be sealed.
     pub(super) fn end(&self) -> Option<(Slot, Successor)> {
         let extent = self.extent.lock();
         extent.successor.clone().map(|successor| (extent.tail, successor))
     }
 
-    /// Notes a state that was seen. It may be older than what is known.
+    /// Records an observed state, which may be stale.
     pub(super) fn saw(&self, state: &State) {
         let mut extent = self.extent.lock();
         if extent.successor.is_none() {
@@ -77,7 +78,7 @@ impl Log {
         }
     }
 
-    /// Notes that a slot is free which was taken: the database lost entries of which the member knows none.
+    /// Moves the tail back, because the database lost entries that the member does not rely on.
     pub(super) fn recede(&self, tail: Slot) {
         self.extent.lock().tail = tail;
     }
@@ -90,7 +91,8 @@ impl Log {
         self.known.note(slot, nonce);
     }
 
-    /// Whether entries have to be compared before the next append, whatever the backend promises.
+    /// Returns true if entries must be compared before the next append, whatever the backend
+    /// guarantees.
     pub(super) fn is_unchecked(&self) -> bool {
         self.unchecked.load(Ordering::SeqCst)
     }
@@ -111,7 +113,7 @@ impl Log {
     pub(super) fn compare(&self, look: &Look, seen: &Seen) -> Result<(), JournalError> {
         let State { first, tail, .. } = seen.state;
         for (mark, nonce) in &seen.known {
-            // A tail that nobody asked for may lag.
+            // The tail may lag unless it was requested.
             let is_behind = !look.tail && nonce.is_some();
             let tail = if is_behind { tail.max(mark.slot.next()) } else { tail };
             self.known.compare(*mark, Found { first, tail, nonce: *nonce })?;

@@ -1,11 +1,13 @@
-//! What all journals in remote databases share. [`Client`] appends, reads, trims and stores objects by one set of rules;
-//! a backend below it is a handful of primitives:
+//! The shared part of all remote journals. [`Client`] appends, reads, trims and stores objects; a
+//! backend provides a few primitives:
 //!
-//! * [`Session`] for a database that creates a slot only if the entry before it is the expected one, as SQL can;
-//! * [`items::Items`] for a service that creates a single item if its name is free, as document and object stores do.
+//! * [`Session`], for a database that can create a slot conditionally on its predecessor, as SQL
+//!   can;
+//! * [`items::Items`], for a service that can only create an item if its name is free, like
+//!   document and object stores.
 //!
-//! A database can lose entries that it has acknowledged: by a failover to a standby that lacked them, or by a backup that
-//! was restored. [`Known`] notices it, on every backend.
+//! A database can lose acknowledged entries through a failover to a lagging standby or a restore
+//! from backup. [`Known`] detects that on every backend.
 
 mod appending;
 mod backend;
@@ -33,5 +35,5 @@ pub use known::{Found, Known, Mark};
 pub use retry::{Retry, SOON};
 pub use stats::Stats;
 
-/// Longest body. Databases would take more, in chunks; a body is sent, stored and read as a whole.
+/// The maximum size of a body. Chunks would allow more, but a body is sent and read as a whole.
 pub const MAX_BODY: usize = 60 << 20;

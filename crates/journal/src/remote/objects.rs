@@ -1,5 +1,5 @@
-//! Objects as chunks under a random upload, then one record that names it. Until that record is there the object is not;
-//! an upload that was broken off is cleared a day later.
+//! Stores an object as chunks under a random upload id, then creates the record that makes it
+//! visible. An abandoned upload is deleted a day later.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,13 +18,13 @@ use super::failure::{Failure, unavailable};
 use crate::{JournalError, Nonce, Object, Pieces};
 
 /// Chunks that are read ahead.
-const AHEAD: usize = 3;
+const READ_AHEAD: usize = 3;
 
-/// An upload that was not touched for so many seconds was broken off.
-const BROKEN_OFF: u64 = 24 * 3600;
+/// An upload that was not touched for this many seconds is abandoned.
+const ABANDONED_AFTER: u64 = 24 * 3600;
 
 /// How often an upload is touched.
-const TOUCHED: Duration = Duration::from_secs(3600);
+const TOUCH_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// An object's bytes as they were stored.
 struct Uploaded {
@@ -69,7 +69,7 @@ pub(super) async fn put(
         Err(why) => Err(why),
     };
     match named {
-        // What is not cleared now is cleared by a later sweep, unless it was named after all.
+        // If this cleanup fails, a later sweep repeats it, unless the record was created after all.
         Err(why @ (JournalError::Occupied(_) | JournalError::Full(_))) => {
             drop(clear(background, upload).await);
             Err(why)
@@ -104,7 +104,7 @@ async fn store(
         if filling.is_empty() {
             break;
         }
-        if touched.elapsed() >= TOUCHED {
+        if touched.elapsed() >= TOUCH_INTERVAL {
             touch(background, upload).await?;
             touched = Instant::now();
         }
@@ -129,7 +129,7 @@ async fn store(
     Ok(uploaded)
 }
 
-/// Notes that an upload goes on, unless another member clears it already.
+/// Refreshes an upload's timestamp. Fails if another member is already deleting it.
 async fn touch(background: &Background, upload: Nonce) -> Result<(), JournalError> {
     loop {
         let record = background.request(|session| session.record(Key::Upload(upload))).await;
@@ -149,7 +149,7 @@ async fn touch(background: &Background, upload: Nonce) -> Result<(), JournalErro
     }
 }
 
-/// Creates the record that makes an upload an object, whole and at once.
+/// Atomically turns an upload into an object.
 async fn create(
     background: &Background,
     name: String,
@@ -160,31 +160,31 @@ async fn create(
     let &Uploaded { size, chunks, checksum } = uploaded;
     let note = Note::Object { size, chunks, checksum: Some(checksum) };
     let record = Record { key: Key::Object(name.clone()), upload, note, version: None };
-    // Until an attempt has an answer it may have succeeded, also when nobody waits for it any more.
-    let doubted = Arc::new(AtomicBool::new(false));
+    // An attempt without a response may have succeeded, even after its timeout.
+    let uncertain = Arc::new(AtomicBool::new(false));
     let created = background.request(|session| {
-        let (doubted, before) = (Arc::clone(&doubted), doubted.swap(true, Ordering::Relaxed));
+        let (uncertain, before) = (Arc::clone(&uncertain), uncertain.swap(true, Ordering::Relaxed));
         let created = session.create_record(record.clone());
         let settled = move |answer: &Result<bool, Failure>| {
             if !matches!(answer, Err(Failure::Unknown(_))) {
-                doubted.store(before, Ordering::Relaxed);
+                uncertain.store(before, Ordering::Relaxed);
             }
         };
         created.inspect(settled).boxed()
     });
     let created = created.await;
-    let doubted = doubted.load(Ordering::Relaxed);
+    let uncertain = uncertain.load(Ordering::Relaxed);
     match created {
         Ok(true) => return Ok(()),
         Ok(false) => {}
-        // What may still land must find its chunks.
-        Err(failure) if doubted => return Err(unavailable(failure.to_string())),
+        // The record may still be created, so its chunks must stay.
+        Err(failure) if uncertain => return Err(unavailable(failure.to_string())),
         Err(failure) => return Err(failure.into_journal()),
     }
     let held = background.request(|session| session.record(Key::Object(name.clone()))).await;
     match held.map_err(Failure::into_journal)? {
         Some(held) if held.upload == upload => Ok(()),
-        _ if doubted => Err(unavailable(format!(
+        _ if uncertain => Err(unavailable(format!(
             "there is an object {name:?} already, or it was put and deleted again"
         ))),
         _ => Err(taken(&name)),
@@ -197,9 +197,9 @@ async fn clear(background: &Background, upload: Nonce) -> Result<(), Failure> {
     background.request(|session| session.delete_record(Key::Upload(upload))).await
 }
 
-/// Clears uploads that were broken off.
+/// Deletes abandoned uploads.
 async fn sweep(background: &Background) -> Result<(), Failure> {
-    let oldest = unix().saturating_sub(BROKEN_OFF);
+    let oldest = unix().saturating_sub(ABANDONED_AFTER);
     for record in background.request(|session| session.records(true)).await? {
         let (Note::Upload { touched }, upload) = (record.note, record.upload) else { continue };
         if touched >= oldest {
@@ -207,7 +207,7 @@ async fn sweep(background: &Background) -> Result<(), Failure> {
         }
         let claimed = upload_record(upload, 0, record.version);
         if !background.request(|session| session.replace_record(claimed.clone())).await? {
-            // It goes on, or another member clears it.
+            // The upload is active again, or another member is deleting it.
             continue;
         }
         let objects = background.request(|session| session.records(false)).await?;
@@ -232,7 +232,7 @@ pub(super) async fn get(
     Ok(Some(stream::poll_fn(move |context| pieces.poll_recv(context)).boxed()))
 }
 
-/// Sends the chunks as fast as they are taken, and an error behind them if they are not what was put.
+/// Streams the chunks with backpressure, followed by an error if the size or checksum is wrong.
 async fn stream(
     background: &Background,
     name: &str,
@@ -248,7 +248,7 @@ async fn stream(
         bytes.map_err(Failure::into_journal)?.ok_or_else(deleted)
     };
     let mut read = Uploaded { size: 0, chunks, checksum: 0 };
-    let mut chunks = stream::iter((0..chunks).map(chunk)).buffered(AHEAD);
+    let mut chunks = stream::iter((0..chunks).map(chunk)).buffered(READ_AHEAD);
     while let Some(chunk) = chunks.next().await {
         if let Ok(bytes) = &chunk {
             read.size += bytes.len() as u64;

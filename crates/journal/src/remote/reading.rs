@@ -1,5 +1,5 @@
-//! The read barrier: everything that waits at the same time shares one look at the database, and each look compares the
-//! newest entry that the member relies on with the one that is there.
+//! The read barrier. Concurrent requests share one round trip to the database, a [`Look`], which
+//! also verifies the newest entry that the member relies on.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::background::Background;
 use super::connection::Connection;
 use super::failure::{Failure, stopped, unavailable};
 use super::log::Log;
-use super::retry::Patience;
+use super::retry::AdaptiveTimeout;
 use crate::{JournalError, Nonce, Record, Slot};
 
 /// Requests that may wait for a look.
@@ -23,7 +23,7 @@ const MAX_WAITING: usize = 1024;
 /// Reads and slots in one look.
 const MAX_LOOK: usize = 32;
 
-/// Reads on their way at once where each is a request of its own.
+/// The limit on concurrent reads if they do not share a [`Look`].
 const MAX_READS: usize = 32;
 
 type Reply<T> = oneshot::Sender<Result<T, JournalError>>;
@@ -46,16 +46,16 @@ impl Request {
     }
 }
 
-/// What is in a slot.
+/// The result of reading one slot.
 pub(super) struct Found {
     pub(super) state: State,
-    /// Who created it, if it is taken.
+    /// The nonce and kind, if the slot is occupied.
     pub(super) held: Option<(Nonce, Content)>,
     /// The nonce in the slot before.
     pub(super) before: Option<Nonce>,
 }
 
-/// Hands requests to the task that looks.
+/// A handle to the read task.
 #[derive(Clone)]
 pub(super) struct Reads {
     requests: mpsc::Sender<Request>,
@@ -63,13 +63,13 @@ pub(super) struct Reads {
 }
 
 impl Reads {
-    /// Starts the task. It ends when no request can come any more.
+    /// Starts the task, which ends when all handles are dropped.
     pub(super) fn start(log: &Arc<Log>, background: Arc<Background>) -> Self {
         let (requests, waiting) = mpsc::channel(MAX_WAITING);
         let reader = Arc::new(Reader {
             connection: Connection::new(Arc::clone(log), Role::Read),
-            patience: Mutex::new(Patience::new(log.limits.look_within)),
-            room: Semaphore::new(MAX_READS),
+            timeout: Mutex::new(AdaptiveTimeout::new(log.limits.look_within)),
+            permits: Semaphore::new(MAX_READS),
             log: Arc::clone(log),
             background,
         });
@@ -82,7 +82,7 @@ impl Reads {
         self.request(Request::State)
     }
 
-    /// What is in a slot.
+    /// Reads the nonces of a slot and its predecessor.
     pub(super) fn slot(&self, slot: Slot) -> BoxFuture<'static, Result<Found, JournalError>> {
         self.request(|reply| Request::Slot(slot, reply))
     }
@@ -118,12 +118,12 @@ impl Reads {
     }
 }
 
-/// See the module.
+/// The state of the read task.
 struct Reader {
     log: Arc<Log>,
     connection: Connection,
-    patience: Mutex<Patience>,
-    room: Semaphore,
+    timeout: Mutex<AdaptiveTimeout>,
+    permits: Semaphore,
     background: Arc<Background>,
 }
 
@@ -132,12 +132,12 @@ impl Reader {
         let mut waiting = Vec::new();
         while !waiting.is_empty() || requests.recv_many(&mut waiting, MAX_WAITING).await > 0 {
             let began = Instant::now();
-            let (look, next) = shared(&mut waiting);
+            let (look, next) = next_batch(&mut waiting);
             match self.look(look, false).await {
                 Ok(seen) => self.answer(next, seen),
                 Err(why) => next.into_iter().for_each(|request| request.fail(why.clone())),
             }
-            // Those that come meanwhile share the next look.
+            // Requests that arrive meanwhile share the next round trip.
             sleep_until(began + self.log.limits.look_interval).await;
         }
     }
@@ -159,7 +159,8 @@ impl Reader {
                         Ok(entries) if entries.iter().all(|one| one.content == Content::Body) => {
                             drop(reply.send(Ok(entries.into_iter().map(record).collect())));
                         }
-                        // Chunks are requests of their own, and nobody else waits for them.
+                        // Fetch chunks in another task, so that other requests do not wait for
+                        // them.
                         Ok(entries) => {
                             let reader = Arc::clone(self);
                             self.log.runtime.spawn(async move {
@@ -173,26 +174,26 @@ impl Reader {
         }
     }
 
-    /// One read that waits for nobody.
+    /// Reads with a request of its own.
     async fn read(&self, from: Slot, limit: usize) -> Result<Vec<Record>, JournalError> {
-        let _room = self.room.acquire().await.map_err(|_| stopped())?;
+        let _permit = self.permits.acquire().await.map_err(|_| stopped())?;
         let look = Look { reads: vec![(from, limit)], ..Look::default() };
         let mut seen = self.look(look, false).await?;
         let stored = seen.reads.pop().unwrap_or_else(|| Ok(Vec::new()))?;
         self.bodies(self.entries(&seen.state, from, limit, stored)?).await
     }
 
-    /// Looks at the database.
+    /// Executes a [`Look`] and verifies the known entries; with `always`, even if the backend loses
+    /// none.
     ///
-    /// That entries are missing is only concluded from two sessions: the first one may have been with a server that is
-    /// the primary no longer. `always` compares entries though the backend loses none.
+    /// A loss must be seen on two sessions, because the first may be connected to a former primary.
     async fn look(&self, mut look: Look, always: bool) -> Result<Seen, JournalError> {
         let mut contradicted = false;
         loop {
             self.log.known.check()?;
             let session = self.connection.session().await.map_err(Failure::into_journal)?;
             look.known = self.log.relied_on(always);
-            let seen = self.ask(&session, &look).await.map_err(|failure| {
+            let seen = self.send(&session, &look).await.map_err(|failure| {
                 tracing::warn!(error = %failure, "reading the journal failed");
                 failure.into_journal()
             })?;
@@ -204,7 +205,8 @@ impl Reader {
                 if !is_newer {
                     return Ok(seen);
                 }
-                // What the member has learnt meanwhile may be from before a loss, and the tail from after it.
+                // An entry that became known meanwhile may predate a loss that the tail already
+                // reflects.
                 return Box::pin(self.look(Look::default(), always)).await.map(|_| seen);
             };
             if contradicted {
@@ -217,18 +219,18 @@ impl Reader {
         }
     }
 
-    async fn ask(&self, session: &Arc<dyn Session>, look: &Look) -> Result<Seen, Failure> {
-        let (began, within) = (Instant::now(), self.patience.lock().get());
+    async fn send(&self, session: &Arc<dyn Session>, look: &Look) -> Result<Seen, Failure> {
+        let (began, within) = (Instant::now(), self.timeout.lock().get());
         if let Ok(answer) = timeout(within, session.look(look.clone())).await {
             if answer.is_ok() {
-                self.patience.lock().answered(began.elapsed());
+                self.timeout.lock().answered(began.elapsed());
                 if look.tail {
                     self.log.stats.tail.record(began.elapsed());
                 }
             }
             return answer;
         }
-        self.patience.lock().exhausted();
+        self.timeout.lock().expired();
         self.connection.discard(session).await;
         let advice = self.log.limits.look_advice;
         Err(Failure::Unknown(format!("no answer within {within:?}; {advice}")))
@@ -286,8 +288,8 @@ fn record(entry: Stored) -> Record {
     Record { slot: entry.slot, nonce: entry.nonce, body: entry.bytes }
 }
 
-/// Takes those that share the next look out of those that wait.
-fn shared(waiting: &mut Vec<Request>) -> (Look, Vec<Request>) {
+/// Takes the waiting requests that fit in the next [`Look`].
+fn next_batch(waiting: &mut Vec<Request>) -> (Look, Vec<Request>) {
     let mut look = Look::default();
     let mut count = 0;
     for request in waiting.iter() {

@@ -1,4 +1,4 @@
-//! How long answers are waited for, and how requests are repeated that may be.
+//! Adaptive timeouts, and retries of idempotent requests.
 
 use std::time::Duration;
 
@@ -6,57 +6,57 @@ use tokio::time::{Instant, sleep};
 
 use super::failure::Failure;
 
-/// How long a request is waited for at least, before its connection is given up: another one is likely to do better.
+/// The minimum timeout of a request. After it, a new connection is likely to do better.
 pub const SOON: Duration = Duration::from_millis(1500);
 
-/// The first pause before a request is repeated, and the longest.
+/// The initial and maximum backoff.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// How long an answer is waited for: not long at first, and twice as long after each time-out, so that requests which
-/// hang on the server, perhaps for a missing standby, do not pile up there.
+/// A timeout that starts short and doubles each time it expires, so that requests that hang on the
+/// server, for example on a missing standby, do not pile up there.
 #[derive(Debug)]
-pub(super) struct Patience {
-    now: Duration,
-    least: Duration,
-    most: Duration,
+pub(super) struct AdaptiveTimeout {
+    current: Duration,
+    min: Duration,
+    max: Duration,
 }
 
-impl Patience {
-    pub(super) fn new([least, most]: [Duration; 2]) -> Self {
-        let least = least.min(most);
-        Self { now: least, least, most }
+impl AdaptiveTimeout {
+    pub(super) fn new([min, max]: [Duration; 2]) -> Self {
+        let min = min.min(max);
+        Self { current: min, min, max }
     }
 
     pub(super) const fn get(&self) -> Duration {
-        self.now
+        self.current
     }
 
-    /// An answer came after so long.
+    /// Adapts to the latency of a response.
     pub(super) fn answered(&mut self, took: Duration) {
-        self.now = (took * 4).max(self.least).min(self.most);
+        self.current = (took * 4).max(self.min).min(self.max);
     }
 
-    /// None came.
-    pub(super) fn exhausted(&mut self) {
-        self.now = (self.now * 2).min(self.most);
+    /// Doubles the timeout.
+    pub(super) fn expired(&mut self) {
+        self.current = (self.current * 2).min(self.max);
     }
 }
 
-/// How a request that may be repeated is repeated until there is an answer.
+/// The retry policy for idempotent requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Retry {
     /// How long the first attempt may take; each further one may take twice as long.
     pub within: Duration,
-    /// When the last attempt ends.
+    /// The time limit of all attempts together.
     pub deadline: Duration,
 }
 
 impl Retry {
-    /// Repeats `request`, which is given the time that it may take.
+    /// Retries `request`, passing it the timeout of each attempt.
     ///
     /// # Errors
-    /// The last failure; at once if a repetition cannot help.
+    /// The last failure, or the first that a retry cannot fix.
     pub async fn run<T, F>(self, mut request: impl FnMut(Duration) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,

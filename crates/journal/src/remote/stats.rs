@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::Latency;
 
-/// See the module.
+/// The latencies and counters of a client.
 #[derive(Debug, Default)]
 pub struct Stats {
     /// From sending an append to the answer that it created its slot.

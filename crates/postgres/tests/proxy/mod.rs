@@ -1,4 +1,4 @@
-//! A wire that can be cut, or held up, between the journal and the server.
+//! A TCP proxy between the journal and the server that can drop or delay traffic.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,25 +8,24 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// What the wire does with bytes.
+/// The behaviour of the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wire {
-    /// Passes them on.
+    /// Forwards all bytes.
     Open,
-    /// Takes questions to the server and answers to nobody: the connection ends instead.
+    /// Forwards requests, and closes the connection instead of forwarding a response.
     AnswersLost,
-    /// Keeps what is asked until the wire is open again, on connections made before.
+    /// Holds back requests on existing connections until the proxy is opened again.
     QuestionsHeld,
 }
 
-/// See the module's words.
 pub(crate) struct Proxy {
     pub(crate) port: u16,
     wire: Arc<watch::Sender<Wire>>,
 }
 
 impl Proxy {
-    /// Stands before the server at `to`; must run on a runtime.
+    /// Starts a proxy for the server at `to`. Must be called on a runtime.
     pub(crate) async fn start(to: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("bound").port();
@@ -38,7 +37,7 @@ impl Proxy {
                 drop((client.set_nodelay(true), server.set_nodelay(true)));
                 let ((from_client, to_client), (from_server, to_server)) =
                     (client.into_split(), server.into_split());
-                // A wire that is held up holds up only what was connected by then.
+                // Holding affects only connections that already existed.
                 let fresh = *for_all.borrow() == Wire::QuestionsHeld;
                 let wire = for_all.subscribe();
                 tokio::spawn(questions(from_client, to_server, wire.clone(), fresh));

@@ -12,7 +12,7 @@ static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime")
 });
 
-/// Where the connections of the tests live.
+/// The runtime of the tests' connections.
 pub(crate) fn runtime() -> &'static Runtime {
     &RUNTIME
 }
@@ -22,7 +22,7 @@ pub(crate) fn url() -> Option<String> {
     std::env::var("MERIDIAN_TEST_POSTGRES").ok()
 }
 
-/// The server's address, or a word that there is none.
+/// Returns the server's address, or prints that the test is skipped.
 #[allow(clippy::print_stderr)]
 pub(crate) fn address() -> Option<Address> {
     let Some(url) = url() else {
@@ -63,12 +63,12 @@ pub(crate) fn run(statements: &str) {
     });
 }
 
-/// The number that a question has for an answer.
+/// Runs a query that returns one number.
 pub(crate) fn count(question: &str) -> i64 {
     ask(question)
 }
 
-/// What a question has for an answer.
+/// Runs a query and returns its result.
 pub(crate) fn ask<T>(question: &str) -> T
 where
     T: for<'a> tokio_postgres::types::FromSql<'a>,
@@ -87,7 +87,7 @@ pub(crate) fn port() -> String {
     url.split(':').nth(2).and_then(|rest| rest.split('/').next()).expect("a port").to_owned()
 }
 
-/// What `conformance/postgres/server.sh` prints. It installs what is missing.
+/// Runs `conformance/postgres/server.sh`, which installs missing programs, and returns its output.
 pub(crate) fn script(command: &str, port: &str, arguments: &[&str]) -> String {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/postgres/server.sh");
     let output = std::process::Command::new(script).args([command, port]).args(arguments).output();
@@ -97,7 +97,7 @@ pub(crate) fn script(command: &str, port: &str, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// A port that nobody listens on.
+/// Returns an unused port.
 pub(crate) fn free_port() -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.local_addr().expect("bound").port()

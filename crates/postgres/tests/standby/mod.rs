@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// How long a server may take for anything.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// See the module. Both servers end with this.
+/// A primary and its standby. Dropping the pair stops both.
 pub(crate) struct Pair {
     programs: PathBuf,
     dir: tempfile::TempDir,
@@ -24,7 +24,7 @@ fn programs() -> Option<PathBuf> {
     folders.filter(|folder| folder.join("postgres").exists()).max()
 }
 
-/// Whether this is root, for whom PostgreSQL does not run.
+/// Returns true for root, as which PostgreSQL refuses to run.
 fn is_root() -> bool {
     let id = Command::new("id").arg("-u").output().expect("id");
     id.stdout == b"0\n"
@@ -100,7 +100,7 @@ impl Pair {
         self.run("pg_ctl", &["-D", &self.data(server), "-l", &log, "-o", &options, "-w", "start"]);
     }
 
-    /// What a statement says at the primary (0) or the standby (1).
+    /// Runs a statement on the primary (0) or the standby (1) and returns its output.
     pub(crate) fn ask(&self, server: usize, statement: &str) -> String {
         let port = self.ports[server].to_string();
         let server = ["-h", "127.0.0.1", "-p", &port, "-U", "postgres", "-d", "postgres"];
@@ -132,7 +132,7 @@ impl Pair {
         }
     }
 
-    /// The primary dies, and the standby takes its place with what it has.
+    /// Kills the primary and promotes the standby.
     pub(crate) fn fail_over(&self) {
         self.run("pg_ctl", &["-D", &self.data(0), "-m", "immediate", "-w", "stop"]);
         self.run("pg_ctl", &["-D", &self.data(1), "-w", "promote"]);
@@ -144,7 +144,7 @@ impl Drop for Pair {
         for server in [0, 1] {
             let data = self.data(server);
             let mut stop = self.command("pg_ctl", &["-D", &data, "-m", "immediate", "-w", "stop"]);
-            // One that has ended already is no failure.
+            // The server may already have stopped.
             drop(stop.stdout(Stdio::null()).stderr(Stdio::null()).status());
         }
     }

@@ -1,5 +1,4 @@
-//! One client of Microsoft's crate: made for what the account said and whom the key belongs to, and made anew
-//! when either changes.
+//! An SDK client for one account configuration and key. It is replaced when either changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +19,8 @@ use crate::account::Account;
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
 
-/// See the module.
-pub(super) struct Line {
+/// A container client with its request options.
+pub(super) struct SdkClient {
     pub(super) container: ContainerClient,
     /// How writes are sent.
     pub(super) writing: OperationOptions,
@@ -29,11 +28,11 @@ pub(super) struct Line {
     pub(super) reading: OperationOptions,
 }
 
-/// What all lines of a process share: connections and their settings.
+/// Creates the connection pool that successive clients share.
 pub(super) async fn runtime(address: &Address) -> Result<CosmosRuntime, Failure> {
     let mut pool = ConnectionPoolOptions::builder();
     if address.emulator {
-        // What runs on one machine for tests speaks HTTP/1.1 and none of the newer gateway.
+        // Emulators support only HTTP/1.1 and not Gateway V2.
         pool = pool.with_is_http2_allowed(false).with_gateway_v2_disabled(true);
     }
     let pool = pool.build().map_err(|error| failure(&error))?;
@@ -41,7 +40,7 @@ pub(super) async fn runtime(address: &Address) -> Result<CosmosRuntime, Failure>
     runtime.map_err(|error| failure(&error))
 }
 
-impl Line {
+impl SdkClient {
     /// Finds the container. The crate reads the account by itself, as its routing needs it.
     pub(super) async fn open(
         address: &Address,
@@ -87,12 +86,13 @@ pub(super) async fn client(
     account: &Account,
 ) -> Result<CosmosClient, Failure> {
     let endpoint = endpoint(address)?;
-    // Nearness decides where reads go; without a word about where this is, the write region.
+    // Reads go to the nearest region, or to the write region if the member's region is not
+    // configured.
     let near = address.region.clone().unwrap_or_else(|| account.write_region.clone());
     let routing = RoutingStrategy::ProximityTo(Region::new(near));
-    // One encoding everywhere, which emulators know too.
+    // Always use text JSON, which emulators support too.
     let encoding = BinaryEncodingOptions::new().with_enabled(false);
-    // What is asked next is mostly in one partition; the list of all is loaded when it is needed.
+    // Most requests address one partition, so load the partition map lazily.
     let failover = PartitionFailoverOptions::builder()
         .with_partition_topology_cache_mode(PartitionTopologyCacheMode::Lazy)
         .build()
@@ -116,7 +116,8 @@ pub(super) fn database(client: &CosmosClient, address: &Address) -> DatabaseClie
     client.database_client(address.database.clone())
 }
 
-/// One try, and its answer: who asks decides what comes next. Another region is tried where one is gone.
+/// Disables the SDK's throttling retries and hedging, so that the caller decides. The SDK still
+/// fails over between regions.
 fn options(deadline: Duration) -> OperationOptions {
     let mut throttling = ThrottlingRetryOptions::default();
     throttling.max_retry_count = Some(0);
@@ -128,4 +129,4 @@ fn options(deadline: Duration) -> OperationOptions {
     options
 }
 
-pub(super) type Shared = Arc<Line>;
+pub(super) type Shared = Arc<SdkClient>;
