@@ -1,6 +1,7 @@
-//! Accepts connections on all listeners until shutdown, and then lets the calls under way finish.
+//! Accepts connections on all listeners until shutdown, then drains the requests in progress.
 //!
-//! Sockets, services and the shutdown signal are arguments, so tests run several servers in one process.
+//! Sockets, services and the shutdown signal are arguments, so tests can run several servers in one
+//! process.
 
 mod accept;
 mod handshake;
@@ -25,68 +26,68 @@ use crate::security::Credentials;
 use accept::{Acceptor, Shared};
 pub use socket::{Arrival, Arrivals, ByteStream, Socket, UnixSocket};
 
-/// Descriptors that connections leave to files, as in etcd.
+/// File descriptors reserved for files, as in etcd.
 const RESERVED_DESCRIPTORS: u64 = 150;
-/// Connections there may be in any case, and where nothing is known of descriptors.
+/// Bounds of the connection limit. The maximum applies if the descriptor limit is unknown.
 const FEWEST_CONNECTIONS: u64 = 16;
 const MOST_CONNECTIONS: u64 = 1 << 20;
 
-/// What is served, and how.
+/// The services and settings for [`serve`].
 pub struct Parts {
     /// The services of one member.
     pub services: Services,
-    /// Answers other members, if there may be any.
+    /// The peer service, if the journal is shared.
     pub peers: Option<PeerService>,
     /// Limits of a connection.
     pub settings: grpc::Settings,
-    /// Who may ask for pages.
+    /// Host and origin restrictions for HTTP requests.
     pub access: Access,
-    /// Whether there is the JSON gateway.
+    /// Serve the JSON gateway.
     pub gateway: bool,
-    /// How long calls under way may go on once shutdown has begun; streams end with it.
+    /// Time for requests to finish after shutdown begins. Streams are closed when it elapses.
     pub drain: Duration,
 }
 
-/// Where connections come from.
+/// A socket with the protocols served on it.
 pub struct Listener {
-    /// Bound already.
+    /// The bound socket.
     pub socket: Socket,
-    /// What is answered here.
+    /// The requests that it accepts.
     pub traffic: Traffic,
-    /// Whether connections are encrypted.
+    /// Its TLS mode.
     pub encryption: Encryption,
 }
 
-/// What a listener answers.
+/// The requests that a listener accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Traffic {
-    /// gRPC, and pages.
+    /// gRPC and HTTP.
     All,
-    /// gRPC alone.
+    /// gRPC only.
     Grpc,
-    /// Pages alone.
+    /// HTTP only.
     Http,
-    /// The pages for metrics and health alone.
+    /// The metrics and health endpoints only.
     Metrics,
-    /// Other members.
+    /// The peer protocol.
     Peers,
 }
 
-/// Whether the connections of a listener are encrypted.
+/// The TLS mode of a listener.
 #[derive(Clone)]
 pub enum Encryption {
-    /// They are not.
+    /// No TLS.
     Plaintext,
-    /// All with TLS.
+    /// TLS is required.
     Tls(Arc<Credentials>),
-    /// Those that begin with a TLS handshake. As in etcd, http and https may share an address.
+    /// TLS if the client starts a handshake. As in etcd, http and https may share an address.
     Either(Arc<Credentials>),
 }
 
-/// Serves every listener until `shutdown` is ready, then lets calls under way finish.
+/// Serves all listeners until `shutdown` completes, then drains them.
 ///
 /// # Errors
-/// None at present: an accept that fails is logged and tried again.
+/// None at present: a failed accept is logged and retried.
 pub async fn serve(
     parts: Parts,
     listeners: Vec<Listener>,

@@ -1,4 +1,4 @@
-//! A certificate, read as Go reads it: what its parser refuses is refused here.
+//! Parses X.509 certificates, and rejects the same ones as Go's parser.
 
 use aws_lc_rs::digest;
 
@@ -8,18 +8,17 @@ use crate::key::{Algorithm, Curve, Hash, Key, Kind};
 use crate::name::Name;
 use crate::names::AlternativeNames;
 
-/// Seconds since 1970, as certificates count them.
+/// Unix time in seconds.
 pub type Seconds = i64;
 
 /// An X.509 certificate of any version. It borrows the DER that it was read from.
 #[derive(Clone, Debug)]
 pub struct Certificate<'a> {
-    /// All of it.
+    /// The complete DER encoding.
     pub(crate) whole: &'a [u8],
-    /// What its issuer signed.
+    /// The `TBSCertificate`.
     pub(crate) signed: &'a [u8],
     pub(crate) signature: &'a [u8],
-    /// How it was signed.
     pub(crate) algorithm: Algorithm,
     /// 1, 2 or 3.
     pub(crate) version: u8,
@@ -33,10 +32,10 @@ pub struct Certificate<'a> {
 }
 
 impl<'a> Certificate<'a> {
-    /// Reads one certificate in DER.
+    /// Parses one DER certificate.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The certificate is malformed.
     pub fn parse(der: &'a [u8]) -> Result<Self, &'static str> {
         let mut input = Der(der);
         let mut outer = input.read(der::SEQUENCE).ok_or("malformed certificate")?;
@@ -81,32 +80,32 @@ impl<'a> Certificate<'a> {
         })
     }
 
-    /// Whom it is for.
+    /// The subject's distinguished name.
     #[must_use]
     pub const fn subject(&self) -> Name<'a> {
         self.subject
     }
 
-    /// Its number, without leading zeros.
+    /// The serial number, without leading zeros.
     #[must_use]
     pub fn serial(&self) -> &'a [u8] {
         let zeros = self.serial.iter().take_while(|byte| **byte == 0).count();
         self.serial.get(zeros..).unwrap_or_default()
     }
 
-    /// The first and the last second at which it is valid.
+    /// `notBefore` and `notAfter`, both inclusive.
     #[must_use]
     pub const fn validity(&self) -> (Seconds, Seconds) {
         (self.not_before, self.not_after)
     }
 
-    /// Its public key with the algorithm (`SubjectPublicKeyInfo`), in DER.
+    /// The `SubjectPublicKeyInfo` in DER.
     #[must_use]
     pub const fn public_key(&self) -> &'a [u8] {
         self.key.encoded
     }
 
-    /// What is out of date about its key, which many programs refuse; `None` for a key that all take.
+    /// Describes a legacy key type that many clients reject; `None` for other keys.
     #[must_use]
     pub fn weakness(&self) -> Option<String> {
         match self.key.kind {
@@ -116,14 +115,14 @@ impl<'a> Certificate<'a> {
         }
     }
 
-    /// The names and addresses that it is valid for.
+    /// The subject alternative names.
     #[must_use]
     pub const fn names(&self) -> &AlternativeNames<'a> {
         &self.extensions.names
     }
 
-    /// What binds a password exchange to the connection with the server that shows this certificate
-    /// (`tls-server-end-point`, RFC 5929); `None` where no hash is defined for it.
+    /// The `tls-server-end-point` channel binding (RFC 5929); `None` if no hash is defined for the
+    /// signature algorithm.
     #[must_use]
     pub fn channel_binding(&self) -> Option<Vec<u8>> {
         let hash = match self.algorithm {
@@ -139,7 +138,6 @@ impl<'a> Certificate<'a> {
         Some(digest::digest(hash, self.whole).as_ref().to_vec())
     }
 
-    /// Whether it says of itself that it is its own issuer.
     pub(crate) fn is_self_issued(&self) -> bool {
         self.issuer.encoded() == self.subject.encoded()
     }
@@ -156,7 +154,7 @@ fn name<'a>(body: &mut Der<'a>) -> Option<Name<'a>> {
     Name::parse(body.whole(der::SEQUENCE)?)
 }
 
-/// What stands behind the public key from version 2 on.
+/// Parses the fields after the public key, which exist from version 2 on.
 fn extensions<'a>(body: &mut Der<'a>, version: u8) -> Result<Extensions<'a>, &'static str> {
     for number in [1, 2] {
         body.optional(context(number)).ok_or("malformed unique identifier")?;

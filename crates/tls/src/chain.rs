@@ -1,5 +1,5 @@
-//! From a certificate to one that is trusted: Go's `Certificate.Verify`. Chains are built over all
-//! candidates, so a CA that was renewed or cross-signed does not hide the one that leads to a root.
+//! Builds and verifies certificate chains like Go's `Certificate.Verify`. All candidate issuers are
+//! tried, so a renewed or cross-signed CA does not hide the one that leads to a root.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,9 +12,9 @@ use crate::key::{Algorithm, Kind};
 use crate::policy;
 use crate::refusal::{Cause, Refusal, moment};
 
-/// How many candidates are looked at for one certificate, in all chains together.
+/// Maximum issuers tried in one verification, over all chains.
 const MOST_CANDIDATES: usize = 100;
-/// The longest RSA key, in bits, that the other side of a connection may show.
+/// Maximum size of a peer's RSA key.
 const LONGEST_RSA: usize = 8192;
 
 /// The certificates that are trusted, in the order in which they were added.
@@ -26,10 +26,10 @@ pub struct Roots {
 }
 
 impl Roots {
-    /// Trusts one more.
+    /// Adds a trusted certificate.
     ///
     /// # Errors
-    /// Why it cannot be read.
+    /// The certificate is malformed.
     pub fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), &'static str> {
         let subject = Certificate::parse(&certificate)?.subject.encoded().to_vec();
         if self.whole.insert(certificate.to_vec()) {
@@ -39,13 +39,13 @@ impl Roots {
         Ok(())
     }
 
-    /// Whether nothing is trusted.
+    /// Returns true if there is no trusted certificate.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.certificates.is_empty()
     }
 
-    /// The names of all, in DER.
+    /// The subjects of all roots, in DER.
     pub fn subjects(&self) -> impl Iterator<Item = &[u8]> {
         let parsed = self.certificates.iter().filter_map(|der| Certificate::parse(der).ok());
         parsed.map(|certificate| certificate.subject.encoded())
@@ -57,11 +57,11 @@ impl Roots {
         found.filter_map(|der| Certificate::parse(der).ok()).collect()
     }
 
-    /// Reads what the other side of a connection shows and looks for a chain from the first certificate to
-    /// a root that is good for `purpose` at the moment `now`. The others may help, in any order.
+    /// Verifies that the first presented certificate has a chain to a root, valid for `purpose` at
+    /// `now`, and returns it. The others are intermediates in any order.
     ///
     /// # Errors
-    /// Why there is none.
+    /// There is no valid chain.
     pub fn verify<'a>(
         &self,
         shown: &[&'a CertificateDer<'_>],
@@ -110,7 +110,7 @@ impl Roots {
     }
 }
 
-/// Reads the certificates that somebody shows. One that is malformed spoils all.
+/// Parses the presented certificates. Fails if any is malformed.
 pub(crate) fn read<'a>(shown: &[&'a CertificateDer<'_>]) -> Result<Vec<Certificate<'a>>, Refusal> {
     let mut all = Vec::with_capacity(shown.len());
     for (at, der) in shown.iter().enumerate() {
@@ -127,22 +127,22 @@ pub(crate) fn read<'a>(shown: &[&'a CertificateDer<'_>]) -> Result<Vec<Certifica
     Ok(all)
 }
 
-/// The search for a chain.
+/// The state of a depth-first search for a chain.
 struct Search<'a> {
     roots: &'a Roots,
-    /// Certificates that are not trusted, but may lead to a root.
+    /// Untrusted certificates that may lead to a root.
     others: &'a [Certificate<'a>],
     purpose: Purpose,
     now: Seconds,
     candidates: usize,
-    /// Why the first candidate was not good enough.
+    /// The error of the first rejected issuer.
     hint: Option<String>,
-    /// Why the first chain that reached a root was not good enough.
+    /// The error of the first chain that reached a root and was rejected.
     unfit: Option<String>,
 }
 
 impl Search<'_> {
-    /// Whether a good chain begins with these certificates, each signed by the next.
+    /// Returns true if `chain` can be extended to a valid chain.
     fn continues(&mut self, chain: &[&Certificate<'_>]) -> bool {
         let Some(last) = chain.last() else { return false };
         let roots = self.roots.named(last.issuer.encoded());
@@ -160,7 +160,7 @@ impl Search<'_> {
         false
     }
 
-    /// Whether `ca` may stand behind the last certificate of a chain.
+    /// Returns true if `ca` is a valid issuer of the last certificate in `chain`.
     fn takes(&mut self, chain: &[&Certificate<'_>], ca: &Certificate<'_>, is_root: bool) -> bool {
         self.candidates += 1;
         if self.candidates > MOST_CANDIDATES || is_in(ca, chain) {
@@ -178,7 +178,7 @@ impl Search<'_> {
         checked.is_ok()
     }
 
-    /// Whether a chain that ends in a root is good for what it is shown for.
+    /// Checks the policies, extended key usages and name constraints of a complete chain.
     fn is_good(&mut self, chain: &[&Certificate<'_>]) -> bool {
         let checked = if !policy::is_valid(chain) {
             Err("a CA above it demands certificate policies that it does not have".to_owned())
@@ -205,7 +205,7 @@ impl Search<'_> {
     }
 }
 
-/// Candidates whose key identifier is the one that the certificate names come first.
+/// Sorts candidates that match the child's authority key identifier first.
 fn in_order<'a, 'b>(
     candidates: impl Iterator<Item = &'a Certificate<'b>>,
     child: &Certificate<'_>,
@@ -222,8 +222,8 @@ where
     ordered
 }
 
-/// Whether a chain already has this CA, perhaps as another certificate of the same name and key: CAs that
-/// sign each other would make it endless.
+/// Returns true if the chain already has a CA with this subject and key. This prevents loops
+/// between cross-signed CAs.
 fn is_in(ca: &Certificate<'_>, chain: &[&Certificate<'_>]) -> bool {
     let same = |one: &&&Certificate<'_>| {
         one.subject.encoded() == ca.subject.encoded() && one.public_key() == ca.public_key()

@@ -8,7 +8,7 @@ use crate::mailbox::Mailbox;
 use crate::names::{self, AlternativeNames, is_domain};
 use crate::uri;
 
-/// The names that a CA may vouch for, and those that it may not.
+/// The permitted and excluded subtrees of a CA.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Constraints<'a> {
     permitted: Subtrees<'a>,
@@ -20,7 +20,7 @@ struct Subtrees<'a> {
     dns: Vec<&'a str>,
     uris: Vec<&'a str>,
     emails: Vec<&'a str>,
-    /// Address and mask, one behind the other.
+    /// Each is an address followed by its mask.
     addresses: Vec<&'a [u8]>,
 }
 
@@ -33,11 +33,11 @@ enum Subject<'a> {
 }
 
 const MALFORMED: &str = "invalid name constraints";
-/// How often a name is compared with a constraint in one chain.
+/// Maximum comparisons of names with constraints per chain.
 const MOST_COMPARISONS: usize = 250_000;
 
 impl<'a> Constraints<'a> {
-    /// Reads them, and whether all of them were understood.
+    /// Also returns whether all constraint types are supported.
     pub(crate) fn parse(value: Der<'a>) -> Result<(Self, bool), &'static str> {
         let mut outer = value;
         let mut both = outer.read(der::SEQUENCE).ok_or(MALFORMED)?;
@@ -52,7 +52,6 @@ impl<'a> Constraints<'a> {
         Ok((Self { permitted, excluded }, one && other))
     }
 
-    /// How many there are.
     fn len(&self) -> usize {
         self.permitted.len() + self.excluded.len()
     }
@@ -103,7 +102,7 @@ impl<'a> Subtrees<'a> {
         self.dns.len() + self.uris.len() + self.emails.len() + self.addresses.len()
     }
 
-    /// Whether a name is in one of them; `None` where there is none of its kind.
+    /// Matches a name against the subtrees; `None` if there is no subtree of its type.
     fn has(&self, subject: &Subject<'_>, permits: bool) -> Option<bool> {
         let any = |list: &[&str], name: &str| {
             let is_in = |tree: &&str| is_below(name, tree) || !permits && covers(name, tree);
@@ -150,7 +149,7 @@ pub(crate) fn check(chain: &[&Certificate<'_>]) -> Result<(), String> {
     Ok(())
 }
 
-/// All names with their text; the text of one that cannot be compared.
+/// Parses all SANs and pairs each with its text. The error is the first invalid name.
 fn subjects<'a>(names: &AlternativeNames<'a>) -> Result<Vec<(Subject<'a>, String)>, String> {
     let mut all = Vec::new();
     for address in &names.addresses {
@@ -173,8 +172,8 @@ fn subjects<'a>(names: &AlternativeNames<'a>) -> Result<Vec<(Subject<'a>, String
     Ok(all)
 }
 
-/// Whether `name` is the domain `tree` or in it. One that begins with a dot is not in itself, and the
-/// empty one has everything in it.
+/// Returns true if `name` is `tree` or a subdomain. A leading dot in `tree` requires a subdomain,
+/// and an empty `tree` matches everything.
 fn is_below(name: &str, tree: &str) -> bool {
     let Some(start) = name.len().checked_sub(tree.len()) else { return false };
     let (front, end) = name.as_bytes().split_at(start);
@@ -182,13 +181,13 @@ fn is_below(name: &str, tree: &str) -> bool {
     tree.is_empty() || end.eq_ignore_ascii_case(tree.as_bytes()) && is_border
 }
 
-/// Whether a wildcard stands for a domain too.
+/// Returns true if the wildcard matches `domain`.
 fn covers(wildcard: &str, domain: &str) -> bool {
     let parent = |name: &str| name.find('.').map(|dot| name[dot..].to_ascii_lowercase());
     wildcard.starts_with('*') && parent(wildcard).is_some_and(|own| parent(domain) == Some(own))
 }
 
-/// An address and a mask of the same length, whose ones all come first.
+/// Returns true for an address followed by a contiguous mask of the same length.
 fn is_network(value: &[u8]) -> bool {
     let mask = value.get(value.len() / 2..).unwrap_or_default();
     let bits = mask.iter().fold(0_u128, |sum, byte| sum << 8 | u128::from(*byte));
@@ -196,7 +195,7 @@ fn is_network(value: &[u8]) -> bool {
     matches!(value.len(), 8 | 32) && bits.count_ones() + zeros == 8 * mask.len() as u32
 }
 
-/// Whether an address is in a network; one of the other length never is.
+/// An address never matches a network of the other IP version.
 fn contains(network: &[u8], address: &[u8]) -> bool {
     let (base, mask) = network.split_at(network.len() / 2);
     base.len() == address.len()

@@ -11,22 +11,21 @@ pub(crate) const GENERALIZED_TIME: u8 = 0x18;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
 
-/// The tag `[number]` of a simple value.
+/// The context-specific tag `[number]` of a primitive value.
 pub(crate) const fn context(number: u8) -> u8 {
     0x80 | number
 }
 
-/// The tag `[number]` of a value that holds others.
+/// The context-specific tag `[number]` of a constructed value.
 pub(crate) const fn explicit(number: u8) -> u8 {
     0xa0 | number
 }
 
-/// What is left to read. Each method takes one element off its front, or returns `None` where that
-/// element is missing, malformed or of another type.
+/// A cursor over DER input. Each method consumes one element, or returns `None` if it is missing,
+/// malformed or of another type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Der<'a>(pub(crate) &'a [u8]);
 
-/// One element.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Element<'a> {
     pub(crate) tag: u8,
@@ -40,7 +39,6 @@ impl<'a> Der<'a> {
         self.0.is_empty()
     }
 
-    /// Whether an element of this type comes next.
     pub(crate) fn has(&self, tag: u8) -> bool {
         self.0.first() == Some(&tag)
     }
@@ -82,7 +80,7 @@ impl<'a> Der<'a> {
         if self.has(tag) { self.read(tag).map(Some) } else { Some(None) }
     }
 
-    /// `false` where there is none.
+    /// An optional BOOLEAN that defaults to false.
     pub(crate) fn boolean(&mut self) -> Option<bool> {
         match self.optional(BOOLEAN)?.map(|value| value.0) {
             None | Some([0]) => Some(false),
@@ -134,7 +132,7 @@ impl<'a> Der<'a> {
         is_canonical(oid).then_some(oid)
     }
 
-    /// A moment, in seconds since 1970.
+    /// A UTCTime or GeneralizedTime, in Unix seconds.
     pub(crate) fn time(&mut self) -> Option<i64> {
         let found = self.element()?;
         match found.tag {
@@ -148,20 +146,20 @@ impl<'a> Der<'a> {
     }
 }
 
-/// Whether each number is whole and in its shortest form.
+/// Returns true if every arc is complete and minimally encoded.
 fn is_canonical(oid: &[u8]) -> bool {
     let mut parts = oid.split_inclusive(|byte| byte & 0x80 == 0);
     oid.last().is_some_and(|last| last & 0x80 == 0) && parts.all(|part| part.first() != Some(&0x80))
 }
 
-/// The numbers of an object identifier; those of more than 64 bits are the largest.
+/// The arcs of an object identifier, saturated to 64 bits.
 fn numbers(oid: &[u8]) -> impl Iterator<Item = u64> {
     let digit = |sum: u64, byte: &u8| Some(sum.checked_mul(128)? | u64::from(byte & 0x7f));
     let parts = oid.split_inclusive(|byte| byte & 0x80 == 0);
     parts.map(move |part| part.iter().try_fold(0, digit).unwrap_or(u64::MAX))
 }
 
-/// An object identifier as people write it.
+/// Formats an object identifier in dotted notation.
 pub(crate) fn dotted(oid: &[u8]) -> String {
     let mut numbers = numbers(oid);
     let first = numbers.next().unwrap_or_default();
@@ -178,7 +176,7 @@ fn utc_time(text: &[u8]) -> Option<i64> {
     moment(year, rest, true).or_else(|| moment(year, rest, false))
 }
 
-/// Month, day, hour, minute, seconds perhaps, and the zone.
+/// Parses `MMDDhhmm[ss]` and the time zone.
 fn moment(year: i64, text: &[u8], has_seconds: bool) -> Option<i64> {
     let (date, zone) = text.split_at_checked(if has_seconds { 10 } else { 8 })?;
     let mut parts = date.chunks(2).map(digits);
@@ -203,7 +201,7 @@ fn moment(year: i64, text: &[u8], has_seconds: bool) -> Option<i64> {
     Some(((days * 24 + hour) * 60 + minute) * 60 + second - offset(zone)?)
 }
 
-/// Seconds east of Greenwich. Zero is written `Z` and not otherwise.
+/// The UTC offset in seconds. Zero must be written as `Z`.
 fn offset(zone: &[u8]) -> Option<i64> {
     let (sign, rest) = match zone {
         b"Z" => return Some(0),

@@ -1,4 +1,4 @@
-//! What a certificate of version 3 says beyond names, dates and key.
+//! Parses X.509 v3 extensions.
 
 use std::collections::HashSet;
 
@@ -15,27 +15,27 @@ const ANY_USAGE: &[u8] = &[0x55, 0x1d, 0x25, 0];
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 
-/// The bit of the key usage that lets a key sign certificates.
+/// The `keyCertSign` bit of the key usage.
 const SIGNS_CERTIFICATES: usize = 5;
-/// How many policies, and how many mappings, a certificate may have; each is compared with each.
+/// Maximum policies, and mappings, per certificate: validation is quadratic in them.
 const MOST_POLICIES: usize = 1000;
-/// Bits of the key usage that have a meaning.
+/// Number of defined key usage bits.
 const USAGES: usize = 9;
 
-/// What somebody shows a certificate for.
+/// The role that a certificate is verified for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// It is called.
+    /// `serverAuth`
     Server,
-    /// It calls.
+    /// `clientAuth`
     Client,
 }
 
-/// The extensions that are understood.
+/// The supported extensions of a certificate.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Extensions<'a> {
     pub(crate) authority: Option<Authority>,
-    /// Whether the key usage lets the key sign certificates; `None` if nothing is said of it.
+    /// The `keyCertSign` bit; `None` if no key usage is set.
     pub(crate) signs_certificates: Option<bool>,
     /// The extended key usages, as object identifiers.
     usages: Vec<&'a [u8]>,
@@ -44,19 +44,18 @@ pub(crate) struct Extensions<'a> {
     pub(crate) subject_key: &'a [u8],
     pub(crate) authority_key: &'a [u8],
     pub(crate) policies: Policies<'a>,
-    /// One that must be understood, and is not.
+    /// The first unsupported critical extension.
     pub(crate) unhandled: Option<&'a [u8]>,
 }
 
-/// The basic constraints.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Authority {
     pub(crate) is_ca: bool,
-    /// How many certificates of other CAs may stand between this one and the last.
+    /// Maximum number of intermediate CAs below this certificate.
     pub(crate) path_length: Option<i64>,
 }
 
-/// Certificate policies, and what is demanded of them.
+/// Certificate policies and policy constraints.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Policies<'a> {
     pub(crate) own: Vec<&'a [u8]>,
@@ -68,7 +67,6 @@ pub(crate) struct Policies<'a> {
 }
 
 impl<'a> Extensions<'a> {
-    /// Reads all of them.
     pub(crate) fn parse(list: Der<'a>) -> Result<Self, &'static str> {
         let mut list = { list }.read(der::SEQUENCE).ok_or("malformed extensions")?;
         let mut all = Self::default();
@@ -85,8 +83,7 @@ impl<'a> Extensions<'a> {
         Ok(all)
     }
 
-    /// Whether a chain with this certificate in it is good for a purpose. One without extended key usages
-    /// is good for all.
+    /// Checks the extended key usage. A certificate without one allows every purpose.
     pub(crate) fn allows(&self, purpose: Purpose) -> bool {
         let wanted = match purpose {
             Purpose::Server => SERVER_AUTH,
@@ -96,7 +93,7 @@ impl<'a> Extensions<'a> {
             || self.usages.iter().any(|usage| [ANY_USAGE, wanted].contains(usage))
     }
 
-    /// Takes one in. Returns whether it was understood.
+    /// Parses one extension. Returns false if it is unsupported.
     fn take(&mut self, oid: &[u8], critical: bool, value: Der<'a>) -> Result<bool, &'static str> {
         if oid == AUTHORITY_INFORMATION {
             let is_fine = !critical && authority_information(value).is_some();
@@ -177,7 +174,7 @@ fn extension<'a>(list: &mut Der<'a>) -> Option<(&'a [u8], bool, Der<'a>)> {
     Some((one.oid()?, one.boolean()?, one.read(der::OCTET_STRING)?))
 }
 
-/// `None` in `Some` if no usage is named, which means any.
+/// The `keyCertSign` bit; `Some(None)` if no bit is set, which allows any usage.
 #[expect(clippy::option_option, reason = "malformed, without a usage, and with one")]
 fn key_usage(mut value: Der<'_>) -> Option<Option<bool>> {
     let (bytes, _) = value.bits()?;
@@ -210,7 +207,7 @@ fn authority_key<'a>(mut value: Der<'a>) -> Option<&'a [u8]> {
     Some(key.map_or(&[], |key| key.0))
 }
 
-/// Nothing of it is used, but a malformed one makes the certificate malformed.
+/// Only validates the syntax; the contents are unused.
 fn distribution_points(mut value: Der<'_>) -> Option<()> {
     let mut points = value.read(der::SEQUENCE)?;
     while !points.is_empty() {
@@ -224,7 +221,7 @@ fn distribution_points(mut value: Der<'_>) -> Option<()> {
     Some(())
 }
 
-/// Nothing of it is used, but a malformed one makes the certificate malformed.
+/// Only validates the syntax; the contents are unused.
 fn authority_information(mut value: Der<'_>) -> Option<()> {
     let mut all = value.read(der::SEQUENCE)?;
     while !all.is_empty() {

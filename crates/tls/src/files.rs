@@ -1,5 +1,5 @@
-//! Certificates and keys out of the text of a PEM file. An error is a predicate of that file: it says what is wrong and,
-//! where a command can mend it, which one.
+//! Extracts certificates and keys from a PEM file. An error message is meant to follow the file
+//! name, and suggests a command where one can fix the problem.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use crate::der::{self, Der};
 use crate::pem::{Block, Pem};
 use crate::signing::signing_key;
 
-/// Labels of certificates: today's, that of old programs, and OpenSSL's with settings of its own behind them.
+/// PEM labels of certificates: standard, legacy, and OpenSSL's with appended trust settings.
 const CERTIFICATE: &str = "CERTIFICATE";
 const OLD_CERTIFICATE: &str = "X509 CERTIFICATE";
 const TRUSTED_CERTIFICATE: &str = "TRUSTED CERTIFICATE";
 const PRIVATE_KEY: &str = "PRIVATE KEY";
 
-/// Kinds of blocks that people take for certificates or keys, and what to do with them.
+/// Block types often mistaken for a certificate or key, with their error messages.
 const OTHERS: [(&str, &str); 4] = [
     ("PKCS7", "holds PKCS #7: convert it with 'openssl pkcs7 -print_certs -in FILE -out NEW'"),
     ("CERTIFICATE REQUEST", REQUEST),
@@ -31,23 +31,24 @@ const REQUEST: &str = "holds a request for a certificate: use what the CA makes 
 pub struct Certificates {
     /// In the order of the file.
     pub all: Vec<CertificateDer<'static>>,
-    /// What else the file has, each as a sentence for the log.
+    /// A log message for each ignored block.
     pub passed_over: Vec<String>,
 }
 
-/// The certificates that a server or a client shows, its own first.
+/// Reads a certificate chain, leaf first.
 ///
 /// # Errors
-/// There is none.
+/// The file has no certificate.
 pub fn certificates(text: &[u8]) -> Result<Certificates, String> {
     // Keys are often in the same file.
     select(text, |block| (block.label == CERTIFICATE).then_some(Ok(())))
 }
 
-/// The certificates of CAs. As in etcd the label of a block does not matter if it holds a certificate.
+/// Reads CA certificates. As in etcd, any block that parses as a certificate counts, whatever its
+/// label.
 ///
 /// # Errors
-/// There is none.
+/// The file has no certificate.
 pub fn authorities(text: &[u8]) -> Result<Certificates, String> {
     let is_labelled = |block: &Block| [CERTIFICATE, OLD_CERTIFICATE].contains(&&*block.label);
     select(text, |block| {
@@ -58,7 +59,8 @@ pub fn authorities(text: &[u8]) -> Result<Certificates, String> {
     })
 }
 
-/// Takes those blocks for which `choose` says so; what it says of others is for the log.
+/// Collects the blocks for which `choose` returns `Ok`. An `Err` is kept for the log; `None` is
+/// silent.
 fn select(
     text: &[u8],
     choose: impl Fn(&Block) -> Option<Result<(), String>>,
@@ -79,7 +81,7 @@ fn select(
     if found.all.is_empty() { Err(no_certificate(text, &pem)) } else { Ok(found) }
 }
 
-/// OpenSSL writes what a certificate is trusted for behind it.
+/// Strips the trust settings that OpenSSL appends to a certificate.
 fn first_element(contents: &[u8]) -> Vec<u8> {
     Der(contents).element().map_or(contents, |element| element.whole).to_vec()
 }
@@ -93,10 +95,10 @@ fn no_certificate(text: &[u8], pem: &Pem) -> String {
     }
 }
 
-/// The key that a server or a client signs with: the first of the file. As in Go its contents decide of which kind it is.
+/// Reads the first private key. As in Go, the contents determine its type, not the label.
 ///
 /// # Errors
-/// There is none, or it cannot be used.
+/// The file has no key, or the key is unusable.
 pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
     let pem = Pem::parse(text);
     let is_key = |block: &&Block| {
@@ -132,7 +134,7 @@ pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
         .to_owned())
 }
 
-/// Why a file has nothing that can be used.
+/// Explains why a file has no usable block.
 fn nothing(text: &[u8], pem: &Pem, wanted: &str) -> String {
     let known = pem.blocks.iter().find_map(|block| {
         OTHERS.iter().find(|(label, _)| *label == block.label).map(|(_, why)| *why)
@@ -152,7 +154,7 @@ fn nothing(text: &[u8], pem: &Pem, wanted: &str) -> String {
     }
 }
 
-/// Formats that are not text.
+/// Recognizes binary formats and explains how to convert them.
 fn binary(bytes: &[u8]) -> Option<&'static str> {
     let mut contents = Der(bytes).read(der::SEQUENCE)?;
     if contents.has(der::SEQUENCE) {

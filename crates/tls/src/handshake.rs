@@ -1,4 +1,5 @@
-//! The signature by which the other side of a connection proves that it has the key of its certificate.
+//! Verifies the handshake signature, which proves that the peer holds its certificate's private
+//! key.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::CertificateDer;
@@ -7,8 +8,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, Sig
 use crate::certificate::Certificate;
 use crate::key::{Algorithm, Curve, Hash, Kind};
 
-/// The schemes that are taken, in the order in which they are offered. It is Go's, since the other side may
-/// take the first that fits its key.
+/// The supported schemes, in Go's order, because a peer may pick the first that fits its key.
 const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
     (SignatureScheme::RSA_PSS_SHA256, Algorithm::RsaPss(Hash::Sha256)),
     (SignatureScheme::ECDSA_NISTP256_SHA256, Algorithm::Ecdsa(Hash::Sha256)),
@@ -22,12 +22,12 @@ const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
     (SignatureScheme::ECDSA_NISTP521_SHA512, Algorithm::Ecdsa(Hash::Sha512)),
 ];
 
-/// How a scheme of TLS signs, if it is one that is taken.
+/// Returns `None` for an unsupported scheme.
 pub(crate) fn algorithm(scheme: SignatureScheme) -> Option<Algorithm> {
     SCHEMES.iter().find(|(known, _)| *known == scheme).map(|(_, algorithm)| *algorithm)
 }
 
-/// The methods that rustls's two traits for verifiers, of clients and of servers, have in common.
+/// Implements the methods common to rustls's client and server verifier traits.
 #[macro_export]
 macro_rules! check_handshake_signatures {
     () => {
@@ -55,16 +55,16 @@ macro_rules! check_handshake_signatures {
     };
 }
 
-/// What a verifier of rustls says that it takes.
+/// The signature schemes that verifiers advertise.
 #[must_use]
 pub fn schemes() -> Vec<SignatureScheme> {
     SCHEMES.iter().map(|(scheme, _)| *scheme).collect()
 }
 
-/// Checks a signature of TLS 1.2, where each hash goes with each curve.
+/// Verifies a TLS 1.2 signature, which may combine any hash with any curve.
 ///
 /// # Errors
-/// It is not by the key of the certificate.
+/// The signature is invalid for the certificate's key.
 pub fn verify_tls12(
     message: &[u8],
     certificate: &CertificateDer<'_>,
@@ -73,10 +73,10 @@ pub fn verify_tls12(
     verify(message, certificate, signed, |_, _| true)
 }
 
-/// Checks a signature of TLS 1.3, where a scheme names its curve and RSA is PSS.
+/// Verifies a TLS 1.3 signature: the scheme fixes the curve, and RSA must use PSS.
 ///
 /// # Errors
-/// It is not by the key of the certificate.
+/// The signature is invalid for the certificate's key.
 pub fn verify_tls13(
     message: &[u8],
     certificate: &CertificateDer<'_>,

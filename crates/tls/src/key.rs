@@ -1,4 +1,4 @@
-//! Public keys and the ways to sign: which of them are known, and which may vouch for a certificate.
+//! Parses public keys and matches them with signature algorithms.
 
 use crate::der::{self, Der, explicit};
 use crate::signature;
@@ -10,7 +10,6 @@ const ECDSA: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
 const ED25519: &[u8] = &[0x2b, 0x65, 0x70];
 const DSA: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x38, 4, 1];
 
-/// Whatever is signed goes through one of these first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hash {
     Sha256,
@@ -18,7 +17,7 @@ pub(crate) enum Hash {
     Sha512,
 }
 
-/// How something was signed.
+/// A signature algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Algorithm {
     RsaPkcs1(Hash),
@@ -27,11 +26,9 @@ pub(crate) enum Algorithm {
     Ed25519,
     /// With MD5 or SHA-1, whose signatures can be forged.
     Broken,
-    /// In a way that is not known here.
     Unknown,
 }
 
-/// By their object identifiers.
 const ALGORITHMS: [(&[u8], Algorithm); 11] = [
     (&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 11], Algorithm::RsaPkcs1(Hash::Sha256)),
     (&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 12], Algorithm::RsaPkcs1(Hash::Sha384)),
@@ -46,7 +43,6 @@ const ALGORITHMS: [(&[u8], Algorithm); 11] = [
     (&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 1], Algorithm::Broken),
 ];
 
-/// By their object identifiers.
 const HASHES: [(&[u8], Hash, i64); 3] = [
     (&[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1], Hash::Sha256, 32),
     (&[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 2], Hash::Sha384, 48),
@@ -67,14 +63,15 @@ impl Algorithm {
     }
 }
 
-/// An object identifier and what comes with it.
+/// Splits an `AlgorithmIdentifier` into its object identifier and parameters.
 fn identified(mut identifier: Der<'_>) -> Option<(&[u8], &[u8])> {
     let oid = identifier.oid()?;
     let parameters = if identifier.is_empty() { &[] } else { identifier.element()?.whole };
     Some((oid, parameters))
 }
 
-/// One hash for everything, a salt as long as it, and nothing unusual.
+/// Accepts only PSS parameters with one hash throughout, a salt of its length and the default
+/// trailer.
 fn pss(parameters: &[u8]) -> Option<Hash> {
     let hash = |identifier| identified(identifier).filter(|(_, p)| matches!(p, [] | [5, 0]));
     let mut all = Der(parameters).read(der::SEQUENCE)?;
@@ -107,24 +104,24 @@ const CURVES: [(&[u8], Curve); 4] = [
     (&[0x2b, 0x81, 4, 0, 35], Curve::P521),
 ];
 
-/// What a public key is good for.
+/// The type of a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// With the length of its modulus in bits.
     Rsa(usize),
     Ecdsa(Curve),
     Ed25519,
-    /// It cannot prove who somebody is in TLS, nor vouch for a certificate.
+    /// A key type that can sign neither handshakes nor certificates.
     Useless,
 }
 
-/// The shortest RSA key whose signatures count, in bits, as in Go.
+/// Minimum RSA key size, as in Go.
 const SHORTEST_RSA: usize = 1024;
-/// The shortest one that has room for RSA-PSS with SHA-512: twice the hash and two bytes.
+/// RSA-PSS with SHA-512 needs room for twice the hash and two bytes.
 const SHORTEST_FOR_SHA512: usize = 8 * 130;
 
 impl Kind {
-    /// Whether a key of this kind signs in this way.
+    /// Returns true if this key type can be used with `algorithm`.
     pub(crate) fn signs_by(self, algorithm: Algorithm) -> bool {
         match (self, algorithm) {
             (Self::Rsa(bits), Algorithm::RsaPss(Hash::Sha512)) => bits >= SHORTEST_FOR_SHA512,
@@ -140,7 +137,7 @@ impl Kind {
 /// A public key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Key<'a> {
-    /// With its algorithm: a `SubjectPublicKeyInfo` with its tag and length.
+    /// The complete `SubjectPublicKeyInfo`.
     pub(crate) encoded: &'a [u8],
     pub(crate) kind: Kind,
 }
@@ -171,7 +168,6 @@ impl<'a> Key<'a> {
         Ok(Self { encoded, kind })
     }
 
-    /// Whether `signature` is this key's under `message`.
     pub(crate) fn has_signed(
         &self,
         algorithm: Algorithm,
@@ -183,7 +179,7 @@ impl<'a> Key<'a> {
     }
 }
 
-/// How many bits an RSA key has.
+/// The size of an RSA key in bits.
 fn modulus(key: &[u8]) -> Option<usize> {
     let mut key = Der(key).read(der::SEQUENCE)?;
     let modulus = positive(&mut key)?;

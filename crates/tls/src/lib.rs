@@ -1,10 +1,12 @@
-//! Whose certificate is trusted. Chains are checked as Go's `crypto/x509` and `crypto/tls` check them, because
-//! the certificates that people have were made for etcd; names by Go's rules or, for PostgreSQL, by libpq's.
+//! Certificate verification. Chains follow the rules of Go's `crypto/x509` and `crypto/tls`,
+//! because existing certificates were issued for etcd. Host names follow Go's rules, or libpq's for
+//! PostgreSQL.
 //!
-//! AWS-LC checks the signatures. No library does the rest: rustls-webpki refuses version 1, and AWS-LC clients
-//! with `anyExtendedKeyUsage` alone; x509-parser passes over name constraints that it cannot read.
+//! AWS-LC verifies signatures. No library does the rest: rustls-webpki rejects version 1
+//! certificates, AWS-LC rejects clients with only `anyExtendedKeyUsage`, and x509-parser skips name
+//! constraints that it cannot parse.
 //!
-//! `tests/answers.rs` compares every rule with Go's own answers.
+//! `tests/answers.rs` compares every rule with results recorded from Go.
 
 mod certificate;
 mod chain;

@@ -1,11 +1,11 @@
-//! Whether a PostgreSQL server's certificate is valid for a host, by the rules of libpq. They differ from
-//! Go's: the common name counts where no alternative name is of the host's kind.
+//! Host name verification by libpq's rules. Unlike Go, libpq falls back to the common name if no
+//! alternative name has the host's type.
 
 use std::net::IpAddr;
 
 use crate::certificate::Certificate;
 
-/// Whether `host`, a name or an address, is one of the certificate's.
+/// `host` is a DNS name or an IP address.
 pub(crate) fn is_valid_for(certificate: &Certificate<'_>, host: &str) -> bool {
     let names = &certificate.extensions.names;
     let address = host.parse::<IpAddr>().ok();
@@ -20,7 +20,7 @@ pub(crate) fn is_valid_for(certificate: &Certificate<'_>, host: &str) -> bool {
         || !has_its_kind && common_name(certificate).is_some_and(|own| matches(&own, host))
 }
 
-/// What it is valid for, for an error message.
+/// Lists the certificate's names for an error message.
 pub(crate) fn names(certificate: &Certificate<'_>) -> String {
     let names = &certificate.extensions.names;
     match common_name(certificate) {

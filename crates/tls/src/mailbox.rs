@@ -10,7 +10,7 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
-    /// Reads `local@domain`, where the part before the `@` may stand in quotes.
+    /// Parses `local@domain`. The local part may be quoted.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (local, domain) = match text.strip_prefix('"') {
             Some(quoted) => quoted_part(quoted.as_bytes())?,
@@ -22,7 +22,7 @@ impl Mailbox {
     }
 }
 
-/// Up to the closing quote, and what stands behind it.
+/// Parses a quoted local part, and returns it with the remaining input.
 fn quoted_part(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut local = Vec::new();
     loop {
@@ -45,7 +45,7 @@ fn quoted_part(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
-/// Up to the first letter that must be quoted, and the rest.
+/// Parses an unquoted local part, and returns it with the remaining input.
 fn plain_part(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let is_letter =
         |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-/=?^_`{|}~.".contains(&byte);

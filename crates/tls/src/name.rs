@@ -19,7 +19,7 @@ const KNOWN: [(&[u8], &str); 10] = [
 ];
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 
-/// A name in DER whose attributes have all been read once.
+/// A validated distinguished name in DER.
 #[derive(Clone, Copy, Debug)]
 pub struct Name<'a>(&'a [u8]);
 
@@ -36,7 +36,7 @@ impl<'a> Name<'a> {
         Some(Self(whole))
     }
 
-    /// The encoding. Two names are the same if theirs are.
+    /// The DER encoding, by which names are compared.
     #[must_use]
     pub const fn encoded(&self) -> &'a [u8] {
         self.0
@@ -75,7 +75,7 @@ impl fmt::Display for Name<'_> {
             let known = KNOWN.iter().find(|(known, _)| known == oid);
             let kind = known.map_or_else(|| der::dotted(oid), |(_, name)| (*name).to_owned());
             let comma = if at == 0 { "" } else { ", " };
-            // The name is the other side's: it must not reach a terminal or a log as control codes.
+            // The peer controls the name, so escape control characters before it reaches a log.
             write!(f, "{comma}{kind}={}", value.escape_debug())?;
         }
         Ok(())
@@ -89,7 +89,7 @@ fn attribute<'a>(set: &mut Der<'a>) -> Option<(&'a [u8], String)> {
     Some((oid, text(value.tag, value.value)?))
 }
 
-/// The string types that names are written in.
+/// Decodes the ASN.1 string types allowed in names.
 fn text(tag: u8, value: &[u8]) -> Option<String> {
     const UTF8: u8 = 0x0c;
     const NUMERIC: u8 = 0x12;
@@ -97,7 +97,7 @@ fn text(tag: u8, value: &[u8]) -> Option<String> {
     const T61: u8 = 0x14;
     const IA5: u8 = 0x16;
     const BMP: u8 = 0x1e;
-    // `*` and `&` are not in the type, but in certificates that are in use.
+    // PrintableString excludes `*` and `&`, but real certificates contain them.
     let is_printable = |byte: &u8| byte.is_ascii_alphanumeric() || b" '()+,-./:=?*&".contains(byte);
     let ascii = |allowed: fn(&u8) -> bool| {
         value.iter().all(allowed).then(|| value.iter().map(|byte| char::from(*byte)).collect())
@@ -113,7 +113,7 @@ fn text(tag: u8, value: &[u8]) -> Option<String> {
     }
 }
 
-/// Two bytes a letter; one null at the end does not count.
+/// Decodes a BMPString, ignoring one trailing NUL.
 fn wide(value: &[u8]) -> Option<String> {
     let (pairs, odd) = value.as_chunks::<2>();
     let pairs = pairs.strip_suffix(&[[0, 0]]).unwrap_or(pairs);

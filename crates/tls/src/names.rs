@@ -1,5 +1,5 @@
-//! The names and addresses that a certificate is valid for, and whether a host is one of them: by Go's
-//! rules, that is by the alternative names alone, and addresses only against addresses.
+//! Subject alternative names, and host name verification by Go's rules: the common name is ignored,
+//! and an IP address matches only IP SANs.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -42,12 +42,11 @@ impl<'a> AlternativeNames<'a> {
         Ok(all)
     }
 
-    /// Whether it has no name of a kind that is understood.
     pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How many names of all kinds that are understood.
+    /// The number of names of supported types.
     pub(crate) fn len(&self) -> usize {
         self.dns.len() + self.emails.len() + self.uris.len() + self.addresses.len()
     }
@@ -58,13 +57,13 @@ impl<'a> AlternativeNames<'a> {
         &self.dns
     }
 
-    /// Whether it has neither a DNS name nor an address.
+    /// Returns true if there is neither a DNS name nor an IP address.
     #[must_use]
     pub fn names_no_host(&self) -> bool {
         self.dns.is_empty() && self.addresses.is_empty()
     }
 
-    /// Whether `host`, a name or an address (in brackets or not), is one of them.
+    /// Matches a DNS name or an IP address, which may be in brackets.
     #[must_use]
     pub fn are_valid_for(&self, host: &str) -> bool {
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
@@ -82,7 +81,7 @@ impl<'a> AlternativeNames<'a> {
         })
     }
 
-    /// The addresses; one of IPv4 that is written as IPv6 is one of IPv4.
+    /// The IP addresses, with IPv4-mapped ones converted to IPv4.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.addresses.iter().filter_map(|bytes| address(bytes))
     }
@@ -138,8 +137,8 @@ fn matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// Whether a name can be compared with constraints: no empty label but, in a constraint, the first; no
-/// dot at its end; no control characters.
+/// Returns true if a name has only printable ASCII and no empty label or trailing dot. A constraint
+/// may have a leading dot.
 pub(crate) fn is_domain(name: &str, is_constraint: bool) -> bool {
     if name.is_empty() {
         return true;

@@ -1,5 +1,5 @@
-//! Reads PEM. Every block that Go's `encoding/pem` reads is read here, and so are blocks that Go leaves out without a
-//! word: indented ones, those on one line, and those that follow another without a line end between them.
+//! Parses PEM. Accepts every block that Go's `encoding/pem` does, and some that Go silently skips:
+//! indented blocks, blocks on one line, and blocks with no line break between them.
 
 use std::fmt;
 
@@ -21,24 +21,24 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// What a PEM text holds, in its order.
+/// The blocks of a PEM file, in order.
 #[derive(Debug, Default)]
 pub struct Pem {
-    /// The blocks that are whole.
+    /// The valid blocks.
     pub blocks: Vec<Block>,
-    /// The blocks that are not.
+    /// The malformed blocks.
     pub damaged: Vec<Damage>,
 }
 
 /// One block.
 pub struct Block {
-    /// What stands behind `BEGIN`, such as `CERTIFICATE`.
+    /// The text after `BEGIN`, such as `CERTIFICATE`.
     pub label: String,
     /// The decoded contents, DER in most blocks.
     pub contents: Vec<u8>,
     /// The line of its `BEGIN`, from 1.
     pub line: usize,
-    /// Whether only a password opens it, by its headers.
+    /// The headers mark the block as password-protected.
     pub is_encrypted: bool,
 }
 
@@ -47,7 +47,7 @@ pub struct Block {
 pub struct Damage {
     /// The line of its `BEGIN`, from 1.
     pub line: usize,
-    /// A predicate of the block.
+    /// The cause, worded to follow "the PEM block".
     pub why: &'static str,
 }
 
@@ -85,7 +85,7 @@ impl Pem {
 }
 
 impl Block {
-    /// Reads the block that `text` begins with, and how many bytes of the text are done with.
+    /// Parses the block at the start of `text`. Also returns the number of bytes consumed.
     fn parse(text: &[u8], line: usize) -> (Result<Self, &'static str>, usize) {
         let next = find(&text[BEGIN.len()..], BEGIN).map_or(text.len(), |at| BEGIN.len() + at);
         let Some(end) = find(&text[..next], END) else { return (Err("has no end"), next) };
@@ -116,7 +116,7 @@ impl Block {
     }
 }
 
-/// The next `BEGIN` that stands at the start of a line, or behind the end of the last block.
+/// Finds the next `BEGIN` at the start of a line or directly after the previous block.
 fn next_begin(text: &[u8], from: usize) -> Option<usize> {
     let mut at = from;
     loop {
@@ -129,14 +129,14 @@ fn next_begin(text: &[u8], from: usize) -> Option<usize> {
     }
 }
 
-/// The name of a block, which ends in its first line, and what follows.
+/// Splits off the label, which must end on the first line.
 fn split_label(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let end = find(text, DASHES)?;
     let (label, rest) = text.split_at(end);
     (!label.contains(&b'\n')).then_some((label, &rest[DASHES.len()..]))
 }
 
-/// The lines with a colon that a block begins with, and the others.
+/// Splits the leading `name: value` lines from the base64 body.
 fn split_headers(body: &[u8]) -> (&[u8], &[u8]) {
     let start = body.len() - body.trim_ascii_start().len();
     let mut end = start;
@@ -153,7 +153,7 @@ fn find(text: &[u8], words: &[u8]) -> Option<usize> {
     text.windows(words.len()).position(|window| window == words)
 }
 
-/// How many lines end in `text`, with LF, CR LF or CR.
+/// Counts LF, CR LF and CR line endings.
 fn line_ends(text: &[u8]) -> usize {
     let is_end = |(at, byte): &(usize, &u8)| match byte {
         b'\n' => true,

@@ -1,18 +1,18 @@
-//! Certificate policies (RFC 5280, 6.1, as RFC 9618 has changed it). They matter only where a CA demands
-//! that there be one; any will do.
+//! Certificate policy validation (RFC 5280, section 6.1, as updated by RFC 9618). It matters only
+//! if a CA requires an explicit policy; any policy is then acceptable.
 
 use crate::certificate::Certificate;
 
 const ANY: &[u8] = &[0x55, 0x1d, 0x20, 0];
 
-/// The policies that are valid down to some certificate, each with those it goes by one below.
+/// One level of the valid policy graph: each policy with its expected policy set.
 struct Valid<'a>(Vec<(&'a [u8], Vec<&'a [u8]>)>);
 
-/// Whether the chain, whose last certificate is the root, has the policies that its CAs demand.
+/// Validates the policies of a chain, ordered from leaf to root.
 pub(crate) fn is_valid(chain: &[&Certificate<'_>]) -> bool {
     let Some((_, below)) = chain.split_last() else { return false };
     let length = i64::try_from(below.len()).unwrap_or(i64::MAX);
-    // How many more certificates may lack a policy, map one to another, or stand for any.
+    // RFC 5280's counters `explicit_policy`, `policy_mapping` and `inhibit_anyPolicy`.
     let [mut explicit, mut mapping, mut any] = [length + 1; 3];
     let mut valid = Some(Valid(vec![(ANY, vec![ANY])]));
     for (left, certificate) in below.iter().enumerate().rev() {
@@ -50,7 +50,7 @@ pub(crate) fn is_valid(chain: &[&Certificate<'_>]) -> bool {
 }
 
 impl<'a> Valid<'a> {
-    /// Those of a certificate that has `own`.
+    /// The next level, for a certificate with the policies `own`.
     fn next(self, own: &[&'a [u8]], any_counts: bool) -> Self {
         let expected = |policy: &[u8]| self.0.iter().any(|(_, all)| all.contains(&policy));
         let any_above = self.0.iter().any(|(policy, _)| *policy == ANY);
@@ -67,7 +67,7 @@ impl<'a> Valid<'a> {
         Self(next)
     }
 
-    /// Renames policies for the certificates below; `false` if a mapping is not allowed at all.
+    /// Applies policy mappings. Returns false if one maps from or to `anyPolicy`.
     fn map(&mut self, mappings: &[(&'a [u8], &'a [u8])], allowed: bool) -> bool {
         if !allowed {
             self.0.retain(|(policy, _)| !mappings.iter().any(|(from, _)| from == policy));

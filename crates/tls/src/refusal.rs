@@ -1,4 +1,4 @@
-//! Why a certificate is refused, for the person who has to act on it.
+//! Certificate verification errors, worded for the operator.
 
 use std::fmt;
 use std::io;
@@ -8,39 +8,39 @@ use rustls::{CertificateError, Error, OtherError};
 
 use crate::certificate::{Certificate, Seconds};
 
-/// A certificate that is refused, and why.
+/// A failed certificate verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// What kind of reason it is.
+    /// Selects the TLS alert.
     pub cause: Cause,
     /// The subject, where the certificate could be read.
     pub subject: Option<String>,
-    /// A sentence about the certificate, as "it expired at …".
+    /// The cause and remedy, such as "it expired at …".
     pub why: String,
 }
 
-/// The kinds of reasons that the other side is told of.
+/// The class of a verification error, which the peer learns from the TLS alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// It cannot be read.
+    /// The certificate cannot be parsed.
     Malformed,
-    /// It is not valid at this time.
+    /// The certificate has expired or is not valid yet.
     Expired,
     /// No chain leads to a certificate that is trusted.
     UnknownAuthority,
-    /// It is not for this purpose or name.
+    /// The certificate is not valid for this purpose or name.
     Unfit,
 }
 
 impl Refusal {
-    /// For a certificate, if it could be read.
+    /// `certificate` is `None` if it could not be parsed.
     #[must_use]
     pub fn new(cause: Cause, certificate: Option<&Certificate<'_>>, why: &str) -> Self {
         let subject = certificate.map(|certificate| certificate.subject().to_string());
         Self { cause, subject, why: why.to_owned() }
     }
 
-    /// The error that makes rustls send the alert that Go would send; it has no place for the reason.
+    /// The rustls error that produces the same alert as Go. It cannot carry the reason.
     #[must_use]
     pub fn alert(&self) -> Error {
         Error::InvalidCertificate(match self.cause {
@@ -60,14 +60,14 @@ impl fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
-/// The error that carries the reason; the other side learns only that there is one.
+/// Keeps the reason for the local side. The peer gets a generic alert.
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
         Self::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(refusal))))
     }
 }
 
-/// What a failed connection says of the other side's certificate, if it was refused here.
+/// Extracts the verification error from a failed connection, if this side rejected the certificate.
 #[must_use]
 pub fn refusal(error: &io::Error) -> Option<&Refusal> {
     match error.get_ref()?.downcast_ref::<Error>()? {
@@ -76,7 +76,7 @@ pub fn refusal(error: &io::Error) -> Option<&Refusal> {
     }
 }
 
-/// A moment as people read it.
+/// Formats Unix seconds as RFC 3339.
 #[must_use]
 pub fn moment(seconds: Seconds) -> String {
     let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));

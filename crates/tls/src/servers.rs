@@ -1,4 +1,4 @@
-//! The check of a server that is called: by Go's rules, by libpq's, or none.
+//! Verifies server certificates on outgoing connections.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use crate::extensions::Purpose;
 use crate::libpq;
 use crate::refusal::{Cause, Refusal};
 
-/// Which names a server's certificate must have.
+/// The host name check for a server certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Names {
-    /// Its alternative names must have the one that was called, as Go demands.
+    /// An alternative name must match the dialed host, as in Go.
     Alternative,
-    /// The same, but the common name counts where there are none: libpq's `verify-full`.
+    /// Also falls back to the common name: libpq's `verify-full`.
     AlternativeOrCommon,
-    /// Any: libpq's `verify-ca`.
+    /// No check: libpq's `verify-ca`.
     Any,
 }
 
@@ -30,13 +30,13 @@ pub struct ServerVerifier {
 }
 
 impl ServerVerifier {
-    /// One that demands a chain to one of the roots.
+    /// A verifier that requires a chain to one of the roots.
     #[must_use]
     pub const fn new(roots: Arc<Roots>, names: Names) -> Self {
         Self { trusted: Some((roots, names)) }
     }
 
-    /// One that takes every certificate. The connection is secret from those who only listen.
+    /// A verifier that accepts any certificate. This protects only against passive eavesdropping.
     #[must_use]
     pub const fn trusting_all() -> Self {
         Self { trusted: None }

@@ -1,5 +1,5 @@
-//! Signatures, made and checked by AWS-LC itself. `aws-lc-rs` does the same, but not with RSA keys under 2048 bits, not
-//! on the curve P-224, and only with some pairs of curve and hash.
+//! Signs and verifies through AWS-LC's C API. `aws-lc-rs` lacks RSA keys under 2048 bits, the curve
+//! P-224, and some combinations of curve and hash.
 #![allow(unsafe_code, reason = "AWS-LC is C; this module alone calls it")]
 
 use std::ptr;
@@ -8,10 +8,10 @@ use aws_lc_sys as lc;
 
 use crate::key::{Algorithm, Hash};
 
-/// A public key in AWS-LC's memory, or both halves of one.
+/// An owned `EVP_PKEY`: a public key or a key pair.
 struct Key(ptr::NonNull<lc::EVP_PKEY>);
 
-/// One signature that is being made or checked.
+/// An owned `EVP_MD_CTX` for one operation.
 struct Context(ptr::NonNull<lc::EVP_MD_CTX>);
 
 impl Key {
@@ -49,12 +49,12 @@ impl Drop for Context {
     }
 }
 
-/// Whether this is a key that AWS-LC can read: of an elliptic curve, a point on it.
+/// Returns true if AWS-LC can parse the key, which checks that an EC point is on its curve.
 pub(crate) fn is_key(encoded: &[u8]) -> bool {
     Key::parse(encoded).is_some()
 }
 
-/// Whether `signature` was made over `message` with the private half of `key`, a `SubjectPublicKeyInfo`.
+/// Verifies a signature. `key` is a `SubjectPublicKeyInfo`.
 pub(crate) fn verify(key: &[u8], algorithm: Algorithm, message: &[u8], signature: &[u8]) -> bool {
     let (Some(key), Some(context)) = (Key::parse(key), Context::new()) else { return false };
     let Some(digest) = digest(algorithm) else { return false };
@@ -80,7 +80,6 @@ pub(crate) fn verify(key: &[u8], algorithm: Algorithm, message: &[u8], signature
     is_good
 }
 
-/// A key that signs.
 pub(crate) struct PrivateKey(Key);
 
 // SAFETY: AWS-LC lets several threads sign with one key at the same time, and nothing here changes it.
@@ -105,10 +104,10 @@ impl PrivateKey {
         ptr::NonNull::new(key).map(|key| Self(Key(key)))
     }
 
-    /// The public half, a `SubjectPublicKeyInfo` in DER.
+    /// The public key as a `SubjectPublicKeyInfo` in DER.
     pub(crate) fn public(&self) -> Option<Vec<u8>> {
         let key = self.0.0.as_ptr();
-        // SAFETY: the key lives. Without a place to write to, the call only gives the length.
+        // SAFETY: the key is valid. With a null output, the call only returns the length.
         let length = unsafe { lc::i2d_PUBKEY(key, ptr::null_mut()) };
         let mut encoded = vec![0; usize::try_from(length).ok()?];
         let mut start = encoded.as_mut_ptr();
@@ -119,7 +118,7 @@ impl PrivateKey {
 
     pub(crate) fn sign(&self, algorithm: Algorithm, message: &[u8]) -> Option<Vec<u8>> {
         let (context, digest, key) = (Context::new()?, digest(algorithm)?, self.0.0.as_ptr());
-        // SAFETY: the key lives.
+        // SAFETY: the key is valid while `self` is borrowed.
         let most = unsafe { lc::EVP_PKEY_size(key) };
         let mut signature = vec![0; usize::try_from(most).ok()?];
         let (mut length, mut options) = (signature.len(), ptr::null_mut());
@@ -146,7 +145,7 @@ impl PrivateKey {
     }
 }
 
-/// What a message is hashed with before it is signed: nothing for Ed25519. `None` for what is not known here.
+/// The message digest of an algorithm: null for Ed25519, `None` if unsupported.
 fn digest(algorithm: Algorithm) -> Option<*const lc::EVP_MD> {
     let (Algorithm::RsaPkcs1(hash) | Algorithm::RsaPss(hash) | Algorithm::Ecdsa(hash)) = algorithm
     else {
@@ -162,10 +161,10 @@ fn digest(algorithm: Algorithm) -> Option<*const lc::EVP_MD> {
     })
 }
 
-/// Asks for RSA-PSS if that is the algorithm, with a salt as long as the hash.
+/// Selects PSS padding, with a salt as long as the hash, if the algorithm is RSA-PSS.
 ///
 /// # Safety
-/// `options` are those of a context that lives and has been initialized.
+/// `options` must belong to a live, initialized context.
 unsafe fn pad(options: *mut lc::EVP_PKEY_CTX, algorithm: Algorithm) -> bool {
     // SAFETY: promised by the caller.
     !matches!(algorithm, Algorithm::RsaPss(_))
@@ -175,7 +174,7 @@ unsafe fn pad(options: *mut lc::EVP_PKEY_CTX, algorithm: Algorithm) -> bool {
         }
 }
 
-/// AWS-LC keeps what went wrong in a list of the thread; nobody reads it here.
+/// Clears AWS-LC's thread-local error queue, which is never read.
 fn forget_errors() {
     // SAFETY: no arguments; it touches this thread's list alone.
     unsafe { lc::ERR_clear_error() }

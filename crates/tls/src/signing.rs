@@ -1,5 +1,5 @@
-//! Keys that prove who a server or a client is. rustls has those of today; RSA keys under 2048 bits and those on the curve
-//! P-224, which Go serves too, sign here.
+//! Signing keys. rustls handles modern ones; this module adds RSA under 2048 bits and the curve
+//! P-224, which Go also supports.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::handshake::algorithm;
 use crate::key::{Algorithm, Key, Kind};
 use crate::signature::PrivateKey;
 
-/// A key that rustls does not take.
+/// A key that rustls does not support.
 #[derive(Clone)]
 struct OldKey {
     private: Arc<PrivateKey>,
@@ -21,7 +21,7 @@ struct OldKey {
     kind: Kind,
 }
 
-/// An [`OldKey`] with the way to sign that both sides know.
+/// A [`OldKey`] with the negotiated signature scheme.
 #[derive(Debug)]
 struct OldSigner {
     key: OldKey,
@@ -45,7 +45,7 @@ pub fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
 }
 
 impl SigningKey for OldKey {
-    /// The first that the other side names, as in Go.
+    /// Picks the first suitable scheme in the peer's order, as Go does.
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
         offered.iter().find_map(|scheme| {
             let algorithm = algorithm(*scheme).filter(|one| self.kind.signs_by(*one))?;
@@ -84,7 +84,7 @@ impl fmt::Debug for OldKey {
     }
 }
 
-/// A public key, and the one way to sign that counts.
+/// A public key bound to one signature algorithm.
 #[derive(Debug)]
 pub struct PublicKey {
     encoded: Vec<u8>,
@@ -92,7 +92,7 @@ pub struct PublicKey {
 }
 
 impl PublicKey {
-    /// From a `SubjectPublicKeyInfo` in DER; `None` if it is malformed, or its owner cannot sign in this way.
+    /// Parses a `SubjectPublicKeyInfo`; `None` if it is malformed or does not support `scheme`.
     #[must_use]
     pub fn new(encoded: &[u8], scheme: SignatureScheme) -> Option<Self> {
         let algorithm = algorithm(scheme)?;
@@ -101,7 +101,7 @@ impl PublicKey {
         fits.then(|| Self { encoded: encoded.to_vec(), algorithm })
     }
 
-    /// Whether `signature` was made over `message` by its owner.
+    /// Returns true if `signature` is valid for `message`.
     #[must_use]
     pub fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
         Key::parse(&self.encoded)

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 
 use crate::names::is_domain;
 
-/// Whether a URI, in ASCII, is well-formed and its host, if it has one, a name.
+/// Returns true if an ASCII URI is well-formed and its host, if any, is a valid domain.
 pub(crate) fn is_valid(uri: &str) -> bool {
     authority(uri).is_some_and(|host| is_domain(&host, false))
 }
@@ -58,7 +58,7 @@ fn scheme(uri: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Each `%` stands before two hexadecimal digits.
+/// Returns true if two hexadecimal digits follow each `%`.
 fn is_escaped(text: &str) -> bool {
     let is_code = |part: &str| {
         part.as_bytes().get(..2).is_some_and(|code| code.iter().all(u8::is_ascii_hexdigit))
@@ -85,7 +85,7 @@ fn host_and_port(host: &str, is_web: bool) -> Option<String> {
     }
     let colon = if is_web { host.find(':') } else { host.rfind(':') };
     let port = colon.map_or("", |at| &host[at..]);
-    // Of ASCII only the percent sign may be escaped; what is not ASCII is no name.
+    // The only ASCII character that may be escaped is `%`, and non-ASCII hosts are invalid.
     let is_fine = !host.contains('[') && is_port(port) && !host.replace("%25", "").contains('%');
     is_fine.then(|| host.replace("%25", "%"))
 }

@@ -1,4 +1,4 @@
-//! Holds the check of chains against what Go's `crypto/x509` says of them: `answers.txt`, which
+//! Compares chain verification with the results of Go's `crypto/x509` in `answers.txt`, which
 //! `conformance/certificates` writes (`UPDATE=1 go test ./certificates`).
 
 use base64::Engine;
@@ -6,7 +6,7 @@ use base64::prelude::BASE64_STANDARD;
 use rustls::pki_types::CertificateDer;
 use tls::{Purpose, Roots};
 
-/// A chain, what is trusted, and whether Go takes it.
+/// A presented chain, the trusted roots, and Go's result for each purpose.
 struct Row<'a> {
     name: &'a str,
     shown: Vec<&'a CertificateDer<'static>>,
@@ -27,11 +27,11 @@ impl<'a> Row<'a> {
         Some(Self { name: words.next()?, shown, trusted, client, server })
     }
 
-    /// Whether the chain is taken for a client's, or for that of the server at 127.0.0.1.
+    /// Verifies the chain for a client, or for a server at 127.0.0.1.
     fn is_taken(&self, purpose: Purpose, now: i64) -> Result<(), String> {
         let mut roots = Roots::default();
         for root in &self.trusted {
-            // Go passes over those that it cannot read.
+            // Go skips roots that it cannot parse.
             roots.add((*root).clone()).ok();
         }
         let leaf = roots.verify(&self.shown, purpose, now).map_err(|why| why.to_string())?;

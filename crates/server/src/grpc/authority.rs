@@ -1,9 +1,10 @@
-//! Requests whose `:authority` is no host. Clients of gRPC put there what names their target: a list of addresses
-//! (Python), `#initially=[127.0.0.1:2379]` (Go 3.5.0), the path of a socket. etcd does not look at it; hyper refuses
-//! the request. So hyper gets letters instead. No code of this server uses the value.
+//! Rewrites an `:authority` that is not a valid host.
 //!
-//! HPACK has both sides keep a table of fields, limited by their length. The letters are as long as the text, so the
-//! tables stay alike.
+//! gRPC clients send their dial target there: an address list (Python),
+//! `#initially=[127.0.0.1:2379]` (Go 3.5.0) or a socket path. etcd ignores the value, but hyper
+//! rejects the request. This server does not use the value either, so it is replaced by letters.
+//!
+//! The replacement has the same length, which keeps the HPACK dynamic tables of both sides in step.
 
 use std::io;
 use std::pin::Pin;
@@ -16,34 +17,34 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::frames::{HEAD, HEADERS, PREFACE};
 
-/// The largest frame that hyper takes, unless it says otherwise. A larger one is for hyper to refuse.
+/// hyper's default frame size limit. Larger frames are passed on for hyper to reject.
 const LARGEST: usize = 16 << 10;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
-/// Where `:authority` stands in HPACK's table of well-known fields.
+/// The index of `:authority` in HPACK's static table.
 const AUTHORITY: usize = 1;
 
-/// The bytes of an HTTP/2 client, with an `:authority` that hyper takes.
+/// A connection that replaces invalid `:authority` values in the bytes read from it.
 pub(super) struct Readable<IO> {
     io: IO,
-    /// `None` after a request that needed no change: a client sends the same value each time.
+    /// `None` if the first request needed no change: a client sends the same value each time.
     watched: Option<Watched>,
 }
 
 struct Watched {
-    /// Bytes that were read and not yet looked at: at most a frame, and what came with it.
+    /// Bytes not yet inspected: at most one frame and the rest of the last read.
     held: BytesMut,
     /// Bytes for hyper.
     passed: BytesMut,
-    /// How many of the next bytes are passed on as they are.
+    /// Bytes to pass through before the next frame header.
     skip: usize,
-    /// Whether a request was changed.
+    /// At least one request was rewritten.
     changed: bool,
     over: bool,
 }
 
 impl<IO> Readable<IO> {
-    /// Watches a client from its preface on, if it speaks HTTP/2.
+    /// `io` must be positioned before the HTTP/2 preface. HTTP/1 passes through unchanged.
     pub(super) fn new(io: IO, is_http2: bool) -> Self {
         let watched = is_http2.then(|| Watched {
             held: BytesMut::new(),
@@ -57,7 +58,7 @@ impl<IO> Readable<IO> {
 }
 
 impl Watched {
-    /// Passes on what can be: everything but an unfinished HEADERS frame.
+    /// Moves everything except an incomplete HEADERS frame to the output.
     fn look(&mut self) {
         while !self.over {
             let skipped = self.skip.min(self.held.len());
@@ -85,7 +86,7 @@ impl Watched {
     }
 }
 
-/// A HEADERS frame with letters for its `:authority`, if that is no host.
+/// Returns the rewritten HEADERS frame, or `None` if it needs no change or cannot be parsed.
 fn with_a_host(frame: &[u8]) -> Option<Vec<u8>> {
     let flags = frame[4];
     let mut block = Block { bytes: frame, at: HEAD };
@@ -111,7 +112,7 @@ fn with_a_host(frame: &[u8]) -> Option<Vec<u8>> {
     Some(changed)
 }
 
-/// The length of a text that is not compressed.
+/// Writes the HPACK length of a string without Huffman coding.
 fn put_length(out: &mut Vec<u8>, length: usize) {
     const MOST: usize = 0x7f;
     if length < MOST {
@@ -127,14 +128,14 @@ fn put_length(out: &mut Vec<u8>, length: usize) {
     out.push(rest as u8);
 }
 
-/// Fields by HPACK (RFC 7541, section 6). Anything that is not understood is left to hyper.
+/// A cursor over an HPACK header block (RFC 7541, section 6). Malformed input is left to hyper.
 struct Block<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl Block<'_> {
-    /// Where the value of the first `:authority` stands that is written out, with its length.
+    /// Locates the first literal `:authority` value, including its length prefix.
     fn authority(&mut self) -> Option<std::ops::Range<usize>> {
         loop {
             let first = *self.bytes.get(self.at)?;
@@ -146,7 +147,7 @@ impl Block<'_> {
             };
             let index = self.integer(bits)?;
             if matches!(first, 0x80.. | 0x20..0x40) {
-                // A field of the table, or a new size for it.
+                // An indexed field or a table size update.
                 continue;
             }
             let named = index == 0 && {
@@ -166,7 +167,7 @@ impl Block<'_> {
         Some(byte)
     }
 
-    /// An integer whose first byte lends it so many bits.
+    /// Reads an integer with a prefix of `bits` bits.
     fn integer(&mut self, bits: u32) -> Option<usize> {
         let most = (1 << bits) - 1;
         let mut value = usize::from(self.byte()?) & most;
@@ -183,7 +184,7 @@ impl Block<'_> {
         None
     }
 
-    /// Goes over a text, and says where it stands, with its length.
+    /// Skips a string and returns its location, including the length prefix.
     fn string(&mut self) -> Option<std::ops::Range<usize>> {
         let start = self.at;
         let length = self.integer(7)?;
@@ -191,7 +192,7 @@ impl Block<'_> {
         Some(start..self.at)
     }
 
-    /// A text that [`string`](Self::string) went over.
+    /// Decodes a string located by [`string`](Self::string).
     fn text(&self, place: std::ops::Range<usize>) -> Option<Vec<u8>> {
         let mut inside = Block { bytes: &self.bytes[..place.end], at: place.start };
         let is_compressed = self.bytes[place.start] & 0x80 != 0;
@@ -219,7 +220,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Readable<IO> {
             let mut piece = ReadBuf::new(&mut piece);
             ready!(Pin::new(&mut *io).poll_read(cx, &mut piece))?;
             if piece.filled().is_empty() {
-                // The end; what is unfinished is for hyper to judge.
+                // End of stream: pass any incomplete frame to hyper.
                 watching.over = true;
             }
             watching.held.extend_from_slice(piece.filled());
@@ -265,7 +266,7 @@ mod tests {
 
     const FLAGS: u8 = 4;
 
-    /// A request: `:method` by its number, the authority with HPACK's first byte and its text, and a path.
+    /// A HEADERS frame with an indexed `:method`, an authority introduced by `first`, and a path.
     fn request(first: &[u8], authority: &[u8], compressed: bool) -> Vec<u8> {
         let mut block = vec![0x83];
         block.extend_from_slice(first);

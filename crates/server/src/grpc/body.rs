@@ -1,4 +1,4 @@
-//! Bodies of replies: messages as they become ready, then the status in the trailers.
+//! HTTP response bodies. For gRPC: the messages as they become ready, then the status in trailers.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -17,29 +17,27 @@ use super::status::Status;
 use super::{Messages, Payload};
 use crate::observe::metrics::Meter;
 
-/// Messages of a stream that are ready together leave together, up to this many bytes.
+/// Stream messages that are ready at the same time are sent as one chunk, up to this size.
 const TOGETHER: usize = 64 << 10;
 
-/// Parts of a body that is not gRPC, as they become ready. Dropped when its client goes away.
+/// The chunks of a streamed non-gRPC body. Dropped when the client disconnects.
 pub type Growing = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
 
-/// See the module.
+/// The body of any response, gRPC or plain HTTP. A streamed gRPC body owns the call's meter.
 pub struct ReplyBody(State);
 
 enum State {
-    /// Nothing (more).
     Done,
     /// A body that is not gRPC.
     Plain(Bytes),
-    /// One that is not gRPC and grows while it is sent.
+    /// A streamed body that is not gRPC.
     Growing(Growing),
-    /// The answer, then trailers.
+    /// A unary response, then trailers.
     Message(Bytes),
-    /// The answer in pieces, then trailers.
+    /// An incrementally encoded unary response, then trailers.
     Pieces(Box<dyn Iterator<Item = Bytes> + Send>, Meter),
-    /// As many messages as there are, then trailers.
+    /// A stream of responses, then trailers.
     Stream(Box<Streaming>),
-    /// The end.
     Trailers(HeaderMap),
 }
 
@@ -48,7 +46,7 @@ struct Streaming {
     deadline: Option<Pin<Box<Sleep>>>,
     meter: Meter,
     _open: OpenCall,
-    /// How the stream ended, if that became known while messages before it were still to be sent.
+    /// The final status, held back until the messages before it are sent.
     ended: Option<Status>,
 }
 
@@ -64,13 +62,13 @@ impl ReplyBody {
         if bytes.is_empty() { Self::none() } else { Self(State::Plain(bytes)) }
     }
 
-    /// A body that is not gRPC and of which only the beginning is there, if that.
+    /// A streamed body that is not gRPC.
     #[must_use]
     pub fn growing(parts: Growing) -> Self {
         Self(State::Growing(parts))
     }
 
-    /// The answer to a unary call that went well.
+    /// The response to a successful unary call.
     pub(super) fn answer(payload: Payload, mut meter: Meter) -> Self {
         match payload {
             Payload::Whole(message) => {
@@ -82,7 +80,7 @@ impl ReplyBody {
         }
     }
 
-    /// A stream of answers.
+    /// A response stream that ends at `deadline` at the latest.
     pub(super) fn stream(
         messages: Messages,
         deadline: Option<Instant>,
@@ -157,7 +155,7 @@ impl Body for ReplyBody {
 }
 
 impl Streaming {
-    /// The next messages that are ready, or how the stream ended.
+    /// The next batch of messages, or the final status.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {
         if let Some(status) = self.ended.take() {
             return Poll::Ready(Err(status));
@@ -177,7 +175,7 @@ impl Streaming {
         Poll::Ready(Ok(self.gather(first, cx)))
     }
 
-    /// Adds to `first` what is ready as well.
+    /// Appends to `first` the messages that are already available.
     fn gather(&mut self, first: Bytes, cx: &mut Context<'_>) -> Bytes {
         let mut together = BytesMut::new();
         loop {

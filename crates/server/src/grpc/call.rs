@@ -1,4 +1,4 @@
-//! One HTTP/2 request: to its method if it is gRPC, to the web pages otherwise.
+//! Routes one HTTP/2 request to its gRPC method, or to the HTTP handler if it is not gRPC.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::observe::spans;
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
-/// What all requests of one connection share.
+/// State shared by all requests of one connection.
 pub(super) struct Shared<S, W> {
     pub(super) service: S,
     pub(super) web: W,
@@ -36,7 +36,6 @@ impl<S, W> Shared<S, W> {
     }
 }
 
-/// Answers one request.
 pub(super) async fn answer<S: Service, W: Web>(
     shared: Arc<Shared<S, W>>,
     request: Request<Incoming>,
@@ -104,7 +103,7 @@ async fn server_stream<S: Service, W: Web>(
         .map(|(messages, until)| Answer::Stream(messages, until))
 }
 
-/// Does `work` with a request's one message, within its deadline, which is returned as well.
+/// Receives the single request message and runs `work` within the deadline, which is also returned.
 async fn only<S: Service, W: Web, T, F: Future<Output = Result<T, Status>>>(
     shared: &Shared<S, W>,
     request: Request<Incoming>,
@@ -113,8 +112,8 @@ async fn only<S: Service, W: Web, T, F: Future<Output = Result<T, Status>>>(
 ) -> Result<(T, Option<Instant>), Status> {
     let (head, body) = request.into_parts();
     let until = deadline::of(&head.headers)?;
-    // The receiver lives until the answer is there: dropping it early would reset the stream if the
-    // client has not half-closed yet.
+    // Keep the receiver until the response is ready: dropping it resets the stream if the client
+    // has not half-closed yet.
     let mut receiver = Receiver::new(body, shared.decoder(&head.headers)?);
     let context = Context { metadata: head.headers, peer: shared.peer.clone() };
     let work = async {
@@ -152,14 +151,14 @@ fn reply(body: ReplyBody) -> Response<ReplyBody> {
     response
 }
 
-/// A reply whose messages may be compressed.
+/// A response whose messages may be compressed.
 fn in_gzip(body: ReplyBody) -> Response<ReplyBody> {
     let mut response = reply(body);
     response.headers_mut().insert(GRPC_ENCODING, GZIP);
     response
 }
 
-/// A status alone, in the headers.
+/// A trailers-only response.
 fn refusal(status: &Status) -> Response<ReplyBody> {
     let mut response = reply(ReplyBody::none());
     status.write_to(response.headers_mut());

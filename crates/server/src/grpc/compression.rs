@@ -14,14 +14,13 @@ use super::frame::PREFIX;
 use super::status::{Code, Status};
 use super::{Messages, Payload};
 
-/// The header that names an encoding.
 pub(super) const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 pub(super) const GZIP: HeaderValue = HeaderValue::from_static("gzip");
 
-/// Whether a request's messages may be compressed.
+/// Returns true if the request declares gzip.
 ///
 /// # Errors
-/// What grpc-go answers to an encoding it does not know.
+/// grpc-go's error for an unknown encoding.
 pub(super) fn is_gzip(headers: &HeaderMap) -> Result<bool, Status> {
     match headers.get(GRPC_ENCODING).map(|encoding| encoding.to_str().unwrap_or_default()) {
         None | Some("" | "identity") => Ok(false),
@@ -33,7 +32,7 @@ pub(super) fn is_gzip(headers: &HeaderMap) -> Result<bool, Status> {
     }
 }
 
-/// A message of the client as it was. No more than `limit` bytes of it are ever made.
+/// Decompresses a message, and fails as soon as it exceeds `limit` bytes.
 pub(super) fn decompressed(message: &[u8], limit: usize) -> Result<Bytes, Status> {
     let mut out = Vec::new();
     let more = limit as u64 + 1;
@@ -48,7 +47,7 @@ pub(super) fn decompressed(message: &[u8], limit: usize) -> Result<Bytes, Status
     Ok(out.into())
 }
 
-/// A message with its prefix, compressed. An empty one stays as it is.
+/// Compresses a framed message. An empty message is left unchanged.
 pub(super) fn compressed(message: Bytes) -> Bytes {
     if message.len() <= PREFIX {
         return message;
@@ -57,7 +56,7 @@ pub(super) fn compressed(message: Bytes) -> Bytes {
     out.put_bytes(0, PREFIX);
     let mut encoder = GzEncoder::new(out.writer(), Compression::fast());
     let written = encoder.write_all(&message[PREFIX..]).and_then(|()| encoder.finish());
-    // Memory takes all that is written.
+    // Writing to memory cannot fail.
     let Ok(out) = written.map(bytes::buf::Writer::into_inner) else { return message };
     with_prefix(out).unwrap_or(message)
 }
@@ -69,7 +68,7 @@ fn with_prefix(mut out: BytesMut) -> Option<Bytes> {
     Some(out.freeze())
 }
 
-/// An answer, compressed. One that is made while it is sent stays as it is: its prefix needs the length.
+/// An incrementally encoded response stays uncompressed, because its prefix needs the final length.
 pub(super) fn compressed_payload(payload: Payload) -> Payload {
     match payload {
         Payload::Whole(message) => Payload::Whole(compressed(message)),
@@ -77,7 +76,6 @@ pub(super) fn compressed_payload(payload: Payload) -> Payload {
     }
 }
 
-/// A stream of answers, compressed one by one.
 pub(super) fn compressed_messages(messages: Messages) -> Messages {
     Box::pin(messages.map(|message| message.map(compressed)))
 }

@@ -1,4 +1,4 @@
-//! One connection: HTTP/2 with gRPC, or HTTP/1 with the web pages, told apart by its first bytes.
+//! Serves one connection as HTTP/2 or HTTP/1, depending on its first bytes.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -26,15 +26,15 @@ use super::io::{JoiningStream, Rewound};
 use super::pings::{OpenCalls, PingLimitedStream};
 use super::{Peer, Service};
 
-/// How every HTTP/2 connection begins. No HTTP/1 method is called PRI.
+/// The start of the HTTP/2 preface. No HTTP/1 method is called PRI.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0";
 /// Flow-control windows, in bytes: how much a client may send before it is read.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
-/// The most that waits to be sent on one stream.
+/// Maximum unsent bytes per stream.
 const SEND_BUFFER: usize = 256 << 10;
 const MAX_HEADER_LIST: u32 = 64 << 10;
-/// The most streams that a client may open and reset before they are accepted; more are an attack.
+/// Maximum streams reset before they are accepted; guards against the rapid reset attack.
 const MAX_PENDING_RESETS: usize = 256;
 
 /// Limits of a connection.
@@ -42,21 +42,21 @@ const MAX_PENDING_RESETS: usize = 256;
 pub struct Settings {
     /// The largest message, in bytes; a larger one is rejected before it is read.
     pub max_message: usize,
-    /// The most open HTTP/2 streams.
+    /// Maximum open HTTP/2 streams.
     pub max_concurrent_streams: u32,
-    /// How long a client may be silent before it is pinged; it never is, if `None`.
+    /// Idle time before the server pings the client; `None` disables pings.
     pub keepalive_interval: Option<Duration>,
-    /// How long the answer to a ping may take.
+    /// Time limit for the acknowledgement of a ping.
     pub keepalive_timeout: Duration,
-    /// The least time between pings of a client that has calls open; there is no limit, if `None`.
+    /// Minimum interval between pings from a client with open calls; `None` disables the limit.
     pub pings_apart: Option<Duration>,
-    /// How long a client may take to begin, and an HTTP/1 client to send a whole header.
+    /// Time limit for the first bytes of a connection, and for each HTTP/1 request header.
     pub first_bytes_within: Duration,
-    /// Whether HTTP/1 is served.
+    /// Serve HTTP/1.
     pub http1: bool,
-    /// Whether HTTP/2 is served.
+    /// Serve HTTP/2.
     pub http2: bool,
-    /// Whether gRPC is served; otherwise every request is one for a page.
+    /// Serve gRPC. If false, every request goes to the HTTP handler.
     pub grpc: bool,
 }
 
@@ -76,25 +76,26 @@ impl Default for Settings {
     }
 }
 
-/// Answers requests that are not gRPC.
+/// Handles requests that are not gRPC.
 pub trait Web: Clone + Send + Sync + 'static {
-    /// Answers one request. The future, or the body of the response, is dropped when the client is gone.
+    /// Handles one request. The future or response body is dropped when the client disconnects.
     fn answer(
         &self,
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<ReplyBody>> + Send;
 
-    /// Whether an HTTP/1 client that half-closes the connection counts as gone. Otherwise it gets its response.
+    /// Returns true if an HTTP/1 half-close cancels this request. Otherwise the response is still
+    /// sent.
     fn gone_when_silent(&self, request: &Request<Incoming>) -> bool;
 }
 
-/// The protocol that an HTTP/1 connection is upgraded to: an extension of the response that agrees to it. It ends with the
-/// connection.
+/// A response extension with the task that serves an upgraded HTTP/1 connection. The task is
+/// dropped with the connection.
 #[derive(Clone, Default)]
 pub struct Afterwards(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
 
 impl Afterwards {
-    /// The future that speaks the new protocol.
+    /// Wraps the task that serves the new protocol.
     #[must_use]
     pub fn new(other: BoxFuture<'static, ()>) -> Self {
         Self(Arc::new(Mutex::new(Some(other))))
@@ -109,16 +110,16 @@ impl Afterwards {
     }
 }
 
-/// Why a connection ended early.
+/// The reason a connection ended abnormally.
 #[derive(Debug)]
 pub enum Broken {
-    /// The client begins with TLS, which this listener does not have.
+    /// The client started a TLS handshake on a plaintext listener.
     Tls,
-    /// The client speaks a version of HTTP that this listener does not have.
+    /// The listener does not serve the client's HTTP version.
     Version,
     /// The client sent nothing in time.
     Silent,
-    /// An error that no operator can mend.
+    /// An I/O or protocol error that needs no operator action.
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
 
@@ -141,11 +142,11 @@ impl From<hyper::Error> for Broken {
     }
 }
 
-/// Serves one connection until it ends. Once `shutdown` is ready it accepts no new request (GOAWAY) and ends with the last
-/// one under way. To end it at once, drop the future.
+/// Serves one connection until it closes. When `shutdown` completes, sends GOAWAY and finishes the
+/// requests in progress. Dropping the future closes the connection at once.
 ///
 /// # Errors
-/// Why the connection ended early.
+/// The connection ended abnormally.
 pub async fn serve_connection<IO, S: Service, W: Web>(
     mut io: IO,
     peer: Peer,
@@ -215,7 +216,7 @@ where
     Ok(())
 }
 
-/// Whether a connection begins as TLS does: a record of a handshake, of any version since SSL 3.
+/// Returns true if the bytes start a handshake record of SSL 3 or any TLS version.
 pub(crate) fn looks_like_tls(first: &[u8]) -> bool {
     first.first() == Some(&0x16) && first.get(1).is_none_or(|major| *major == 3)
 }

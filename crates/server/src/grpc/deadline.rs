@@ -13,10 +13,9 @@ use super::status::{Code, Status};
 pub(crate) const EXCEEDED: Status =
     Status::fixed(Code::DeadlineExceeded, "context deadline exceeded");
 
-/// More than this is never (gRPC allows 99,999,999 hours).
+/// A longer timeout counts as none (gRPC allows 99,999,999 hours).
 const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-/// Until when the call may take, as its headers say.
 pub(super) fn of(headers: &HeaderMap) -> Result<Option<Instant>, Status> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
     let duration =
@@ -26,7 +25,7 @@ pub(super) fn of(headers: &HeaderMap) -> Result<Option<Instant>, Status> {
     Ok((duration < NEVER).then(|| Instant::now() + duration))
 }
 
-/// Gives `work` until `deadline`, then drops it.
+/// Runs `work`, and cancels it at `deadline`.
 pub(crate) async fn bound<T>(
     deadline: Option<Instant>,
     work: impl Future<Output = Result<T, Status>>,

@@ -1,24 +1,24 @@
-//! gRPC's framing: one byte "compressed", four bytes length, the message.
+//! Splits a request body into gRPC messages.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::compression::decompressed;
 use super::status::{Code, Status};
 
-/// Bytes before each message.
+/// Length of the prefix: one byte for the compressed flag and four for the message length.
 pub const PREFIX: usize = 5;
 
-/// A message with its prefix.
+/// Encodes a message with its prefix.
 #[must_use]
 pub fn frame(message: &impl prost::Message) -> Bytes {
     let length = message.encoded_len();
     frame_with(length, |out| message.encode_raw(out))
 }
 
-/// A message that `write` encodes into exactly `length` bytes, with its prefix.
+/// Frames the message that `write` encodes.
 ///
 /// # Panics
-/// If `write` wrote another number of bytes: the reader of the stream would be lost.
+/// If `write` does not write exactly `length` bytes, which would corrupt the stream.
 pub fn frame_with(length: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut out = BytesMut::with_capacity(PREFIX + length);
     put_prefix(&mut out, length);
@@ -27,13 +27,14 @@ pub fn frame_with(length: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
     out.freeze()
 }
 
-/// Writes the prefix of an uncompressed message. A message of 4 GiB or more has none.
+/// Writes the prefix of an uncompressed message. Panics at 4 GiB or more.
 pub(crate) fn put_prefix(out: &mut BytesMut, length: usize) {
     out.put_u8(0);
     out.put_u32(u32::try_from(length).expect("checked by whoever built the message"));
 }
 
-/// Cuts the bytes of a request into messages. Holds at most one message and what came with it.
+/// An incremental decoder of gRPC frames. Buffers at most one message and the rest of the last
+/// chunk.
 #[derive(Debug)]
 pub struct Decoder {
     chunk: Bytes,
@@ -49,13 +50,13 @@ impl Decoder {
         Self { chunk: Bytes::new(), gathered: BytesMut::new(), limit, gzip }
     }
 
-    /// Takes the next bytes. To be called only when [`Decoder::message`] gave nothing.
+    /// Adds input. Call it only after [`Decoder::message`] returned `None`.
     pub fn push(&mut self, bytes: Bytes) {
         if self.gathered.is_empty() && self.chunk.is_empty() {
             self.chunk = bytes;
             return;
         }
-        // The message is in several pieces: gather them. Its length was checked if it is known.
+        // The message spans chunks. Its length has been checked if the prefix is complete.
         self.gathered.extend_from_slice(&self.chunk);
         self.gathered.extend_from_slice(&bytes);
         self.chunk = Bytes::new();
@@ -64,7 +65,8 @@ impl Decoder {
     /// The next message, if it is complete.
     ///
     /// # Errors
-    /// What grpc-go says to a message that is too large, damaged, or compressed without having said so.
+    /// grpc-go's errors for a message that is too large, corrupt, or compressed without an
+    /// encoding.
     pub fn message(&mut self) -> Result<Option<Bytes>, Status> {
         let head: &[u8] = if self.gathered.is_empty() { &self.chunk } else { &self.gathered };
         if head.len() < PREFIX {
@@ -88,7 +90,7 @@ impl Decoder {
         Ok(Some(message))
     }
 
-    /// Whether nothing of an unfinished message is held.
+    /// Returns true if no partial message is buffered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.chunk.is_empty() && self.gathered.is_empty()

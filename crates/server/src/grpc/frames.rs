@@ -1,6 +1,5 @@
 //! Finds the headers of HTTP/2 frames in a stream of bytes.
 
-/// Kinds of frames.
 pub(super) const DATA: u8 = 0;
 pub(super) const HEADERS: u8 = 1;
 pub(super) const PING: u8 = 6;
@@ -8,7 +7,7 @@ const GOAWAY: u8 = 7;
 
 const ACKNOWLEDGES: u8 = 1;
 pub(super) const HEAD: usize = 9;
-/// The length of what a client sends before its first frame.
+/// Length of the client preface.
 pub(super) const PREFACE: usize = 24;
 const ENHANCE_YOUR_CALM: u32 = 11;
 
@@ -20,28 +19,27 @@ pub(super) struct Frame {
     pub(super) stream: u32,
 }
 
-/// A position in a stream of frames.
+/// Tracks frame boundaries in one direction of a connection.
 #[derive(Debug, Default)]
 pub(super) struct Frames {
     head: [u8; HEAD],
-    /// How many bytes of the header are there.
+    /// Bytes of the current header received so far.
     have: usize,
-    /// How many bytes come before the next header.
+    /// Payload bytes before the next header.
     skip: usize,
 }
 
 impl Frames {
-    /// Those of a client, which begins with a preface.
+    /// A scanner for client bytes, which start with the preface.
     pub(super) fn of_client() -> Self {
         Self { skip: PREFACE, ..Self::default() }
     }
 
-    /// Whether the last frame is over and the next has not begun.
     pub(super) fn is_between(&self) -> bool {
         self.have == 0 && self.skip == 0
     }
 
-    /// Takes the next bytes and calls `met` for each header that ends in them.
+    /// Consumes bytes and calls `on_frame` for each completed header.
     pub(super) fn pass(&mut self, mut bytes: &[u8], mut met: impl FnMut(Frame)) {
         loop {
             let skipped = self.skip.min(bytes.len());
@@ -66,7 +64,7 @@ impl Frames {
     }
 }
 
-/// The last frame for a client that pings too often.
+/// The GOAWAY frame for a client that pings too often.
 pub(super) fn too_many_pings(newest_stream: u32) -> Vec<u8> {
     let words = b"too_many_pings";
     let length = u8::try_from(8 + words.len()).unwrap_or(u8::MAX);

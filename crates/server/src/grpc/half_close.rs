@@ -1,5 +1,5 @@
-//! Half-closed HTTP/1 connections. A client that closes its sending side may be gone, or only have no further request: a
-//! page is still sent, but a response without end must end then.
+//! Half-closed HTTP/1 connections. A half-close can mean that the client is gone, or only that it
+//! has no further request. Finite responses are still sent, but endless streams must stop.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Says for the present request of a connection whether a half-close is ignored.
+/// A switch that makes a connection ignore a half-close during the current request.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HalfClose(Arc<AtomicBool>);
 

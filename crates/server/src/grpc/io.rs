@@ -1,5 +1,4 @@
-//! Wrappers of a connection's stream: one gives back the bytes that were read to detect the protocol, one joins small
-//! writes.
+//! Stream adapters: one replays the bytes read for protocol detection, one coalesces small writes.
 
 use std::io;
 use std::pin::Pin;
@@ -11,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// A write of this many bytes is not delayed.
 const LARGE: usize = 8 << 10;
 
-/// A stream whose first bytes were read already and are given back first.
+/// A stream that first replays bytes that were already read from it.
 #[derive(Debug)]
 pub(crate) struct Rewound<IO> {
     read_before: Bytes,
@@ -91,12 +90,12 @@ pub(super) struct JoiningStream<IO> {
     delays: Delays,
 }
 
-/// Decides which writes are delayed: as long as more bytes are there afterwards. On a connection with one call at a time
-/// they never are, and it only tries again now and then.
+/// Delays writes only while doing so gathers more bytes. With one call at a time it never does, and
+/// a delay is then tried only occasionally.
 #[derive(Debug, Default)]
 struct Delays {
     state: State,
-    /// How many delays may still bring nothing before they stop.
+    /// Unproductive delays left before delaying stops.
     credit: u8,
     /// Writes since the last that was delayed.
     undelayed: u8,
@@ -117,7 +116,7 @@ impl Delays {
     const CREDIT: u8 = 8;
     const TRIES_AGAIN: u8 = 32;
 
-    /// Whether to delay a write of `ready` bytes.
+    /// Returns true if a write of `ready` bytes should be delayed.
     fn delay(&mut self, ready: usize) -> bool {
         match self.state {
             State::Flushed => {

@@ -1,5 +1,5 @@
-//! gRPC over HTTP/2, thin: messages in and out, trailers, deadlines. What the methods do is behind
-//! [`Service`], which knows nothing of HTTP, so that another transport can carry it. See ADR 0001.
+//! A thin gRPC server on hyper: messages, trailers and deadlines (ADR 0001). Methods are
+//! implemented behind [`Service`], which is independent of the transport.
 
 mod authority;
 mod body;
@@ -38,39 +38,39 @@ use crate::observe::metrics::Meter;
 use crate::observe::spans::CallSpan;
 use crate::security::Caller;
 
-/// Messages on their way to the client, each with its five-byte prefix.
+/// A response stream. Each message has its five-byte prefix.
 pub type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
-/// Messages of the client, without prefix. Ends when the client has half-closed.
+/// A request stream, without prefixes. Ends when the client half-closes.
 pub type Requests = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
-/// The message that answers a unary call, with its prefix.
+/// A unary response with its prefix.
 pub enum Payload {
-    /// In one piece.
+    /// Fully encoded.
     Whole(Bytes),
-    /// Made while it is sent, since it is too large to be held. The prefix is part of the first.
+    /// A large response, encoded while it is sent. The first piece starts with the prefix.
     Pieces(Box<dyn Iterator<Item = Bytes> + Send>),
 }
 
 /// The other end of a connection.
 #[derive(Clone, Debug, Default)]
 pub struct Peer {
-    /// Where it is; a unix socket has no address.
+    /// `None` on a unix socket.
     pub address: Option<SocketAddr>,
-    /// Who it is, as far as the connection proves it.
+    /// `None` without TLS, or if the listener requests no client certificate.
     pub caller: Caller,
 }
 
-/// What is known of a call besides its message.
+/// The metadata and origin of a request.
 #[derive(Clone, Debug, Default)]
 pub struct Context {
-    /// gRPC calls its headers metadata.
+    /// The request headers.
     pub metadata: HeaderMap,
-    /// Who calls.
+    /// The client.
     pub peer: Peer,
 }
 
-/// The shape of a method.
+/// The streaming kind of a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// One message each way.
@@ -81,26 +81,27 @@ pub enum Kind {
     Bidirectional,
 }
 
-/// Answers calls. When a client cancels a call, its future or stream is dropped, and all work for it must end with that.
+/// A set of gRPC methods. Cancellation drops the call's future or stream, which must stop all work
+/// for that call.
 pub trait Service: Clone + Send + Sync + 'static {
-    /// Names a method.
+    /// Identifies a method.
     type Method: Copy + Send + Sync + 'static;
 
-    /// Which method a path such as `/etcdserverpb.KV/Put` means.
+    /// Resolves a path such as `/etcdserverpb.KV/Put`.
     ///
     /// # Errors
-    /// UNIMPLEMENTED, with the text for the client.
+    /// UNIMPLEMENTED for an unknown path.
     fn route(&self, path: &str) -> Result<(Self::Method, Kind), Status>;
 
-    /// Counts a call; what it came to is noted when the meter is dropped.
+    /// Counts the start of a call. Dropping the meter records its result.
     fn meter(&self, method: Self::Method) -> Meter;
 
-    /// Follows a call with these headers for a trace, if it is one of those that are.
+    /// Starts a trace span if the call is sampled.
     fn follow(&self, _: Self::Method, _: &HeaderMap) -> Option<Arc<CallSpan>> {
         None
     }
 
-    /// Answers a unary call.
+    /// Handles a unary call.
     fn unary(
         &self,
         method: Self::Method,
@@ -108,7 +109,7 @@ pub trait Service: Clone + Send + Sync + 'static {
         message: Bytes,
     ) -> impl Future<Output = Result<Payload, Status>> + Send;
 
-    /// Answers a call with a stream.
+    /// Handles a server-streaming call.
     fn server_stream(
         &self,
         method: Self::Method,
@@ -116,10 +117,10 @@ pub trait Service: Clone + Send + Sync + 'static {
         message: Bytes,
     ) -> impl Future<Output = Result<Messages, Status>> + Send;
 
-    /// Answers a call with messages in both directions.
+    /// Handles a bidirectional call.
     ///
     /// # Errors
-    /// The status, if the call cannot begin.
+    /// The call is rejected before the stream starts.
     fn bidirectional(
         &self,
         method: Self::Method,

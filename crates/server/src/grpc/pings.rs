@@ -13,18 +13,18 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::frames::{DATA, Frame, Frames, HEADERS, PING, too_many_pings};
 
-/// The least time between pings of a client without open calls.
+/// Minimum interval between pings from a client without open calls.
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 3600);
-/// How many pings may come too early.
+/// Number of early pings that are tolerated.
 const MOST_STRIKES: u8 = 2;
-/// How long a client has to read the GOAWAY frame: if the connection closed earlier, it could be lost.
+/// Time for the client to read the GOAWAY frame, which an earlier close could discard.
 const CLOSE_AFTER: Duration = Duration::from_secs(1);
 
-/// How many calls of a connection are open.
+/// The number of open calls on a connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OpenCalls(Arc<AtomicUsize>);
 
-/// An open call, until it is dropped.
+/// Counts as an open call until it is dropped.
 #[derive(Debug)]
 pub(super) struct OpenCall(Arc<AtomicUsize>);
 
@@ -60,7 +60,7 @@ impl Strikes {
         Self { min_time, last: None, strikes: 0, resets: false }
     }
 
-    /// Counts a ping, and says whether it was one too many.
+    /// Counts a ping. Returns true if the limit is exceeded.
     fn ping(&mut self, now: Instant, idle: bool) -> bool {
         let last = self.last.replace(now);
         if std::mem::take(&mut self.resets) {
@@ -91,14 +91,14 @@ struct Watched {
 }
 
 enum Closing {
-    /// Sends the last frame, of which so many bytes are sent.
+    /// Sending the GOAWAY frame; holds the frame and the bytes sent so far.
     Sending(Vec<u8>, usize),
-    /// Discards what still arrives until the time is over.
+    /// Discarding input until the timer fires.
     Draining(Pin<Box<Sleep>>),
 }
 
 impl<IO> PingLimitedStream<IO> {
-    /// Counts pings that come less than `min_time` apart; none, if that is `None`.
+    /// `min_time` of `None` disables the limit.
     pub(super) fn new(io: IO, min_time: Option<Duration>, calls: OpenCalls) -> Self {
         let watched = min_time.map(|min_time| Watched {
             strikes: Strikes::new(min_time),
@@ -112,7 +112,7 @@ impl<IO> PingLimitedStream<IO> {
 }
 
 impl Watched {
-    /// Looks at bytes of the client, and says whether they have a ping too many.
+    /// Scans client bytes. Returns true if the ping limit is exceeded.
     fn received(&mut self, bytes: &[u8]) -> bool {
         let Self { strikes, calls, inbound, newest_stream, .. } = self;
         let mut over = false;
@@ -131,7 +131,7 @@ impl Watched {
         outbound.pass(bytes, |frame| strikes.resets |= matches!(frame.kind, DATA | HEADERS));
     }
 
-    /// The GOAWAY frame; nothing, if another frame is half sent.
+    /// GOAWAY is omitted if another frame is partly sent.
     fn last_frame(&self) -> Closing {
         let whole = self.outbound.is_between();
         Closing::Sending(if whole { too_many_pings(self.newest_stream) } else { Vec::new() }, 0)
@@ -228,7 +228,7 @@ mod tests {
 
     const MIN: Duration = Duration::from_secs(5);
 
-    /// The number of the ping that is one too many.
+    /// The ordinal of the first ping that exceeds the limit.
     fn limit(apart: Duration, idle: bool) -> Option<usize> {
         let mut strikes = Strikes::new(MIN);
         let mut now = Instant::now();

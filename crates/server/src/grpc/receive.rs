@@ -1,4 +1,4 @@
-//! The client's messages, from the DATA frames of one request.
+//! Reads request messages from the DATA frames of an HTTP/2 stream.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -13,7 +13,6 @@ use super::frame::Decoder;
 use super::status::{Code, Status};
 use crate::observe::metrics::Meter;
 
-/// See the module.
 pub(super) struct Receiver {
     body: Incoming,
     decoder: Decoder,
@@ -25,7 +24,7 @@ impl Receiver {
         Self { body, decoder, over: false }
     }
 
-    /// The next message; nothing once the client has half-closed. Cancel-safe.
+    /// The next message, or `None` after the client has half-closed. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             if let Some(message) = self.decoder.message()? {
@@ -46,12 +45,12 @@ impl Receiver {
         }
     }
 
-    /// The one message of a call that has one.
+    /// The request message of a unary or server-streaming call.
     pub(super) async fn only(&mut self) -> Result<Bytes, Status> {
         self.next().await?.ok_or_else(|| Status::fixed(Code::Internal, "unexpected EOF"))
     }
 
-    /// As a stream that ends after its first error.
+    /// Converts to a stream that ends after its first error.
     pub(super) fn into_requests(self, meter: Meter) -> Requests {
         Box::pin(stream::unfold(Some((self, meter)), |state| async move {
             let (mut receiver, meter) = state?;

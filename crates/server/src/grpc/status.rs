@@ -1,4 +1,4 @@
-//! gRPC's status: a code and a sentence, as they stand in the trailers.
+//! gRPC status codes and messages, and their encoding in trailers.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,17 +10,17 @@ const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 macro_rules! codes {
     ($($number:literal $name:ident $shown:literal),* $(,)?) => {
-        /// gRPC's codes.
+        /// A gRPC status code.
         #[allow(missing_docs)]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u8)]
         pub enum Code { $($name = $number),* }
 
         impl Code {
-            /// All, in the order of their numbers.
+            /// All codes, indexed by number.
             pub const ALL: [Self; 17] = [$(Self::$name),*];
 
-            /// As grpc-go writes it, which is also the label in metrics.
+            /// grpc-go's name for the code, also used as a metric label.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => $shown),* }
@@ -53,32 +53,32 @@ codes! {
     16 Unauthenticated "Unauthenticated",
 }
 
-/// How a call ended.
+/// The result of a gRPC call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// What kind of end.
+    /// Sent as `grpc-status`.
     pub code: Code,
-    /// The text for the client.
+    /// Sent as `grpc-message`.
     pub message: Cow<'static, str>,
 }
 
 impl Status {
-    /// The good end.
+    /// Success.
     pub const OK: Self = Self::fixed(Code::Ok, "");
 
-    /// With a sentence that never changes.
+    /// A status with a static message.
     #[must_use]
     pub const fn fixed(code: Code, message: &'static str) -> Self {
         Self { code, message: Cow::Borrowed(message) }
     }
 
-    /// With a sentence made for the occasion.
+    /// A status with a formatted message.
     #[must_use]
     pub const fn new(code: Code, message: String) -> Self {
         Self { code, message: Cow::Owned(message) }
     }
 
-    /// Adds the status to trailers (or to headers, when there is nothing else to say).
+    /// Adds the status to trailers, or to the headers of a trailers-only response.
     pub(crate) fn write_to(&self, headers: &mut HeaderMap) {
         headers.insert(GRPC_STATUS, HeaderValue::from_static(self.code.digits()));
         let message = match percent_encode(&self.message) {
@@ -89,7 +89,6 @@ impl Status {
         headers.insert(GRPC_MESSAGE, message);
     }
 
-    /// The status as trailers.
     pub(super) fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(2);
         self.write_to(&mut trailers);

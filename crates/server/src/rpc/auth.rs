@@ -1,5 +1,5 @@
-//! The Auth service: users, roles, and tokens for passwords. A password is hashed or checked beside the
-//! commands, never among them, and only for who may ask for it.
+//! The Auth service: users, roles and login. Passwords are hashed and checked outside the commit
+//! path; hashing happens only after the caller is authorized.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -15,10 +15,10 @@ use crate::observe::request;
 use crate::security::{Password, tokens};
 use crate::wire::{authpb, etcdserverpb as pb};
 
-/// How often a password is checked again because users or roles changed meanwhile.
+/// Maximum number of password checks for one login while the auth revision keeps changing.
 const TRIES: usize = 10;
 
-/// What most of the service's requests come to.
+/// Commits an auth change and returns a response that has only a header.
 macro_rules! changed {
     ($reply:ident, $services:expr, $context:expr, $change:expr) => {{
         let header = Some($services.change($context, $change).await?);
@@ -27,7 +27,7 @@ macro_rules! changed {
 }
 
 impl Services {
-    /// Answers a method of this service.
+    /// Dispatches a method of the Auth service.
     pub(super) async fn answer_auth(
         &self,
         method: Method,
@@ -119,7 +119,7 @@ impl Services {
         }
     }
 
-    /// Has a change ordered in the caller's name.
+    /// Commits a change on behalf of the caller, who needs the root role.
     async fn change(
         &self,
         context: &Context,
@@ -137,7 +137,7 @@ impl Services {
     async fn auth_status(&self, context: &Context) -> Result<pb::AuthStatusResponse, Status> {
         self.engine.linearizable_view().await?;
         let auth = self.engine.auth();
-        // Nobody in particular may ask, but not by a token that is wrong.
+        // An anonymous request is allowed, but an invalid token is rejected.
         self.who(&auth, context)?;
         Ok(pb::AuthStatusResponse {
             header: Some(self.header_now()),
@@ -157,7 +157,7 @@ impl Services {
         for _ in 0..TRIES {
             let auth = self.engine.auth();
             if !auth.is_enabled() {
-                // Many clients send a password wherever they have one, at each connection.
+                // Not logged: many clients send a configured password on every connection.
                 return Err(Refusal::AuthNotEnabled.into());
             }
             if let Err(status) = self.check_password(&auth, context, &name, &password).await {
@@ -192,8 +192,8 @@ impl Services {
         Err(Refusal::AuthFailed.into())
     }
 
-    /// A token for a user whose password was right at this revision of users and roles; none, if that
-    /// is not the present one any more.
+    /// Issues a token for a user whose password was verified at `auth_revision`. Returns `None` if
+    /// the auth revision has changed since.
     async fn issue(
         &self,
         name: &str,
@@ -235,7 +235,7 @@ impl Services {
         Ok(pb::AuthUserAddResponse { header })
     }
 
-    /// Without a password, the hash that came with the request is taken, as in etcd.
+    /// If the password is empty, the hash in the request is stored, as in etcd.
     async fn user_change_password(
         &self,
         context: &Context,
@@ -268,7 +268,7 @@ impl Services {
         Ok(PasswordHash(hash.into()))
     }
 
-    /// One's own roles one may always see.
+    /// Requires the root role, except for the caller's own user.
     async fn user_get(
         &self,
         context: &Context,
@@ -298,7 +298,7 @@ impl Services {
         Ok(pb::AuthRoleListResponse { header: Some(self.header_now()), roles })
     }
 
-    /// A role one has one may always see.
+    /// Requires the root role, except for roles granted to the caller.
     async fn role_get(
         &self,
         context: &Context,
@@ -319,7 +319,7 @@ impl Services {
         Ok(pb::AuthRoleGetResponse { header: Some(self.header_now()), perm })
     }
 
-    /// Users and roles, for those with the root role.
+    /// Linearizable read of users and roles. Requires the root role.
     async fn administered(&self, context: &Context) -> Result<std::sync::Arc<Auth>, Status> {
         self.engine.linearizable_view().await?;
         let auth = self.engine.auth();

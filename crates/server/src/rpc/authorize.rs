@@ -1,5 +1,7 @@
-//! Who calls, and whether they may. Reads are judged here, by rights at least as new as what is read;
-//! commands get the caller's name and are judged by the machine, at their place in the order.
+//! Identifies the caller and checks permissions.
+//!
+//! Reads are checked here, against permissions at least as new as the data read. Commands carry the
+//! caller's identity and are checked by the state machine when they are applied.
 
 use std::sync::Arc;
 
@@ -12,25 +14,25 @@ use crate::grpc::{Context, Status};
 use crate::security::tokens::fingerprint;
 use crate::security::{Caller, Passwords, Tokens};
 
-/// Where clients of gRPC put their token, and where those of the gateway do.
+/// Metadata keys of the token: that of gRPC clients, then that of the gateway.
 const TOKEN: [&str; 2] = ["token", "authorization"];
-/// The gateway's own certificate says nothing of who uses it.
+/// Marks a request relayed by grpc-gateway, whose certificate does not identify the user.
 const GATEWAY: &str = "grpcgateway-accept";
-/// Keys on leases that the machine looks at before it turns to others.
+/// Leased keys checked in one access to the state machine, so that commits are not delayed.
 const KEYS_A_TURN: usize = 1000;
 
-/// By what callers are known.
+/// The means by which this member authenticates clients.
 #[derive(Debug)]
 pub struct Authentication {
-    /// What they get for a password.
+    /// Issues and validates tokens.
     pub tokens: Tokens,
-    /// Checks passwords.
+    /// Hashes and verifies passwords.
     pub passwords: Passwords,
-    /// Whether a verified certificate's common name is a user: `--client-cert-auth`.
+    /// The common name of a verified certificate is a user name (`--client-cert-auth`).
     pub certificates: bool,
 }
 
-/// Simple tokens, for as long as etcd's last without a flag, and no certificates.
+/// etcd's defaults: simple tokens and no certificate authentication.
 impl Default for Authentication {
     fn default() -> Self {
         let passwords = Passwords::new(10);
@@ -38,23 +40,21 @@ impl Default for Authentication {
     }
 }
 
-/// What a call shows of who it is from, for as long as a stream lasts.
+/// The token and certificate name of a request, kept to identify the caller later in a stream.
 pub(super) struct Shown {
     token: Option<HeaderValue>,
     common_name: Option<Arc<str>>,
 }
 
-/// Whom a method is for, as far as its name tells.
+/// The access that a method requires regardless of its arguments.
 enum For {
-    /// Those with the root role.
     Root,
-    /// Whoever is known.
     Known,
-    /// It looks at what is asked for, or there is nothing to look at.
+    /// The handler checks the arguments, or the method is open to all.
     Asked,
 }
 
-/// All of them by name, so that none is forgotten.
+/// The match is exhaustive so that a new method cannot be left unprotected.
 const fn whom(method: Method) -> For {
     match method {
         Method::Compact
@@ -113,7 +113,7 @@ const fn whom(method: Method) -> For {
 }
 
 impl Services {
-    /// Whether the caller may use a method at all.
+    /// Checks the access that the method requires regardless of its arguments.
     pub(super) fn admit_caller(&self, method: Method, context: &Context) -> Result<(), Status> {
         match whom(method) {
             For::Asked => Ok(()),
@@ -122,7 +122,7 @@ impl Services {
         }
     }
 
-    /// Who calls; nobody in particular while nobody is asked.
+    /// The caller's identity; `None` if the request is anonymous or authentication is disabled.
     pub(super) fn who(&self, auth: &Auth, context: &Context) -> Result<Option<Identity>, Status> {
         if !auth.is_enabled() {
             return Ok(None);
@@ -131,13 +131,12 @@ impl Services {
         Ok(self.identify(auth, token(&context.metadata), common_name)?)
     }
 
-    /// What to keep of a call to know its caller later.
     pub(super) fn shown(&self, context: &Context) -> Shown {
         let token = token(&context.metadata).cloned();
         Shown { token, common_name: self.common_name(context).cloned() }
     }
 
-    /// As [`Services::who`], of a stream.
+    /// Like [`identity`], from the saved credentials of a stream.
     pub(super) fn who_showed(
         &self,
         auth: &Auth,
@@ -149,7 +148,7 @@ impl Services {
         self.identify(auth, shown.token.as_ref(), shown.common_name.as_ref())
     }
 
-    /// Whether a certificate would say who calls, if the call came by gRPC.
+    /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
     pub(crate) fn counts_on_certificate(&self, caller: &Caller) -> bool {
         let named = caller.common_name.as_ref().is_some_and(|name| !name.is_empty());
         named && self.authentication.certificates && self.engine.auth().is_enabled()
@@ -160,7 +159,7 @@ impl Services {
         context.peer.caller.common_name.as_ref().filter(|_| counts)
     }
 
-    /// A token, if there is one, and only otherwise the certificate.
+    /// A token takes precedence over the certificate, even if it is invalid.
     fn identify(
         &self,
         auth: &Auth,
@@ -181,7 +180,8 @@ impl Services {
         Ok(found)
     }
 
-    /// Has a question about the caller judged by what is in force now.
+    /// Runs a permission check against the current auth state. Passes if authentication is
+    /// disabled.
     fn judge(
         &self,
         context: &Context,
@@ -195,22 +195,23 @@ impl Services {
         Ok(judge(&auth, who.as_ref())?)
     }
 
-    /// Whether the caller has the root role.
+    /// Checks that the caller has the root role.
     pub(super) fn may_administer(&self, context: &Context) -> Result<(), Status> {
         self.judge(context, Auth::may_administer)
     }
 
-    /// Whether the caller may read a range; to be asked when the view it will be read from is there.
+    /// Checks read permission. Call it after taking the view, so that permissions are at least as
+    /// new.
     pub(super) fn may_read(&self, context: &Context, range: &KeyRange) -> Result<(), Status> {
         self.judge(context, |auth, who| current(auth, who, auth.may_read(who, range)))
     }
 
-    /// Whether the caller may have a transaction that only reads; to be asked as for a range.
+    /// Like [`may_read`], for a read-only transaction.
     pub(super) fn may_read_txn(&self, context: &Context, txn: &Txn) -> Result<(), Status> {
         self.judge(context, |auth, who| current(auth, who, auth.may_read_txn(who, txn)))
     }
 
-    /// Whether the caller may see what is attached to a lease.
+    /// Checks read permission for the keys attached to a lease.
     pub(super) fn may_read_keys(
         &self,
         context: &Context,
@@ -219,14 +220,14 @@ impl Services {
         self.judge(context, |auth, who| auth.may_read_keys(who, keys.iter().map(|key| &**key)))
     }
 
-    /// A command in the caller's name. Nobody's is refused here: at its place in the order it would be
-    /// as well, and so it need not take one.
+    /// Attaches the caller's identity to a command. An anonymous command is rejected here, because
+    /// the state machine would reject it anyway.
     pub(super) fn by(&self, context: &Context, command: Command) -> Result<Command, Status> {
         self.sized(context, command, 0)
     }
 
-    /// As [`Services::by`], of a message of `size` bytes: etcd looks at those once it knows the caller, and
-    /// before it misses one.
+    /// Like [`as_caller`], and checks the request size. etcd reports an invalid token first, then
+    /// the size, then a missing user.
     pub(super) fn sized(
         &self,
         context: &Context,
@@ -246,7 +247,7 @@ impl Services {
         Ok(command.by(who))
     }
 
-    /// Whether whoever showed this may renew a lease.
+    /// Renewing a lease requires the same permissions as revoking it.
     pub(super) async fn may_renew(&self, shown: &Shown, id: LeaseId) -> Result<(), Status> {
         let auth = self.engine.auth();
         if !auth.is_enabled() {
@@ -259,7 +260,7 @@ impl Services {
         Ok(())
     }
 
-    /// Whether the caller may know of all leases.
+    /// Checks the caller's permissions on the keys of all leases, in batches.
     pub(super) async fn may_list_leases(&self, context: &Context) -> Result<(), Status> {
         let auth = self.engine.auth();
         let who = self.who(&auth, context)?;
@@ -278,7 +279,7 @@ impl Services {
         }
     }
 
-    /// Ends the tokens that nobody uses any more, for as long as it is polled.
+    /// Removes expired tokens from the state machine every second, until the engine stops.
     pub async fn sweep_tokens(self) {
         let mut every = tokio::time::interval(std::time::Duration::from_secs(1));
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -299,7 +300,7 @@ impl Services {
     }
 }
 
-/// What a caller has been allowed by rights that are not those of now, it has not been allowed.
+/// Rejects an otherwise permitted read if the token has an outdated auth revision.
 fn current(
     auth: &Auth,
     who: Option<&Identity>,

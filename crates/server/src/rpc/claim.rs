@@ -1,7 +1,9 @@
-//! What locks and elections share. A claim is a key `NAME/LEASE` attached to that lease; of all claims
-//! to a name the one made first holds it, and each of the others waits, by a watch, for the one before
-//! it to go. Keys and transactions are those of etcd's client library, so that its users and ours
-//! contend for the same name. Everything goes the way of a client's own requests, with its context.
+//! The queue of claims that the Lock and Election services share.
+//!
+//! A claim is a key `NAME/LEASE` attached to that lease. The claim with the lowest create revision
+//! owns the name; every other claim watches for the deletion of its predecessor. Keys and
+//! transactions are those of etcd's `clientv3/concurrency`, so its users contend for the same
+//! names. All requests go through the KV service with the caller's credentials.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +19,14 @@ use crate::wire::etcdserverpb as pb;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 
-/// The seconds that a lease has which the server grants for a caller without one.
+/// TTL, in seconds, of the lease granted to a caller that passes none.
 const SESSION_TTL: i64 = 60;
-/// How often a withdrawal is tried while the queue is full, and the pause, doubled each time: ten seconds
-/// in all.
+/// Attempts to withdraw a claim while the commit queue is full. The backoff doubles each time, ten
+/// seconds in total.
 const WITHDRAWALS: u32 = 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
-/// Whether to ask, with the same request, whose claim is the oldest.
+/// Selects whether the transaction that creates a claim also reads the current owner.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Owner {
     Asked,
@@ -40,7 +42,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// With a lease of its own for a caller that names none. Nobody renews it: it is the caller's.
+    /// Grants a lease if `lease` is 0. The server does not renew it; that is up to the caller.
     pub(super) async fn open(
         services: &Services,
         context: Context,
@@ -57,7 +59,7 @@ impl Session {
         Ok(session)
     }
 
-    /// For a caller that only looks.
+    /// A session for requests that create no claim.
     pub(super) fn without_lease(services: &Services, context: Context) -> Self {
         let (services, context) = (services.clone(), Arc::new(context));
         Self { services, context, lease: LeaseId::NONE }
@@ -67,7 +69,6 @@ impl Session {
         self.lease
     }
 
-    /// Orders a transaction.
     pub(super) async fn transact(
         &self,
         request: pb::TxnRequest,
@@ -76,7 +77,7 @@ impl Session {
         self.services.transact(&self.context, request, size).await.map_err(relayed)
     }
 
-    /// The first key of a range in its order, and the revision at which that was so.
+    /// The first key that a range request returns, and the revision of the read.
     pub(super) async fn first(
         &self,
         request: pb::RangeRequest,
@@ -86,7 +87,6 @@ impl Session {
         Ok((revision, page.iter().next().map(|kv| kv.to_owned())))
     }
 
-    /// Deletes a key.
     pub(super) async fn delete(&self, key: Bytes) -> Result<Revision, Status> {
         let request = pb::DeleteRangeRequest { key, ..pb::DeleteRangeRequest::default() };
         let size = request.encoded_len();
@@ -94,8 +94,8 @@ impl Session {
         Ok(deleted.map_err(relayed)?.0)
     }
 
-    /// Makes a claim to the names under `prefix`, or finds the one that this lease has made. Carried to
-    /// its end even if the caller leaves, so that what was made for nobody is known and withdrawn.
+    /// Creates a claim under `prefix`, or finds the existing one of this lease. Runs in its own
+    /// task, so that a claim committed after the request was canceled is still withdrawn.
     pub(super) async fn claim(
         self,
         prefix: Bytes,
@@ -146,8 +146,8 @@ impl Session {
         pb::PutRequest { key, value, lease: self.lease.0, ..pb::PutRequest::default() }
     }
 
-    /// Waits until a key that was there at `revision` is deleted, or until history is lost and it
-    /// has to be looked at again.
+    /// Waits until a key that existed at `revision` is deleted, or the watch is compacted. The
+    /// caller must read again in both cases.
     async fn until_deleted(&self, key: Bytes, revision: Revision) -> Result<(), Status> {
         let mut watch = self.services.engine.watch();
         watch.create(Create {
@@ -166,18 +166,18 @@ impl Session {
     }
 }
 
-/// A claim that was made. Dropped before it is [kept](Claim::keep), it is withdrawn.
+/// A position in the queue for a lock or election. Dropping it before [`Claim::keep`] withdraws it.
 pub(super) struct Claim {
     session: Session,
     prefix: Bytes,
     pub(super) key: Bytes,
-    /// Its key's create revision: its place in the queue.
+    /// Determines the position in the queue.
     pub(super) made: Revision,
-    /// The value it has, if it was there before.
+    /// The key's value, if the claim already existed.
     pub(super) found: Option<Bytes>,
-    /// The revision at which it was made or found.
+    /// The revision of the transaction that created or found the claim.
     pub(super) answered: Revision,
-    /// Whether there was none before it when it was made or found; false if not asked.
+    /// The claim had no predecessor at `revision`. Always false with [`OwnerLookup::Skip`].
     pub(super) is_first: bool,
     provisional: bool,
 }
@@ -187,8 +187,8 @@ impl Claim {
         &self.session
     }
 
-    /// Waits until no claim is left that was made before this one. Who leaves while waiting gives the
-    /// claim up, though it was made earlier.
+    /// Waits until all older claims are gone. Canceling the wait withdraws the claim, even one that
+    /// an earlier request created.
     pub(super) async fn wait(&mut self) -> Result<(), Status> {
         self.provisional = true;
         let mut before = oldest(&self.prefix);
@@ -201,12 +201,12 @@ impl Claim {
         }
     }
 
-    /// Leaves the claim to its caller.
+    /// Hands the claim to the client: it is no longer withdrawn on drop.
     pub(super) fn keep(mut self) {
         self.provisional = false;
     }
 
-    /// Gives the claim up; it is gone when this returns, if it can be.
+    /// Withdraws the claim and waits for the result.
     pub(super) async fn give_up(mut self) {
         self.provisional = true;
         let (session, key) = (self.session.clone(), self.key.clone());
@@ -225,7 +225,7 @@ impl Drop for Claim {
     }
 }
 
-/// Deletes a claim's key, if it is still that claim's.
+/// Deletes a claim's key unless it was recreated. On failure the key stays until its lease expires.
 async fn withdraw(session: Session, key: Bytes, made: Revision) {
     let mut pause = FIRST_PAUSE;
     for _ in 0..WITHDRAWALS {
@@ -244,7 +244,7 @@ async fn withdraw(session: Session, key: Bytes, made: Revision) {
     tracing::warn!("a claim that nobody waits for stays until its lease ends: too many requests");
 }
 
-/// Deletes the key if it is still the one that was made at a revision.
+/// A transaction that deletes `key` if it still has this create revision.
 pub(super) fn resignation(key: Bytes, made: Revision) -> pb::TxnRequest {
     let compare = vec![created_at(key.clone(), made)];
     let delete = pb::DeleteRangeRequest { key, ..pb::DeleteRangeRequest::default() };
@@ -252,12 +252,11 @@ pub(super) fn resignation(key: Bytes, made: Revision) -> pb::TxnRequest {
     pb::TxnRequest { compare, success, failure: Vec::new() }
 }
 
-/// Where claims to a name stand.
 pub(super) fn prefix(name: &[u8]) -> Bytes {
     Bytes::from([name, b"/"].concat())
 }
 
-/// The claim under a prefix that was made first.
+/// A request for the key under `prefix` with the lowest create revision.
 pub(super) fn oldest(prefix: &Bytes) -> pb::RangeRequest {
     pb::RangeRequest {
         key: prefix.clone(),
@@ -269,12 +268,12 @@ pub(super) fn oldest(prefix: &Bytes) -> pb::RangeRequest {
     }
 }
 
-/// The end of the range of a prefix, which ends in a slash.
+/// The range end of a prefix that ends in a slash.
 pub(super) fn after(prefix: &[u8]) -> Bytes {
     Bytes::from([&prefix[..prefix.len().saturating_sub(1)], b"0"].concat())
 }
 
-/// The condition that a key was made at a revision; 0 is that it is not there.
+/// Compares a key's create revision; 0 means that the key does not exist.
 pub(super) fn created_at(key: Bytes, revision: Revision) -> pb::Compare {
     pb::Compare {
         result: CompareResult::Equal as i32,
@@ -285,12 +284,11 @@ pub(super) fn created_at(key: Bytes, revision: Revision) -> pb::Compare {
     }
 }
 
-/// An operation of a transaction.
 pub(super) const fn op(request: Request) -> pb::RequestOp {
     pb::RequestOp { request: Some(request) }
 }
 
-/// How Go writes a lease's number in hexadecimal.
+/// Formats a lease id like Go's `%x`.
 fn lease_text(lease: LeaseId) -> String {
     let sign = if lease.0 < 0 { "-" } else { "" };
     format!("{sign}{:x}", lease.0.unsigned_abs())
@@ -303,8 +301,8 @@ fn first_of(reply: Option<OpReply>) -> Option<KeyValue> {
     }
 }
 
-/// What etcd's services say when a request of theirs is refused: they are clients themselves, and hand
-/// out the client's own error type, which gRPC shows as Unknown.
+/// etcd's Lock and Election services are clients of the KV service and return its client-side
+/// errors, which gRPC reports as Unknown.
 fn relayed(status: Status) -> Status {
     Status { code: Code::Unknown, ..status }
 }

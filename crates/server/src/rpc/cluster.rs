@@ -1,5 +1,5 @@
-//! The Cluster service. Members that share a journal are listed in it; a journal in a file has one, of which
-//! is said and kept what can be, and a second is refused.
+//! The Cluster service. A shared journal stores the member list. A file journal has one implicit
+//! member, which can be listed and updated; adding a second is rejected.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -23,7 +23,7 @@ impl Services {
         Ok(pb::MemberListResponse { header, members: self.members() })
     }
 
-    /// Where nobody shares the journal it is always refused, with etcd's reason if it has one.
+    /// Always fails with a file journal, with etcd's error where one applies.
     pub(super) async fn member_add(
         &self,
         context: &Context,
@@ -52,7 +52,7 @@ impl Services {
             is_learner: learner,
             ..pb::Member::default()
         };
-        // Whoever is of level 1 knows no limit but the default.
+        // Members at level 1 only know `MemberAdd`, which implies the default limit.
         let command = match self.limits.max_learners {
             most if learner && most != Cluster::DEFAULT_MAX_LEARNERS => {
                 Command::LearnerAdd { member, peer_urls, max_learners: most }
@@ -67,7 +67,7 @@ impl Services {
         Ok(pb::MemberAddResponse { header, member: Some(added), members: self.members() })
     }
 
-    /// The last that may write stays.
+    /// The last voting member cannot be removed.
     pub(super) async fn member_remove(
         &self,
         context: &Context,
@@ -116,7 +116,7 @@ impl Services {
         Ok(pb::MemberUpdateResponse { header, members: self.members() })
     }
 
-    /// One that has never started is not in sync with anybody; all others are as far as they read.
+    /// A learner counts as in sync once it has started, because it reads the shared journal.
     pub(super) async fn member_promote(
         &self,
         context: &Context,
@@ -127,7 +127,7 @@ impl Services {
             return Err(status::NOT_A_LEARNER);
         }
         let member = MemberId(request.id);
-        // It may have told the journal of its start, and nobody else yet.
+        // The learner's start may be in the journal and not yet applied here.
         self.engine.linearizable_view().await?;
         let cluster = self.engine.status().cluster;
         let found = cluster.members().get(&member).ok_or(status::MEMBER_NOT_FOUND)?;
@@ -150,7 +150,7 @@ impl Services {
         !self.engine.status().cluster.members().is_empty()
     }
 
-    /// All members, by their ids.
+    /// All members, sorted by id.
     fn members(&self) -> Vec<pb::Member> {
         let cluster = self.engine.status().cluster;
         if cluster.members().is_empty() {
@@ -159,7 +159,7 @@ impl Services {
         cluster.members().iter().map(|(id, member)| listed(*id, member)).collect()
     }
 
-    /// This member, with the peer URLs it was given last.
+    /// This member, with its most recently updated peer URLs.
     pub(super) fn member(&self) -> pb::Member {
         let id = self.identity.member_id;
         let cluster = self.engine.status().cluster;

@@ -1,5 +1,5 @@
-//! Downgrade: the cluster is told that its members will be exchanged for those of the version before.
-//! From then on, and until that is called off, it answers as a cluster of that version.
+//! `Maintenance.Downgrade`: prepares the cluster for members of the previous minor version. Until
+//! the downgrade is canceled, the cluster reports that version.
 
 use state::{ClusterVersion, Command, Reply};
 
@@ -25,7 +25,7 @@ impl Services {
                 let to = Some(self.may_downgrade(&request.version)?);
                 self.change_version(context, to).await?;
             }
-            // As etcd: that there is nothing to cancel stands in the log alone.
+            // As in etcd, a failure to cancel is only logged.
             DowngradeAction::Cancel => {
                 if let Err(status) = self.change_version(context, None).await {
                     tracing::warn!(error = %status.message, "failed to cancel downgrade");
@@ -36,7 +36,7 @@ impl Services {
         Ok(pb::DowngradeResponse { header: Some(self.header_now()), version })
     }
 
-    /// The version that every member can speak, unless a downgrade is under way.
+    /// The highest version that all members support, or the target of a downgrade in progress.
     #[must_use]
     pub fn cluster_version(&self) -> ClusterVersion {
         version_of(&self.engine.status().cluster)
@@ -84,7 +84,7 @@ fn dotted(text: &str) -> Option<ClusterVersion> {
     (is_named(build) && is_named(pre)).then_some(ClusterVersion { major, minor })
 }
 
-/// As Go reads 64 bits with a sign, of which no sign is left here.
+/// Parses decimal digits within the range of Go's `int64`.
 fn number(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse::<i64>().ok().filter(|_| is_number).and_then(|n| n.try_into().ok())

@@ -1,5 +1,5 @@
-//! The Election service: who has made the oldest claim to a name is its leader, and the value of the
-//! claim is what the leader has to say.
+//! The Election service. The oldest claim to a name is the leader, and its value is the leader's
+//! proclamation.
 
 use std::collections::VecDeque;
 
@@ -71,14 +71,14 @@ impl Services {
         request: electionpb::ResignRequest,
     ) -> Result<electionpb::ResignResponse, Status> {
         let leader = request.leader.ok_or(NO_LEADER_KEY)?;
-        // With lease 0 this grants one, which nobody needs: so does etcd.
+        // With lease 0 this grants an unused lease, as etcd does.
         let session = Session::open(self, context, leader.lease).await?;
         let request = resignation(leader.key, Revision(leader.rev));
         let (revision, _) = session.transact(request).await?;
         Ok(electionpb::ResignResponse { header: Some(self.header(revision)) })
     }
 
-    /// The leader there is and each that comes after it, with all they proclaim.
+    /// Streams the proclamations of the current leader and of its successors.
     pub(super) fn observe(
         &self,
         context: Context,
@@ -107,7 +107,7 @@ impl Services {
     }
 }
 
-/// Gives the claim `key` that was made at `made` another value. Returns the revision of that.
+/// Updates a claim's value if it still has this create revision. Returns the new revision.
 async fn proclaim(
     session: &Session,
     key: Bytes,
@@ -121,26 +121,26 @@ async fn proclaim(
     if reply.succeeded { Ok(revision) } else { Err(NOT_LEADER) }
 }
 
-/// One client that follows an election.
+/// The state of one `Observe` stream.
 struct Observer {
     services: Services,
     session: Session,
     prefix: Bytes,
-    /// What the leader says, or the first claim; none when the leader has to be looked up.
+    /// `None` when the leader must be looked up again.
     watch: Option<(Stream, Followed)>,
     ready: VecDeque<electionpb::LeaderResponse>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Followed {
-    /// One leader's key.
+    /// The current leader's key.
     Leader,
-    /// All claims, of which the next is the leader's.
+    /// The whole prefix: there is no leader, so the next claim wins.
     Claims,
 }
 
 impl Observer {
-    /// What there is to tell next; nothing at the end.
+    /// The next response, or `None` at the end of the stream.
     async fn next(&mut self) -> Result<Option<electionpb::LeaderResponse>, Status> {
         loop {
             if let Some(response) = self.ready.pop_front() {
@@ -148,14 +148,15 @@ impl Observer {
             }
             match self.watch.take() {
                 Some((watch, followed)) => self.follow(watch, followed).await?,
-                // As in etcd, a reader without the right to look is shown the end and no reason.
+                // As in etcd, a failed read (permission denied, for example) ends the stream
+                // without an error.
                 None if self.look().await.is_err() => return Ok(None),
                 None => {}
             }
         }
     }
 
-    /// Finds the leader, or waits for the first claim.
+    /// Reads the current leader and watches its key, or watches the prefix if there is none.
     async fn look(&mut self) -> Result<(), Status> {
         let (revision, found) = self.session.first(oldest(&self.prefix)).await?;
         match found {
@@ -171,7 +172,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Follows what a leader says after a revision.
+    /// Watches the leader's key for changes after `revision`.
     fn attend(&mut self, key: Bytes, revision: Revision) {
         let range = KeyRange { key, range_end: Bytes::new() };
         self.watch_from(range, revision.next(), Followed::Leader);
@@ -183,11 +184,11 @@ impl Observer {
         self.watch = Some((watch, followed));
     }
 
-    /// Takes what the watch says next. The watch is put back unless the leader has to be looked up.
+    /// Handles the next watch response. Keeps the watch unless the leader must be looked up again.
     async fn follow(&mut self, mut watch: Stream, followed: Followed) -> Result<(), Status> {
         let response = watch.next().await.ok_or(status::STOPPED)?;
         if response.canceled {
-            // History was compacted before it was read: the leader of today will do.
+            // The watch was compacted: continue with the current leader.
             return Ok(());
         }
         for event in response.events {

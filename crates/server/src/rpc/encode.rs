@@ -1,5 +1,5 @@
-//! Replies that carry keys, encoded straight from where the keys are kept. The bytes are those that
-//! prost would make from the same message; the tests hold the two side by side.
+//! Encodes range and watch responses directly from the store, without intermediate messages. Tests
+//! check that the output equals prost's.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use engine::watch::{Event, EventKind, Response};
@@ -10,14 +10,14 @@ use super::size::varint_size;
 use crate::grpc::{Code, PREFIX, Payload, Status, frame_with, put_prefix};
 use crate::wire::etcdserverpb::ResponseHeader;
 
-/// A larger reply is made while it is sent.
+/// A larger response is encoded incrementally while it is sent.
 const WHOLE_UP_TO: usize = 256 << 10;
-/// How much of it at a time.
+/// Bytes encoded per step of an incremental response.
 const PIECE: usize = 128 << 10;
-/// What grpc-go sends at most.
+/// grpc-go's default limit for a sent message.
 const MAX_MESSAGE: usize = i32::MAX as usize;
 
-/// The fields of etcd's `KeyValue`, wherever they are kept.
+/// A borrowed form of etcd's `KeyValue`.
 #[derive(Clone, Copy)]
 struct Fields<'a> {
     key: &'a [u8],
@@ -74,7 +74,7 @@ impl Fields<'_> {
     }
 }
 
-/// Which part of a page goes into a `RangeResponse`, and what is said about the whole.
+/// The slice of a page that goes into one `RangeResponse`, with that response's other fields.
 #[derive(Clone, Copy)]
 pub(super) struct Part {
     pub(super) header: Option<ResponseHeader>,
@@ -85,13 +85,12 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// All of it.
     pub(super) const fn whole(header: ResponseHeader, page: &RangePage) -> Self {
         let (to, more, count) = (page.len(), page.more, page.count);
         Self { header: Some(header), from: 0, to, more, count }
     }
 
-    /// The encoded length. Looks at every key.
+    /// The encoded length. Linear in the number of keys.
     pub(super) fn length(&self, page: &RangePage) -> usize {
         let kvs = page.part(self.from..self.to).map(|kv| nested_length(Fields::from(kv).length()));
         let header = self.header.map_or(0, |header| nested_length(header.encoded_len()));
@@ -99,7 +98,7 @@ impl Part {
         header + kvs.sum::<usize>() + tail
     }
 
-    /// As one message of `RangeStream`.
+    /// Encodes the slice as one `RangeStreamResponse`.
     pub(super) fn chunk(&self, page: &RangePage, length: usize) -> Result<Bytes, Status> {
         let outer = nested_length(length);
         if outer > MAX_MESSAGE {
@@ -136,7 +135,7 @@ fn write_kv(kv: KvRef<'_>, out: &mut BytesMut) {
     fields.write(out);
 }
 
-/// A page as the answer to `Range`; `length` is that of `part`.
+/// Encodes a `RangeResponse`; `length` is the encoded length of `part`.
 pub(super) fn range_reply(page: RangePage, part: Part, length: usize) -> Result<Payload, Status> {
     if length > MAX_MESSAGE {
         return Err(too_large(length));
@@ -148,7 +147,7 @@ pub(super) fn range_reply(page: RangePage, part: Part, length: usize) -> Result<
     Ok(Payload::Whole(frame_with(length, |out| part.write(&page, out))))
 }
 
-/// A reply too large to be held: it is encoded as fast as the client reads.
+/// A large response, encoded only as fast as the client reads it.
 struct Pieces {
     page: RangePage,
     length: usize,
@@ -191,7 +190,7 @@ impl Iterator for Pieces {
     }
 }
 
-/// A watch response, framed.
+/// Encodes a `WatchResponse` with its gRPC prefix.
 pub(super) fn watch_response(
     header: &ResponseHeader,
     response: &Response,

@@ -1,4 +1,4 @@
-//! The encoder's bytes beside prost's, for any page and any event.
+//! Property tests that compare the response encoder with prost.
 
 use std::sync::Arc;
 

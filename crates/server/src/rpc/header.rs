@@ -6,7 +6,7 @@ use super::Services;
 use crate::wire::etcdserverpb::ResponseHeader;
 
 impl Services {
-    /// A header at the revision of the operation it answers.
+    /// A response header with the given revision.
     pub(super) fn header(&self, revision: Revision) -> ResponseHeader {
         ResponseHeader {
             cluster_id: self.identity.cluster_id,
@@ -27,7 +27,7 @@ impl Services {
     }
 }
 
-/// The header inside a transaction's reply: a revision and nothing else.
+/// The header of an operation inside a transaction response, which has only a revision.
 pub(super) const fn inner_header(revision: Revision) -> ResponseHeader {
     ResponseHeader { cluster_id: 0, member_id: 0, revision: revision.0, raft_term: 0 }
 }

@@ -1,4 +1,4 @@
-//! gRPC's health service. etcd sets one service, the one without a name, and so does this.
+//! `grpc.health.v1.Health`. As in etcd, only the service with the empty name has a status.
 
 use futures::{StreamExt, stream};
 
@@ -6,7 +6,7 @@ use crate::grpc::{Code, Messages, Status, frame};
 use crate::wire::health::health_check_response::ServingStatus;
 use crate::wire::health::{HealthCheckRequest, HealthCheckResponse, HealthListResponse};
 
-/// A server that answers is serving.
+/// Always reports SERVING: a running server has no other status.
 pub(super) fn check(request: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
     if !request.service.is_empty() {
         return Err(Status::fixed(Code::NotFound, "unknown service"));
@@ -14,13 +14,12 @@ pub(super) fn check(request: &HealthCheckRequest) -> Result<HealthCheckResponse,
     Ok(HealthCheckResponse { status: ServingStatus::Serving as i32 })
 }
 
-/// Every service that has a status.
 pub(super) fn list() -> HealthListResponse {
     let serving = HealthCheckResponse { status: ServingStatus::Serving as i32 };
     HealthListResponse { statuses: [(String::new(), serving)].into() }
 }
 
-/// Says it once; the end of the stream is the other news.
+/// Sends the status once. The stream then stays open until shutdown.
 pub(super) fn watch(request: &HealthCheckRequest) -> Messages {
     let known = request.service.is_empty();
     let status = if known { ServingStatus::Serving } else { ServingStatus::ServiceUnknown };

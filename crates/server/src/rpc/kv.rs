@@ -11,7 +11,7 @@ use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
 use pb::request_op::Request;
 
-/// What etcd takes a key to need besides its bytes.
+/// Bytes that etcd's quota charges per key, in addition to key and value.
 const KEY_OVERHEAD: usize = 256;
 
 impl Services {
@@ -35,8 +35,8 @@ impl Services {
         reply(&translate::delete_reply(self.header(revision), deleted, prev_kvs))
     }
 
-    /// Orders a delete whose message has `size` bytes. Returns the revision, how many keys it deleted, and
-    /// what they held if that was asked for.
+    /// Commits a delete request of `size` bytes. Returns the revision, the number of deleted keys
+    /// and, if requested, their previous values.
     pub(super) async fn delete(
         &self,
         context: &Context,
@@ -58,7 +58,7 @@ impl Services {
         reply(&translate::txn_reply(self.header(revision), answer))
     }
 
-    /// Carries out a transaction whose message has `size` bytes.
+    /// Executes a transaction request of `size` bytes.
     pub(super) async fn transact(
         &self,
         context: &Context,
@@ -76,7 +76,7 @@ impl Services {
         Ok((revision, answer))
     }
 
-    /// A transaction that cannot write is not ordered.
+    /// Executes a read-only transaction on a view, without a journal entry.
     async fn read_only(
         &self,
         context: &Context,
@@ -120,9 +120,8 @@ impl Services {
         Ok(pb::CompactionResponse { header: Some(self.header(outcome.revision)) })
     }
 
-    /// Refuses what the quota has no room for, before anything is wrong with the request. An alarm
-    /// that is on although there is room, raised by hand, is the machine's to judge, after the
-    /// arguments.
+    /// Rejects a request that exceeds the quota, before its arguments are validated. A NOSPACE
+    /// alarm raised by hand is left to the state machine, which checks it after the arguments.
     pub(super) async fn admit(&self, cost: usize) -> Result<(), Status> {
         let cost = cost as u64;
         if self.engine.check_quota(cost).await? {
@@ -138,7 +137,7 @@ fn put_cost(put: &pb::PutRequest) -> usize {
     KEY_OVERHEAD + put.key.len() + put.value.len()
 }
 
-/// The dearer branch, whichever will be taken.
+/// The cost of the more expensive branch.
 fn txn_cost(txn: &pb::TxnRequest) -> usize {
     let cost = |ops: &[pb::RequestOp]| -> usize {
         ops.iter()

@@ -1,5 +1,5 @@
-//! `hasleader` in a call's metadata, which clients set with `WithRequireLeader`: who asks for it is not served
-//! by a replica that knows no writer, and a stream ends when the writer stays away.
+//! The `hasleader` metadata that clients set with `WithRequireLeader`. A member without a leader
+//! rejects such requests, and ends such streams if the leader stays absent.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{Services, status};
 use crate::grpc::{Context, Messages};
 
-/// How often it is looked, and how often in a row there may be none (etcd: three election timeouts).
+/// A stream ends after `MAX_MISSES` consecutive checks without a leader (etcd: three election
+/// timeouts).
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const MOST_ABSENCES: u32 = 3;
 
@@ -19,7 +20,7 @@ impl Services {
         self.engine.status().leader.0 != 0
     }
 
-    /// Ends the stream once there has been no leader for a while, if its client asked for that.
+    /// Ends the stream after some time without a leader, if the client requires one.
     pub(super) fn while_led(&self, context: &Context, messages: Messages) -> Messages {
         if !is_wanted(context) {
             return messages;

@@ -1,4 +1,5 @@
-//! The Lease service. Grants and ends are ordered; renewals only move a deadline in memory.
+//! The Lease service. Grants and revocations are committed; renewals only move a deadline in
+//! memory.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -11,7 +12,7 @@ use super::{Services, decode, mismatched};
 use crate::grpc::{Context, Messages, Requests, Status, frame};
 use crate::wire::etcdserverpb as pb;
 
-/// What etcd takes a lease to need.
+/// Bytes that etcd's quota charges per lease.
 const LEASE_COST: usize = 64;
 
 impl Services {
@@ -24,7 +25,7 @@ impl Services {
         self.grant(context, decode(message)?, size).await
     }
 
-    /// Grants a lease; the request's message has `size` bytes.
+    /// Commits a grant request of `size` bytes.
     pub(super) async fn grant(
         &self,
         context: &Context,
@@ -99,8 +100,8 @@ impl Services {
 
     async fn renew(&self, shown: &Shown, request: Result<Bytes, Status>) -> Result<Bytes, Status> {
         let request: pb::LeaseKeepAliveRequest = decode(request?)?;
-        // Before the renewal: the client must not read out of a later revision that the lease
-        // was still alive then.
+        // Take the header before renewing: the client must not conclude that the lease was alive at
+        // a later revision.
         let header = Some(self.header_now());
         let id = LeaseId(request.id);
         self.may_renew(shown, id).await?;

@@ -1,4 +1,4 @@
-//! The Lock service: who has made the oldest claim to a name has its lock.
+//! The Lock service. The oldest claim to a name holds the lock.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use crate::grpc::{Code, Context, Status};
 use crate::wire::etcdserverpb as pb;
 use crate::wire::v3lockpb as lockpb;
 
-/// The lease ended while the caller waited.
+/// The lease expired while the caller was waiting.
 const EXPIRED: Status = Status::fixed(Code::Unknown, "mutex: session is expired");
 
 impl Services {

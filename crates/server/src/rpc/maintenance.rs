@@ -1,4 +1,4 @@
-//! The Maintenance service: status, alarms, checksums. There is nothing to defragment here.
+//! The Maintenance service: status, alarms, hashes and leadership transfer.
 
 use std::time::{Duration, Instant};
 
@@ -13,17 +13,14 @@ use crate::grpc::{Context, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::alarm_request::AlarmAction as Action;
 
-/// The etcd that this server answers as.
+/// The etcd version reported to clients.
 pub const ETCD_VERSION: &str = "3.7.1";
-/// The cluster's and the storage's version that go with it, as long as no downgrade is under way and every
-/// member speaks it.
+/// The matching cluster and storage version, unless a downgrade or an older member lowers it.
 pub const VERSION: ClusterVersion = STORAGE_VERSION;
-/// etcdctl and dashboards divide by the size, and an etcd's file is never empty.
+/// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
 pub(crate) const SMALLEST_SIZE: u64 = 4096;
-/// How long the other may take to write instead of us.
 const HANDING_OVER: Duration = Duration::from_secs(5);
 
-/// The version that every member can speak, or that of the downgrade under way.
 pub(super) fn version_of(cluster: &Cluster) -> ClusterVersion {
     let spoken = cluster.version().unwrap_or(VERSION).min(VERSION);
     cluster.downgrade().map_or(spoken, |to| to.min(spoken))
@@ -71,7 +68,7 @@ impl Services {
             Ok(Action::Get) | Err(_) => return self.alarms(alarm).await,
         };
         self.may_administer(context)?;
-        // Neither is anything done about no alarm in particular, after what was acknowledged.
+        // Alarm type NONE changes nothing, but the response is still linearizable.
         let Some(alarm) = alarm else {
             self.engine.linearizable_view().await?;
             return self.alarm_reply(Vec::new());
@@ -95,7 +92,7 @@ impl Services {
         Ok(pb::AlarmResponse { header: Some(self.header_now()), alarms })
     }
 
-    /// Space is given back as it becomes free, so there is nothing to do but say so as etcd does.
+    /// A no-op with etcd's log lines and metric: space is reclaimed continuously.
     pub(super) fn defragment(&self) -> pb::DefragmentResponse {
         let began = Instant::now();
         tracing::info!("starting defragment");
@@ -104,7 +101,7 @@ impl Services {
         pb::DefragmentResponse { header: None }
     }
 
-    /// Has another member write from now on; where there is but one, it leads already.
+    /// Transfers leadership. A transfer to the current leader succeeds without effect.
     pub(super) async fn move_leader(
         &self,
         request: pb::MoveLeaderRequest,
@@ -163,7 +160,7 @@ impl Services {
     }
 }
 
-/// An alarm as etcd's `Status` writes it.
+/// Formats an alarm as in etcd's `StatusResponse.errors`.
 fn alarm_text(alarm: &state::Alarm) -> String {
     let name = match alarm.alarm {
         AlarmType::NoSpace => "NOSPACE",

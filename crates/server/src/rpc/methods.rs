@@ -1,4 +1,4 @@
-//! The methods of etcd's API, their paths and shapes.
+//! The table of etcd's gRPC methods: service, name, streaming kind and latency label.
 
 use crate::grpc::{Code, Kind, Status};
 use crate::observe::metrics::MethodName;
@@ -14,10 +14,10 @@ macro_rules! methods {
         pub enum Method { $($($name),*),* }
 
         impl Method {
-            /// All, in the order of their numbers.
+            /// All methods, indexed by discriminant.
             pub const ALL: &[Self] = &[$($(Self::$name),*),*];
 
-            /// How metrics and paths name it.
+            /// The names used in paths and metrics.
             #[must_use]
             pub const fn name(self) -> MethodName {
                 match self {
@@ -124,10 +124,10 @@ enum Missing {
 }
 
 impl Method {
-    /// The method of a path `/service/method`.
+    /// Parses `/service/method`.
     ///
     /// # Errors
-    /// UNIMPLEMENTED, in grpc-go's words.
+    /// UNIMPLEMENTED, with grpc-go's message.
     pub fn of_path(path: &str) -> Result<Self, Status> {
         let unimplemented = |text| Status::new(Code::Unimplemented, text);
         let inner = path.strip_prefix('/').unwrap_or(path);
@@ -142,7 +142,7 @@ impl Method {
         })
     }
 
-    /// What is said where a method was sent to that is not answered there: a fault of ours.
+    /// The internal error for a method dispatched to the wrong handler.
     #[must_use]
     pub fn misled(self) -> Status {
         let MethodName { service, method, .. } = self.name();

@@ -1,5 +1,5 @@
-//! etcd's services, one file each, behind [`crate::grpc::Service`]. They check and translate; what
-//! is true is decided by the engine and the machine.
+//! etcd's gRPC services, one file each. `services.rs` dispatches a request to its handler, which
+//! validates and translates it and calls the engine through [`ServerState`].
 
 mod auth;
 mod authorize;
@@ -45,12 +45,12 @@ use crate::observe::metrics::{Meter, Metrics, Settings};
 use crate::observe::spans::{self, CallSpan};
 use crate::wire::etcdserverpb as pb;
 
-/// Who this member is, as clients are told.
+/// This member's identity as reported to clients.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
-    /// The cluster's number.
+    /// The cluster id in response headers.
     pub cluster_id: u64,
-    /// This member's.
+    /// The member id in response headers.
     pub member_id: u64,
     /// `--name`
     pub name: String,
@@ -60,7 +60,7 @@ pub struct Identity {
     pub peer_urls: Vec<String>,
 }
 
-/// What a request may ask for.
+/// Configured limits on requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `--max-request-bytes`
@@ -69,7 +69,7 @@ pub struct Limits {
     pub max_txn_ops: usize,
     /// `--max-learners`
     pub max_learners: u64,
-    /// A lease asked for less gets this: one and a half election timeouts, in seconds.
+    /// Minimum lease TTL in seconds: one and a half election timeouts.
     pub min_lease_ttl: i64,
     /// `--warning-unary-request-duration`
     pub warn_request_after: Duration,
@@ -89,39 +89,40 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// What gRPC takes in: etcd leaves 512 KiB for what stands around a request.
+    /// The gRPC receive limit: etcd allows 512 KiB of overhead above the request limit.
     #[must_use]
     pub const fn max_message(&self) -> usize {
         self.max_request_bytes.saturating_add(512 << 10)
     }
 }
 
-/// Everything a service needs. A cheap handle.
+/// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
+/// clone; every connection holds one.
 #[derive(Clone)]
 pub struct Services {
     parts: Arc<Parts>,
     snapshots: Snapshots,
 }
 
-/// What [`Services`] are made of.
+/// The state that all request handlers of a member share. Immutable after start.
 pub struct Parts {
-    /// The cluster.
+    /// Commits commands and provides views.
     pub engine: Engine,
-    /// Who answers.
+    /// This member's ids, name and URLs.
     pub identity: Identity,
-    /// What is allowed.
+    /// Limits on requests.
     pub limits: Limits,
-    /// What is counted.
+    /// Request and store metrics.
     pub metrics: Arc<Metrics>,
-    /// By what callers are known.
+    /// Token, password and certificate authentication.
     pub authentication: Authentication,
-    /// The journal, if replicas may share it.
+    /// Status and metrics of the journal backend, if members share it.
     pub shared_journal: Option<Arc<dyn SharedJournal>>,
 }
 
 impl Services {
-    /// Over one engine, whose observer is `metrics.store` if it is to be measured; callers are known as
-    /// without any flags.
+    /// Services with default authentication. Store metrics need `metrics.store` as the engine's
+    /// observer.
     #[must_use]
     pub fn new(engine: Engine, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
         let authentication = Authentication::default();
@@ -129,20 +130,20 @@ impl Services {
         Self::of(Parts { engine, identity, limits, metrics, authentication, shared_journal })
     }
 
-    /// Of parts that were made elsewhere.
+    /// Services without an audit log.
     #[must_use]
     pub fn of(parts: Parts) -> Self {
         Self { parts: Arc::new(parts), snapshots: Snapshots::default() }
     }
 
-    /// Counters of all methods.
+    /// Creates the metrics, with counters for every method.
     #[must_use]
     pub fn metrics(settings: Settings) -> Metrics {
         Metrics::new(Method::ALL.iter().map(|method| method.name()), settings)
     }
 
-    /// Has a command ordered. One whose outcome does not become known, also because the client
-    /// went away, counts as failed; one that found the queue full was never proposed.
+    /// Commits a command. It counts as a failed proposal if its outcome stays unknown, also through
+    /// cancellation, but not if the queue rejected it.
     async fn commit(&self, command: Command) -> Result<Outcome, EngineError> {
         let mut proposal = Proposal { metrics: &self.metrics, failed: true };
         let outcome = match spans::current() {
@@ -154,7 +155,7 @@ impl Services {
         outcome
     }
 
-    /// Has a command ordered that belongs to a trace.
+    /// Commits a command and adds the commit stages to its trace.
     async fn followed(&self, span: &CallSpan, command: Command) -> Result<Outcome, EngineError> {
         span.step("decode");
         let (outcome, course) = self.engine.commit_timed(command).await;
@@ -164,8 +165,7 @@ impl Services {
         outcome
     }
 
-    /// A learner answers what needs nobody else, as in etcd: serializable reads, how it stands, and the
-    /// whole of what it has.
+    /// As in etcd, a learner serves only serializable ranges, status and snapshots.
     fn check_learner(&self, method: Method, message: &Bytes) -> Result<(), Status> {
         if !self.engine.cluster().is_learner() {
             return Ok(());
@@ -181,7 +181,7 @@ impl Services {
         }
     }
 
-    /// What etcd does before every call: count the client, see that there is a leader if asked to.
+    /// The work of etcd's interceptor: counts the client version and checks `hasleader`.
     fn enter(&self, method: Method, context: &Context) -> Result<(), Status> {
         let version = match context.metadata.get("client-api-version") {
             Some(version) => std::str::from_utf8(version.as_bytes())
@@ -210,8 +210,7 @@ impl Services {
         }
     }
 
-    /// The methods that are not asked for thousands of times a second: kept apart so that the
-    /// future of the others stays small.
+    /// Infrequent methods. Their future is boxed to keep that of the KV methods small.
     async fn answer_rarely(
         &self,
         method: Method,
@@ -248,7 +247,7 @@ impl Services {
         }
     }
 
-    /// Locks and elections, which may take as long as their callers have patience.
+    /// The Lock and Election services, whose requests can block until the client cancels them.
     async fn answer_contender(
         &self,
         method: Method,
@@ -344,7 +343,7 @@ impl Service for Services {
     }
 }
 
-/// A command on its way; dropped before its end if the client goes away.
+/// Counts a failed proposal on drop, which covers canceled requests.
 struct Proposal<'a> {
     metrics: &'a Metrics,
     failed: bool,
@@ -358,20 +357,18 @@ impl Drop for Proposal<'_> {
     }
 }
 
-/// Reads a request.
 fn decode<M: prost::Message + Default>(message: Bytes) -> Result<M, Status> {
     M::decode(message).map_err(|error| {
         Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
     })
 }
 
-/// Writes a reply.
 #[allow(clippy::unnecessary_wraps)]
 fn reply(message: &impl prost::Message) -> Result<Payload, Status> {
     Ok(Payload::Whole(frame(message)))
 }
 
-/// The machine's reply was to another command: a fault of ours, and no reason to take others down.
+/// The state machine's reply does not match the command. This bug fails only the one request.
 fn mismatched() -> Status {
     Status::fixed(Code::Internal, "meridian: the machine answered another question")
 }

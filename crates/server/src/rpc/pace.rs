@@ -1,5 +1,5 @@
-//! The pace of long work beside short requests: as quick as it can while nobody writes, and with a rest
-//! after each stretch while somebody does. Requests then find a core free.
+//! Throttles background work while clients write, so that their requests find a free core. Without
+//! writes the work runs at full speed.
 
 use std::sync::Arc;
 use std::thread;
@@ -9,31 +9,30 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::observe::metrics::Metrics;
 
-/// The rest, for each unit of processor time that the thread took.
+/// Sleep time per unit of CPU time used.
 const REST: f64 = 1.0;
-/// Never longer at a time.
 const LONGEST: Duration = Duration::from_millis(50);
-/// Somebody writes who did so this short a time ago.
+/// Throttling continues for this long after the last write.
 const RECENTLY: Duration = Duration::from_millis(100);
 
-/// Of one thread, which alone calls it.
+/// Throttles the thread that created it. It measures that thread's CPU time and must stay on it.
 pub(super) struct Pace {
     metrics: Arc<Metrics>,
-    /// How far the journal was when it was last looked at, and since when.
+    /// The last durable slot seen; `last_write` is when it changed.
     durable: u64,
     written: Option<Instant>,
-    /// What the thread had taken when it last rested.
+    /// The thread's CPU time at the last pause.
     taken: Duration,
 }
 
 impl Pace {
-    /// Of the calling thread, beside the requests that `metrics` count.
+    /// Detects writes through `metrics`.
     pub(super) fn beside(metrics: Arc<Metrics>) -> Self {
         let durable = metrics.store.durable();
         Self { metrics, durable, written: None, taken: taken() }
     }
 
-    /// Rests, if that is of use to anybody.
+    /// Sleeps in proportion to the CPU time used since the last call, if there were recent writes.
     pub(super) fn rest(&mut self) {
         let durable = self.metrics.store.durable();
         if durable != self.durable {
@@ -47,7 +46,6 @@ impl Pace {
     }
 }
 
-/// The processor time of the calling thread so far.
 fn taken() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }

@@ -1,5 +1,5 @@
-//! Reads of the KV service. A reader pins a view and holds up nobody; a long answer is made while
-//! it is sent; one that takes long to find is found beside the runtime's workers.
+//! Reads of the KV service. A read pins a view and blocks no write. Large responses are encoded
+//! while they are sent, and long scans run on the blocking thread pool.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,9 +17,9 @@ use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
 use pb::ResponseHeader as Header;
 
-/// Looking at more keys than this is not done on a worker of the runtime: others wait there.
+/// A scan of more keys than this would stall other tasks on its runtime worker.
 const HEAVY: i64 = 10_000;
-/// Keys in the first chunk of a stream; later ones follow their size in bytes.
+/// Keys in the first chunk of a stream. Later chunks adapt to the size in bytes.
 const FIRST_CHUNK: usize = 10;
 
 impl Services {
@@ -48,7 +48,7 @@ impl Services {
         range_reply(page, part, length)
     }
 
-    /// The page that answers a request, and the revision at which it does.
+    /// Executes a range request. Returns the view's revision and the result.
     pub(super) async fn page(
         &self,
         context: &Context,
@@ -61,7 +61,7 @@ impl Services {
         Ok((revision, self.look(view, query).await?))
     }
 
-    /// The page that answers a query, found where looking holds up nobody.
+    /// Runs a query, on the blocking pool if it is expensive.
     async fn look(&self, view: Arc<View>, query: RangeQuery) -> Result<RangePage, Status> {
         self.metrics.store.operations.ranges.fetch_add(1, Relaxed);
         Ok(if is_heavy(&view, &query) {
@@ -71,7 +71,7 @@ impl Services {
         })
     }
 
-    /// The view that a read is answered from.
+    /// The view for a serializable or linearizable read.
     pub(super) async fn read_view(&self, serializable: bool) -> Result<Arc<View>, Status> {
         if serializable {
             return Ok(self.engine.serializable_view()?);
@@ -83,7 +83,7 @@ impl Services {
         Ok(view?)
     }
 
-    /// Notes what a read took, and says so if that was long.
+    /// Records the latency of a read, and logs it if it was slow.
     pub(super) fn was_read(
         &self,
         prefix: &str,
@@ -131,7 +131,7 @@ impl Services {
     }
 }
 
-/// The page that answers a query, and the length of its message.
+/// Runs a query and computes the length of its response.
 fn find(
     view: &View,
     query: &RangeQuery,
@@ -161,7 +161,7 @@ impl Iterator for Chunks {
         }
         let mut chunk = self.rest;
         if chunk.to - chunk.from > self.keys {
-            // Only the last chunk says how much there is, and at which revision.
+            // Only the last chunk has the header and the count.
             chunk =
                 Part { header: None, to: chunk.from + self.keys, more: false, count: 0, ..chunk };
         } else {
@@ -178,7 +178,7 @@ impl Iterator for Chunks {
     }
 }
 
-/// Whether answering means looking at many keys, or might.
+/// Returns true if the query may scan more than [`MAX_INLINE_KEYS`].
 pub(super) fn is_heavy(view: &View, query: &RangeQuery) -> bool {
     if query.range.is_point() {
         return false;
@@ -204,8 +204,8 @@ fn has_filters(query: &RangeQuery) -> bool {
     bounds.iter().any(|bound| bound.0 != 0)
 }
 
-/// Does `work` on a thread that may take its time; at once where everything has but one thread, as in a
-/// simulation.
+/// Runs `work` on the blocking pool, or inline on a single-threaded runtime such as the
+/// simulator's.
 pub(super) async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {

@@ -1,17 +1,17 @@
-//! How large etcd would find a request: it judges `--max-request-bytes` on what it proposes to
-//! Raft, which is the request with a tag and a header of its own around it.
+//! The size of a request as etcd measures it. `--max-request-bytes` applies to the Raft proposal,
+//! which wraps the request in a tag and a header.
 
 use super::Services;
 use super::status::REQUEST_TOO_LARGE;
 use crate::grpc::Status;
 
-/// Bits of a request id below the member's: a clock and a counter.
+/// The low bits of etcd's request id, which hold a timestamp and a counter.
 const SUFFIX_BITS: u32 = 48;
 /// Tag and length of the header: field 100.
 const HEADER_FRAME: usize = 3;
 
 impl Services {
-    /// Refuses a request whose message has `length` bytes if etcd would.
+    /// Applies `--max-request-bytes` to a request of `length` bytes.
     pub(super) fn check_size(&self, length: usize) -> Result<(), Status> {
         if proposal_size(length, self.identity.member_id) > self.limits.max_request_bytes {
             return Err(REQUEST_TOO_LARGE);

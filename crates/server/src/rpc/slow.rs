@@ -1,4 +1,4 @@
-//! Slow requests, in the log: what was asked, how much came back, who waited. Values are not shown.
+//! etcd's `request stats` log line for slow requests. Values are never logged.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -13,17 +13,16 @@ use crate::observe::logs::timestamp;
 use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
 
-/// What etcd says of a request it has no words for.
+/// The fields that etcd logs for methods without statistics.
 const UNTOLD: Told = Told { count: -1, size: -1, content: String::new() };
 
-/// A request as the log has it.
 struct Told {
     count: i64,
     size: i64,
     content: String,
 }
 
-/// Writes etcd's line about a request that took longer than `--warning-unary-request-duration`.
+/// Logs a request that took longer than `--warning-unary-request-duration`.
 pub(super) fn warn_of_slow_request(
     method: Method,
     peer: Option<SocketAddr>,
@@ -57,7 +56,7 @@ pub(super) fn warn_of_slow_request(
     );
 }
 
-/// What was asked; nothing, if it cannot be read.
+/// Returns `None` for other methods and for invalid requests.
 fn tell(method: Method, message: &Bytes, reply: &Bytes) -> Option<Told> {
     let (message, size) = (message.clone(), message.len() as i64);
     let told = |count, content| Some(Told { count, size, content });
@@ -87,7 +86,7 @@ fn tell(method: Method, message: &Bytes, reply: &Bytes) -> Option<Told> {
     }
 }
 
-/// How many keys came back or went.
+/// The number of keys matched or deleted.
 fn count(method: Method, reply: &Bytes) -> i64 {
     let reply = reply.clone();
     match method {

@@ -1,5 +1,5 @@
-//! `Maintenance.Snapshot`: a pinned state as etcd's database, in blobs, and its SHA-256 in the last. Made
-//! on a thread of its own while its client reads: never more than a few blobs ahead.
+//! `Maintenance.Snapshot`: streams a pinned state as an etcd database, followed by its SHA-256. A
+//! dedicated thread produces it, at most a few messages ahead of the client.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -22,21 +22,21 @@ use crate::grpc::{Code, Messages, PREFIX, Status, frame, put_prefix};
 use crate::observe::metrics::Metrics;
 use crate::wire::etcdserverpb as pb;
 
-/// What etcd sends at a time.
+/// Database bytes per message, as in etcd.
 const BLOB: u64 = 32 << 10;
-/// How many messages wait for the client.
 const AHEAD: usize = 8;
-/// How many snapshots are made at a time: each pins a state.
+/// Limited because each snapshot pins a state in memory.
 const AT_ONCE: usize = 16;
-/// After so many blobs it is seen whether others wait.
+/// The throttle is consulted once per this many blobs.
 const BLOBS_TOGETHER: u64 = 16;
-/// How much its thread gives way to all others when every core is busy.
+/// Lowers the priority of the snapshot thread.
 const NICE: i32 = 5;
-/// A transfer is slow that takes longer than at this many bytes a second, and than this.
+/// A transfer is logged as slow if it is below this rate (bytes per second) and exceeds
+/// `SLOW_AFTER`.
 const SLOW_RATE: f64 = (100 << 20) as f64;
 const SLOW_AFTER: Duration = Duration::from_secs(30);
 
-/// The snapshots under way.
+/// Limits the number of concurrent snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct Snapshots(Arc<Semaphore>);
 
@@ -82,7 +82,7 @@ fn failed(error: &io::Error) -> Status {
 
 type Sender = mpsc::Sender<Result<Bytes, Status>>;
 
-/// One snapshot.
+/// The input of one snapshot thread.
 struct Job {
     image: Checkpoint,
     member: Member,
@@ -95,11 +95,11 @@ struct Job {
 
 impl Job {
     fn run(self) {
-        // Where the system has no room for manners, the work is done without.
+        // Best effort: the snapshot also works at normal priority.
         rustix::process::nice(NICE).ok();
         let Self { image, member, messages, metrics, runtime, began, _turn } = self;
         let made = Export::new(image, member).and_then(|export| {
-            // Dropped with the job: then nobody waits any more.
+            // Dropping the sender ends the warning task.
             let (_over, over) = oneshot::channel();
             runtime.spawn(warn_while_slow(export.bytes(), began, over));
             send(&export, messages.clone(), Pace::beside(Arc::clone(&metrics)), began)
@@ -147,7 +147,7 @@ fn send(export: &Export, messages: Sender, pace: Pace, began: Instant) -> io::Re
     Ok(())
 }
 
-/// Says again and again that a transfer takes long, until it is over.
+/// Warns periodically about a slow transfer until it finishes.
 async fn warn_while_slow(total: u64, began: Instant, mut over: oneshot::Receiver<()>) {
     let patience = Duration::from_secs_f64(total as f64 / SLOW_RATE).max(SLOW_AFTER);
     while tokio::time::timeout(patience, &mut over).await.is_err() {
@@ -160,21 +160,20 @@ async fn warn_while_slow(total: u64, began: Instant, mut over: oneshot::Receiver
     }
 }
 
-/// Waits for the client to make room. A client that has gone is a broken pipe.
+/// Blocks until the queue has room. Returns `BrokenPipe` if the client has disconnected.
 fn pass(messages: &Sender, message: Bytes) -> io::Result<()> {
     messages.blocking_send(Ok(message)).map_err(|_| io::ErrorKind::BrokenPipe.into())
 }
 
-/// Cuts a database into messages, and sums it up.
+/// Splits the database into `SnapshotResponse` messages and computes its checksum.
 struct Blobs {
     messages: Sender,
     pace: Pace,
     sum: Context,
-    /// Stands in every message.
     version: String,
-    /// Bytes that are in no message yet, the open one's among them.
+    /// Bytes not yet sent, including those of the current message.
     left: u64,
-    /// The open message, and where its blob begins and ends.
+    /// The message being filled, and the start and end offsets of its blob.
     open: BytesMut,
     blob: usize,
     end: usize,
@@ -188,7 +187,7 @@ impl Blobs {
         blobs
     }
 
-    /// Opens the message with the next blob: how long it will be is known.
+    /// Starts the next message. Its length follows from the bytes left.
     fn begin(&mut self) {
         let blob = self.left.min(BLOB);
         let remaining = self.left - blob;
@@ -211,7 +210,7 @@ impl Blobs {
         self.open = open;
     }
 
-    /// Sends the open message, whose blob is complete.
+    /// Sends the current message, whose blob is complete.
     fn close(&mut self) -> io::Result<()> {
         self.sum.update(&self.open[self.blob..self.end]);
         self.left -= (self.end - self.blob) as u64;
@@ -226,7 +225,7 @@ impl Blobs {
         Ok(())
     }
 
-    /// The sum of all, and the way to the client.
+    /// Returns the checksum and the channel to send it on.
     fn finish(self) -> (Bytes, Sender) {
         assert_eq!(self.left, 0, "a database is as long as was said before");
         (Bytes::copy_from_slice(self.sum.finish().as_ref()), self.messages)
@@ -251,7 +250,7 @@ impl Write for Blobs {
     }
 }
 
-/// A size as etcd's log writes it.
+/// Formats a size as in etcd's log.
 fn human_size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {

@@ -1,5 +1,5 @@
-//! The one place where refusals and faults become gRPC codes and etcd's exact words: Go clients
-//! tell errors apart by their words, the others by their codes.
+//! Maps errors to etcd's gRPC codes and exact messages. Go clients match on the message, others on
+//! the code.
 
 use engine::EngineError;
 use state::Refusal;
@@ -9,72 +9,60 @@ use crate::grpc::{Code, Status};
 /// More than `--max-request-bytes` once marshalled.
 pub(crate) const REQUEST_TOO_LARGE: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: request is too large");
-/// A number for a sort order or target that is none.
+/// Unknown sort order or target.
 pub(crate) const INVALID_SORT: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: invalid sort option");
-/// `client-api-version` is not text.
+/// `client-api-version` is not UTF-8.
 pub(crate) const INVALID_CLIENT_VERSION: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: invalid client api version");
-/// `hasleader` was asked for and there is none.
+/// The request has `hasleader` and there is no leader.
 pub(crate) const NO_LEADER: Status = Status::fixed(Code::Unavailable, "etcdserver: no leader");
-/// How a watch stream ends when its client goes.
+/// Ends a watch stream that the client canceled.
 pub(crate) const WATCH_CANCELED: Status =
     Status::fixed(Code::Canceled, "etcdserver: watch canceled");
-/// How streams end when the server does.
+/// Ends streams at shutdown.
 pub(crate) const STOPPED: Status = Status::fixed(Code::Unavailable, "etcdserver: server stopped");
-/// The URLs of a new member are none.
 pub(crate) const BAD_MEMBER_URLS: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: given member URLs are invalid");
-/// Another member is reached there.
 pub(crate) const PEER_URL_EXISTS: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: Peer URLs already exists");
-/// No member has this id.
 pub(crate) const MEMBER_NOT_FOUND: Status =
     Status::fixed(Code::NotFound, "etcdserver: member not found");
-/// It was not promoted.
 pub(crate) const NOT_A_LEARNER: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: can only promote a learner member");
-/// Without the only member there would be none. etcd hands out the client's own error type here.
+/// The last voting member cannot be removed. etcd returns a client-side error, hence Unknown.
 pub(crate) const NOT_ENOUGH_MEMBERS: Status = Status::fixed(
     Code::Unknown,
     "etcdserver: re-configuration failed due to not enough started members",
 );
-/// It has to have started before.
+/// The learner has never started.
 pub(crate) const LEARNER_NOT_READY: Status = Status::fixed(
     Code::FailedPrecondition,
     "etcdserver: can only promote a learner member which is in sync with leader",
 );
-/// Ask another member.
 pub(crate) const NOT_FOR_LEARNERS: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: rpc not supported for learner");
-/// Ask the writer.
 pub(crate) const NOT_LEADER: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: not leader");
-/// The other did not take over. etcd has no error of the API for this one.
+/// etcd has no API error for this, hence Unknown.
 pub(crate) const TRANSFER_TOO_LONG: Status =
     Status::fixed(Code::Unknown, "etcdserver: request timed out, leader transfer took too long");
-/// A member is asked for that this journal cannot have.
 pub(crate) const ONE_MEMBER: Status = Status::fixed(
     Code::FailedPrecondition,
     "meridian: a journal in a file has one member; replicas share a journal such as \
      --journal postgres://... or cosmos://...",
 );
-/// Nobody who could lead.
 pub(crate) const BAD_TRANSFEREE: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: bad leader transferee");
-/// Not a version.
 pub(crate) const BAD_VERSION: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
-/// Not the version before this one.
+/// The target is not the previous minor version.
 pub(crate) const NOT_A_DOWNGRADE: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: invalid downgrade target version");
-/// An action that is none.
 pub(crate) const UNKNOWN_ACTION: Status =
     Status::fixed(Code::Unknown, "etcdserver: unknown method");
-/// RangeStream sorts nothing.
 pub(crate) const STREAM_SORTS: Status =
     Status::fixed(Code::Unimplemented, "RangeStream does not support custom sort orders");
-/// RangeStream filters nothing.
 pub(crate) const STREAM_FILTERS: Status =
     Status::fixed(Code::Unimplemented, "RangeStream does not support revision filters");
 
@@ -137,7 +125,7 @@ impl From<Refusal> for Status {
     }
 }
 
-/// The refusals of users, roles and rights.
+/// Maps authentication and authorization errors.
 fn auth(refusal: Refusal) -> Status {
     use Code::{FailedPrecondition, InvalidArgument};
     let (code, words) = match refusal {
@@ -162,7 +150,7 @@ fn auth(refusal: Refusal) -> Status {
         Refusal::AuthFailed => {
             (InvalidArgument, "etcdserver: authentication failed, invalid user ID or password")
         }
-        // etcd has no error of the API for this one, and so gRPC shows its own words.
+        // etcd has no API error for this, so clients see the internal one.
         Refusal::NoPasswordUser => {
             (Code::Unknown, "auth: authentication failed, password was given for no password user")
         }
@@ -208,7 +196,7 @@ impl From<EngineError> for Status {
     fn from(fault: EngineError) -> Self {
         match fault {
             EngineError::Stopped => STOPPED,
-            // etcd hands out the client's own error type here, which gRPC shows as Unknown.
+            // etcd returns a client-side error here, which gRPC reports as Unknown.
             EngineError::TooManyRequests => {
                 Self::fixed(Code::Unknown, "etcdserver: too many requests")
             }

@@ -1,5 +1,5 @@
-//! Wire to state and back. Arguments are checked on the way in the order in which etcd looks at
-//! them, so that of two faults the same one is named.
+//! Converts between protobuf messages and state machine types. Arguments are validated in etcd's
+//! order, so that a request with several errors gets the same one.
 
 use state::{
     AlarmType, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KeyValue, LeaseId, Op,
@@ -13,7 +13,7 @@ use pb::compare::TargetUnion;
 use pb::request_op::Request;
 use pb::response_op::Response;
 
-/// A read, and whether it may be answered from what is applied.
+/// Returns the query and its `serializable` flag.
 pub(super) fn range(request: pb::RangeRequest) -> Result<(RangeQuery, bool), Refusal> {
     if request.key.is_empty() {
         return Err(Refusal::EmptyKey);
@@ -47,7 +47,6 @@ pub(super) fn range(request: pb::RangeRequest) -> Result<(RangeQuery, bool), Ref
     Ok((query, request.serializable))
 }
 
-/// A write.
 pub(crate) fn put(request: pb::PutRequest) -> Result<Put, Refusal> {
     let put = Put {
         key: request.key,
@@ -61,7 +60,6 @@ pub(crate) fn put(request: pb::PutRequest) -> Result<Put, Refusal> {
     Ok(put)
 }
 
-/// A delete.
 pub(crate) fn delete_range(request: pb::DeleteRangeRequest) -> Result<DeleteRange, Refusal> {
     let range = KeyRange { key: request.key, range_end: request.range_end };
     let delete = DeleteRange { range, prev_kv: request.prev_kv };
@@ -69,7 +67,7 @@ pub(crate) fn delete_range(request: pb::DeleteRangeRequest) -> Result<DeleteRang
     Ok(delete)
 }
 
-/// A transaction, and whether every read in it may be answered from what is applied.
+/// Returns the transaction, and true if all its reads are serializable.
 pub(crate) fn txn(request: pb::TxnRequest, max_ops: usize) -> Result<(Txn, bool), Refusal> {
     let mut serializable = true;
     let txn = inner_txn(request, max_ops, &mut serializable)?;
@@ -122,7 +120,7 @@ fn compare(request: pb::Compare) -> Result<Compare, Refusal> {
     Ok(Compare { range, result, target })
 }
 
-/// A value of another field than the target's counts as zero or empty.
+/// An operand that does not match the target counts as zero or empty.
 fn target(target: i32, given: Option<TargetUnion>) -> CompareTarget {
     match (target, given) {
         (0, Some(TargetUnion::Version(version))) => CompareTarget::Version(version),
@@ -141,7 +139,6 @@ fn target(target: i32, given: Option<TargetUnion>) -> CompareTarget {
     }
 }
 
-/// One version of a key.
 pub(super) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
     mvccpb::KeyValue {
         key: kv.key,
@@ -157,7 +154,6 @@ fn key_values(kvs: Vec<KeyValue>) -> Vec<mvccpb::KeyValue> {
     kvs.into_iter().map(key_value).collect()
 }
 
-/// The reply to a delete.
 pub(super) fn delete_reply(
     header: pb::ResponseHeader,
     deleted: i64,
@@ -166,12 +162,10 @@ pub(super) fn delete_reply(
     pb::DeleteRangeResponse { header: Some(header), deleted, prev_kvs: key_values(prev_kvs) }
 }
 
-/// The reply to a write.
 pub(super) fn put_reply(header: pb::ResponseHeader, prev_kv: Option<KeyValue>) -> pb::PutResponse {
     pb::PutResponse { header: Some(header), prev_kv: prev_kv.map(key_value) }
 }
 
-/// The reply to a transaction.
 pub(super) fn txn_reply(header: pb::ResponseHeader, reply: TxnReply) -> pb::TxnResponse {
     let responses = reply
         .responses
@@ -199,7 +193,7 @@ fn op_reply(header: pb::ResponseHeader, revision: Revision, reply: OpReply) -> R
     }
 }
 
-/// An alarm's number, for etcd's 0 (none) and numbers it does not know: nothing.
+/// Returns `None` for NONE and for unknown numbers.
 pub(crate) const fn alarm_type(number: i32) -> Option<AlarmType> {
     match number {
         1 => Some(AlarmType::NoSpace),
@@ -208,7 +202,6 @@ pub(crate) const fn alarm_type(number: i32) -> Option<AlarmType> {
     }
 }
 
-/// An alarm that is on.
 pub(super) const fn alarm_member(alarm: &state::Alarm) -> pb::AlarmMember {
     let number = match alarm.alarm {
         AlarmType::NoSpace => pb::AlarmType::Nospace,

@@ -1,6 +1,5 @@
-//! The Watch service: what a client says becomes calls on its stream of the hub, what the hub says
-//! becomes messages. The stream outlives the client's half-close, and ends with the client or the
-//! engine.
+//! The Watch service: connects a gRPC stream to a stream of the engine's watch hub. It survives the
+//! client's half-close, and ends when the client cancels or the engine stops.
 
 use std::sync::Arc;
 
@@ -26,11 +25,11 @@ struct Call {
     rights: Rights,
 }
 
-/// By which right a stream's watchers watch.
+/// The authorization state of a watch stream.
 struct Rights {
     shown: Shown,
-    /// Whom that showed when a watcher was last made. A token may end while its watchers go on, as in
-    /// etcd; what its user may see is judged again whenever that changes.
+    /// The user who last created a watcher. As in etcd, watchers outlive the token; the user's
+    /// permissions are checked again whenever they change.
     user: Option<Arc<str>>,
     changes: Receiver<Arc<Auth>>,
     judged: (bool, AuthRevision),
@@ -54,19 +53,19 @@ impl Services {
 }
 
 impl Call {
-    /// The next message for the client; an error is the end.
+    /// The next response. An error ends the stream.
     async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
             let has_room = self.stream.has_room();
             tokio::select! {
-                // Else who waits for events that never come would not hear that it is over.
+                // A watcher without events must also learn that it was revoked.
                 changed = self.rights.changes.changed() => {
                     changed.map_err(|_| status::STOPPED)?;
                     self.judge_again();
                 }
                 response = self.stream.next() => {
                     let response = response.ok_or(status::STOPPED)?;
-                    // Rights are published before the events that come after them.
+                    // Permission changes are published before later events.
                     if self.rights.changes.has_changed().unwrap_or(false)
                         && self.judge_again().contains(&response.watch_id)
                         && !response.events.is_empty()
@@ -118,7 +117,7 @@ impl Call {
 }
 
 impl Call {
-    /// Whether a range may be watched, judged as it was asked for.
+    /// Checks read permission on the range exactly as requested.
     fn may_watch(&mut self, mut range: KeyRange) -> Result<(), Refusal> {
         let auth = self.services.engine.auth();
         if !auth.is_enabled() {
@@ -133,11 +132,11 @@ impl Call {
         Ok(())
     }
 
-    /// Ends the watchers of what may no longer be seen; says which.
+    /// Cancels the watchers that are no longer permitted, and returns their ids.
     fn judge_again(&mut self) -> Vec<i64> {
         let auth = Arc::clone(&self.rights.changes.borrow_and_update());
         let now = in_force(&auth);
-        // Tokens come and go, and change nothing here.
+        // Issuing and expiring tokens does not affect permissions.
         if now == std::mem::replace(&mut self.rights.judged, now) || !auth.is_enabled() {
             return Vec::new();
         }
@@ -160,7 +159,7 @@ impl Call {
     }
 }
 
-/// The words of etcd, which are those of grpc-go for an error.
+/// etcd's `cancel_reason` is the error as grpc-go formats it.
 fn reason(refusal: Refusal) -> String {
     Status::from(refusal).to_string()
 }
@@ -169,7 +168,7 @@ fn in_force(auth: &Auth) -> (bool, AuthRevision) {
     (auth.is_enabled(), auth.revision())
 }
 
-/// The next request; never, once the client has half-closed.
+/// The next request. Never completes after the client has half-closed.
 async fn next_of(requests: &mut Option<Requests>) -> Option<Result<Bytes, Status>> {
     match requests {
         Some(requests) => requests.next().await,

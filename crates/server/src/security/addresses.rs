@@ -6,10 +6,11 @@ use std::net::{IpAddr, SocketAddr};
 use rustls::pki_types::CertificateDer;
 use tls::Certificate;
 
-/// Compares the addresses and names of the first certificate with an address. A certificate without any is valid for all.
+/// Checks the leaf certificate's SANs against the remote address. A certificate without SANs
+/// passes.
 ///
 /// # Errors
-/// The certificate is not valid for the address.
+/// No SAN matches the address.
 pub(crate) async fn check(
     chain: Option<&[CertificateDer<'_>]>,
     from: SocketAddr,

@@ -1,5 +1,5 @@
-//! TLS of the commands that ask a running server, `meridian probe` and `meridian status`. They take their files
-//! from the variables that etcdctl has for them.
+//! Client TLS for `meridian probe` and `meridian status`, configured by etcdctl's environment
+//! variables.
 
 use std::env;
 use std::path::PathBuf;
@@ -17,11 +17,10 @@ const CAS: &str = "ETCDCTL_CACERT";
 const CERTIFICATE: &str = "ETCDCTL_CERT";
 const KEY: &str = "ETCDCTL_KEY";
 
-/// What is shown and trusted: the certificate and the CAs that the environment names, or those CAs that the
-/// system trusts.
+/// Builds the client configuration. Without `ETCDCTL_CACERT` it trusts the system's CAs.
 ///
 /// # Errors
-/// The file that cannot be used, and why.
+/// A file is unreadable or invalid.
 pub(crate) fn from_environment() -> Result<Arc<ClientConfig>, String> {
     let named = |variable: &'static str| {
         let path = env::var_os(variable).filter(|path| !path.is_empty());

@@ -16,7 +16,7 @@ use super::sources::Sources;
 use super::verifier::ClientVerifier;
 use crate::config::{Tls, TlsVersions};
 
-/// What a configuration is made of.
+/// The inputs shared by the server and client configurations.
 pub(super) struct Parts<'a> {
     pub(super) tls: &'a Tls,
     pub(super) sources: &'a Sources,
@@ -24,7 +24,7 @@ pub(super) struct Parts<'a> {
     pub(super) identity: &'a Identity,
 }
 
-/// The suites that were asked for; those of TLS 1.3 are always among them.
+/// Restricts TLS 1.2 to the configured cipher suites. TLS 1.3 suites are always enabled.
 pub(super) fn provider(tls: &Tls) -> CryptoProvider {
     let mut provider = aws_lc_rs::default_provider();
     if !tls.cipher_suites.is_empty() {
@@ -44,8 +44,8 @@ fn versions(tls: &Tls) -> Vec<&'static SupportedProtocolVersion> {
 }
 
 impl Parts<'_> {
-    /// A new configuration. It has none of the sessions of the last one, so a client that is refused now cannot resume an
-    /// older session.
+    /// Builds a server configuration with an empty session cache, so that a client that is now
+    /// rejected cannot resume an older session.
     pub(super) fn configuration(
         &self,
         authorities: &[Authority],
@@ -64,16 +64,16 @@ impl Parts<'_> {
         let mut config = builder.with_cert_resolver(Arc::new(key));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         if demands {
-            // A resumed session is not verified again: a certificate that has expired or been
-            // revoked since would stay good for it.
+            // Resumption skips verification and would accept a certificate that has since expired
+            // or been revoked.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
         Ok(Arc::new(config))
     }
 
-    /// What is shown and trusted where this side calls others. Certificates that sign themselves prove
-    /// nothing, as in etcd.
+    /// Builds the configuration for outgoing connections. With auto TLS the server is not verified,
+    /// as in etcd.
     pub(super) fn calling(&self, authorities: &[Authority]) -> Result<Arc<ClientConfig>, String> {
         let builder = ClientConfig::builder_with_provider(Arc::clone(self.provider))
             .with_protocol_versions(&versions(self.tls))
@@ -96,7 +96,7 @@ impl Parts<'_> {
         revoked: &Arc<Result<Revoked, String>>,
     ) -> ClientVerifier {
         let named = self.sources.authorities.as_ref().map_or(String::new(), Source::to_string);
-        // Go does not send clients the names of all CAs of the system either.
+        // Like Go, do not advertise the names of the system's CAs.
         let sends_names = self.tls.trusted_ca_file.is_some();
         let source = self.sources.revoked.clone();
         ClientVerifier::new(

@@ -1,6 +1,6 @@
-//! The present contents of the files of a [`Tls`], and the rustls configuration made of them. Certificate and key, and the
-//! CAs, stay in force until their files have others that can be used. While the revocation list cannot be used, every client
-//! is rejected, as in etcd.
+//! Loads and reloads the files of a [`Tls`] configuration. The certificate, key and CAs stay in use
+//! until their files hold valid replacements. While the revocation list is invalid, every client is
+//! rejected, as in etcd.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use super::self_signed;
 use super::sources::{self, Sources};
 use crate::config::{Side, Tls};
 
-/// Certificates, keys and rules of one server, as its files have them now.
+/// The TLS certificate, key, CAs and revocation list of the client or peer listeners. Changed files
+/// are reloaded when a connection begins.
 pub struct Credentials {
     tls: Tls,
     provider: Arc<CryptoProvider>,
@@ -26,22 +27,22 @@ pub struct Credentials {
     loaded: Mutex<Loaded>,
 }
 
-/// What was read, and what is in force.
+/// The last file contents and the configuration in use.
 struct Loaded {
     stamps: [Stamp; 4],
-    /// Whether to read again though no stamp is another: a file could have changed under the same
-    /// one, or could not be read for a reason that passes.
+    /// Reload even if the stamps are equal: a file is too recent for its stamp to be reliable, or a
+    /// read failed, perhaps temporarily.
     unsettled: bool,
     read: [Contents; 4],
     identity: Identity,
     authorities: Vec<Authority>,
     revoked: Arc<Result<Revoked, String>>,
-    /// When a CA begins or ends to be valid.
+    /// The next time a CA becomes valid or expires.
     until: Seconds,
     config: Arc<ServerConfig>,
 }
 
-/// Why credentials cannot be used: which file, what is wrong with it, what to do.
+/// An unusable TLS file. The message names the file, the cause and the remedy.
 #[derive(Debug)]
 pub struct CredentialsError(String);
 
@@ -60,12 +61,12 @@ impl fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// Reads all files. With `--auto-tls` it makes them first if they are missing, in the data
-    /// directory: call it once that directory is known to be ours.
+    /// Loads all files. With `--auto-tls`, missing files are created in the data directory, so the
+    /// caller must already own that directory.
     ///
     /// # Errors
-    /// The first one that cannot be used. A revocation list that cannot be used is none: as in etcd
-    /// the server starts, and rejects every client until it can.
+    /// A file is unusable. An invalid revocation list is not an error: as in etcd, the server
+    /// starts and rejects every client until it is fixed.
     pub fn open(tls: &Tls) -> Result<Self, CredentialsError> {
         if let Some(wanted) = &tls.self_signed {
             self_signed::provide(tls, wanted).map_err(CredentialsError)?;
@@ -77,9 +78,8 @@ impl Credentials {
         Ok(Self { tls: tls.clone(), provider, sources, loaded: Mutex::new(loaded) })
     }
 
-    /// The configuration of a connection that begins now. Files that changed are read again; if that fails, it is logged
-    /// once, and the last good ones stay in force. It costs four calls of `stat` and a lock, little enough for every
-    /// connection.
+    /// The configuration for a new connection. Reloads changed files; a failure is logged once and
+    /// keeps the previous contents. Normally costs four `stat` calls and a lock.
     #[must_use]
     pub fn current(&self) -> Arc<ServerConfig> {
         let mut loaded = self.loaded.lock();
@@ -90,10 +90,10 @@ impl Credentials {
         Arc::clone(&loaded.config)
     }
 
-    /// What this side shows and trusts where it calls others; its files are read again if they changed.
+    /// The configuration for an outgoing connection. Reloads changed files.
     ///
     /// # Errors
-    /// What of it cannot be used.
+    /// The client certificate, its key or the CAs are unusable.
     pub(crate) fn dialing(&self) -> Result<Arc<ClientConfig>, String> {
         drop(self.current());
         let own = sources::calling(&self.tls)?;
@@ -107,7 +107,7 @@ impl Credentials {
         parts.calling(&sources::system_authorities("--peer-trusted-ca-file")?)
     }
 
-    /// Whether the certificates of clients are compared with the address that the connection comes from.
+    /// Returns true if a client certificate must match the connection's remote address.
     pub(crate) fn compares_addresses(&self) -> bool {
         let comparing = Side::Peers { any_address: false };
         self.tls.side == comparing && self.tls.demands_certificate()

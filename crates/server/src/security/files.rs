@@ -1,5 +1,4 @@
-//! The files that credentials are read from: reading them within limits, and telling cheaply
-//! whether one of them is another than before.
+//! Reads credential files with a size limit, and detects changes from their metadata.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -7,9 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// The largest file that is read; a revocation list may have many entries.
+/// Large enough for a long revocation list.
 const MOST_BYTES: u64 = 64 << 20;
-/// A file that changed less than this ago may change again without looking different.
+/// A file modified more recently than this can change again and keep its timestamp.
 const YOUNG: Duration = Duration::from_secs(2);
 
 /// A file, and the flag that names it.
@@ -19,16 +18,15 @@ pub(super) struct Source {
     pub(super) path: PathBuf,
 }
 
-/// What was found when a file was read, or why it could not be.
+/// The bytes of a file, or the read error.
 pub(super) type Contents = Result<Vec<u8>, String>;
 
-/// What tells one version of a file from another without reading it; links are followed, so that
-/// exchanging a link counts as a change.
+/// Metadata that identifies a version of a file. Symlinks are followed, so replacing one is a
+/// change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stamp {
-    /// It cannot be looked at.
+    /// `stat` failed.
     Absent,
-    /// Device, inode, size, and the times of the last writing and the last change.
     Present { device: u64, inode: u64, size: u64, written: (i64, i64), changed: (i64, i64) },
 }
 
@@ -47,7 +45,7 @@ impl Source {
         })
     }
 
-    /// Reads all of it; the error names flag and file.
+    /// Reads the whole file. The error names the flag and the path.
     pub(super) fn read(&self) -> Contents {
         let failed = |why: &dyn std::fmt::Display| self.fault(&why.to_string());
         let about = fs::metadata(&self.path).map_err(|error| failed(&error))?;
@@ -66,7 +64,7 @@ impl Source {
         Ok(bytes)
     }
 
-    /// What is wrong with this file.
+    /// Prefixes an error message with the flag and the path.
     pub(super) fn fault(&self, why: &str) -> String {
         format!("{self}: {why}")
     }
@@ -79,7 +77,7 @@ impl std::fmt::Display for Source {
 }
 
 impl Stamp {
-    /// Whether another change could hide in the clock's grain.
+    /// Returns true if the timestamp granularity could hide another change.
     pub(super) fn is_young(&self) -> bool {
         let Self::Present { changed: (seconds, _), .. } = *self else { return false };
         let since = u64::try_from(seconds).map(Duration::from_secs).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! From the bytes of files to what rustls takes: certificate and key, CAs. Each error names flag and file, and what to do
-//! where that is known.
+//! Parses certificates, keys and CAs for rustls. Errors name the flag, the file and, where known,
+//! the remedy.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,7 +10,7 @@ use tls::{Certificate, Certificates, Roots, Seconds, moment};
 
 use super::files::Source;
 
-/// A certificate with its key, and what the log says of it.
+/// A certificate chain with its key, and the details that are logged about it.
 #[derive(Debug)]
 pub(super) struct Identity {
     pub(super) key: Arc<CertifiedKey>,
@@ -22,7 +22,7 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    /// Logs what it is, and why clients may refuse it.
+    /// Logs the certificate, and warns if clients are likely to reject it.
     pub(super) fn log(&self, source: &Source, what: &str) {
         let (from, to) = (moment(self.not_before), moment(self.not_after));
         tracing::info!(file = %source, subject = self.subject, not_after = to, "{what}");
@@ -55,7 +55,7 @@ pub(super) fn now() -> Seconds {
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// A certificate and its key, which must fit each other.
+/// Parses a certificate chain and a key, and checks that they match.
 pub(super) fn identity(
     (cert, cert_pem): (&Source, &[u8]),
     (key, key_pem): (&Source, &[u8]),
@@ -78,7 +78,7 @@ pub(super) fn identity(
     })
 }
 
-/// All certificates of a PEM file, of which there is one at least. The log names what else is in it.
+/// Parses at least one certificate from a PEM file, and logs the blocks that are ignored.
 fn certificates(
     source: &Source,
     bytes: &[u8],
@@ -96,7 +96,7 @@ fn decoded(source: &Source, bytes: &[u8]) -> Result<Vec<u8>, String> {
     text::decode(bytes.to_vec()).map_err(|cause| source.fault(&cause.to_string()))
 }
 
-/// The CAs of a file. In the system's own bundle those that cannot be read are passed over.
+/// Parses a CA file. `lenient` skips invalid certificates, for the system bundle.
 pub(super) fn authorities(
     source: &Source,
     text: &[u8],
@@ -125,17 +125,16 @@ fn authority(certificate: &CertificateDer<'static>) -> Result<Authority, &'stati
     Ok(Authority { certificate: certificate.clone(), subject, not_before, not_after })
 }
 
-/// All of them, as the check of a chain wants them.
 pub(super) fn roots(all: &[Authority]) -> Roots {
     let mut roots = Roots::default();
     for ca in all {
-        // Each was read when the file was.
+        // Cannot fail: the certificate was parsed when the file was loaded.
         roots.add(ca.certificate.clone()).ok();
     }
     roots
 }
 
-/// The next moment at which a CA begins or ends to be valid.
+/// The next time a CA becomes valid or expires.
 pub(super) fn next_change(all: &[Authority], moment: Seconds) -> Seconds {
     let edges = all.iter().flat_map(|ca| [ca.not_before, ca.not_after.saturating_add(1)]);
     edges.filter(|edge| *edge > moment).min().unwrap_or(i64::MAX)

@@ -1,5 +1,5 @@
-//! Hashes and checks passwords with bcrypt, which takes a tenth of a second on purpose: on a few threads of low priority,
-//! for which callers wait in a [`FairQueue`]. No password is ever shown.
+//! Hashes and verifies passwords with bcrypt. It is deliberately slow (about 0.1 s), so it runs on
+//! a few low-priority threads behind a [`FairQueue`]. Passwords are never logged.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,11 +11,11 @@ use bcrypt::Version;
 use super::queue::{FairQueue, Full, Limits, ThreadPermit};
 use crate::grpc::{Code, Status};
 
-/// bcrypt takes no more of a password.
+/// bcrypt's input limit.
 const MOST_BYTES: usize = 72;
-/// What etcd says of longer ones.
+/// etcd's error for a longer password.
 const TOO_LONG: Status = Status::fixed(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
-/// The most that one caller waits for is ten seconds of one core at the default cost.
+/// One address can queue about ten seconds of CPU time at the default cost.
 const LIMITS: Limits = Limits { of_one_caller: 128, of_all: 1024 };
 /// The priority of these threads; when all cores are busy, they get a quarter of one.
 const NICE: i32 = 5;
@@ -44,7 +44,7 @@ pub struct Passwords {
 }
 
 impl Passwords {
-    /// With bcrypt's cost, on all cores but one.
+    /// Uses the given bcrypt cost and all cores but one.
     #[must_use]
     pub fn new(cost: u32) -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -60,10 +60,10 @@ impl Passwords {
         self.queue.waiting().0
     }
 
-    /// The hash to keep of a password, in the form that etcd keeps.
+    /// Hashes a password in etcd's format.
     ///
     /// # Errors
-    /// A password of more than 72 bytes, as in etcd; too many waiting.
+    /// The password exceeds 72 bytes, as in etcd, or the queue is full.
     pub async fn hash(&self, caller: Option<IpAddr>, password: Password) -> Result<String, Status> {
         if password.0.len() > MOST_BYTES {
             return Err(TOO_LONG);
@@ -79,10 +79,10 @@ impl Passwords {
         .await?
     }
 
-    /// Whether a password is the one that `hash` was made of. Text that is no hash is of none.
+    /// Verifies a password. A malformed hash matches no password.
     ///
     /// # Errors
-    /// Too many waiting.
+    /// The queue is full.
     pub async fn check(
         &self,
         caller: Option<IpAddr>,
@@ -96,8 +96,8 @@ impl Passwords {
         .await
     }
 
-    /// Does `work` on a thread once the caller has a permit. If the future is dropped meanwhile, the permit is kept until the
-    /// work is done, so there are never more at work than threads.
+    /// Runs `work` on a new thread after acquiring a permit. The thread holds the permit, so
+    /// canceling the future cannot exceed the thread limit.
     async fn work<T: Send + 'static>(
         &self,
         caller: Option<IpAddr>,
@@ -107,7 +107,7 @@ impl Passwords {
         let (reply, answer) = tokio::sync::oneshot::channel();
         let run = move || {
             let _permit: ThreadPermit = permit;
-            // If the system does not lower the priority, the work is done all the same.
+            // Best effort: hashing also works at normal priority.
             rustix::process::nice(NICE).ok();
             reply.send(work()).ok();
         };

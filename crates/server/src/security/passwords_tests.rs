@@ -1,4 +1,4 @@
-//! Tests of passwords: hashes that Go and we verify of each other, limits, and silence.
+//! Tests of password hashing: compatibility with Go, queue limits and redaction.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn cheap() -> Passwords {
     Passwords::on_threads(4, 2, ROOMY)
 }
 
-/// Passwords and what Go's bcrypt made of them.
+/// Passwords and their hashes from Go's bcrypt.
 const FROM_GO: [(&str, &str); 5] = [
     ("", "$2a$04$8ULNtiel34OvT4G.sDmWYuQGSNyssqtqaxGSsATVTAzP1qsydwgXi"),
     ("secret", "$2a$04$LRynwiAIqWimvxh.0fZFEO.Gt4zWov4T9y1cFE3Vxui41i.2Q2ZVG"),

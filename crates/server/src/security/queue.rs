@@ -9,23 +9,21 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The most callers that wait or run.
+/// Maximum number of queued and running jobs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) of_one_caller: usize,
     pub(super) of_all: usize,
 }
 
-/// Why a caller cannot wait.
+/// The limit that a rejected job exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Full {
-    /// Too many of this caller do.
     OfThisCaller,
-    /// Too many of all callers do.
     OfAll,
 }
 
-/// The queues of all callers, and the threads.
+/// Hands out thread permits fairly among client addresses.
 #[derive(Debug)]
 pub(super) struct FairQueue {
     threads: Arc<Semaphore>,
@@ -40,15 +38,15 @@ struct Queues {
     by_caller: HashMap<Option<IpAddr>, Queue>,
 }
 
-/// The queue of one caller. As many of it as there are threads wait for a thread at a time: a caller that is alone can use
-/// all threads, and another caller's first comes right behind these.
+/// The queue of one address. Only as many of its jobs as there are threads compete for a thread.
+/// One address can thus use all threads, and another waits only behind those jobs.
 #[derive(Debug)]
 struct Queue {
     front: Arc<Semaphore>,
     waiting: usize,
 }
 
-/// A caller that waits or runs; it is counted until this is dropped.
+/// Counts a queued or running job until it is dropped.
 #[derive(Debug)]
 struct Waiting {
     queue: Arc<FairQueue>,
@@ -119,7 +117,7 @@ impl Drop for Waiting {
     }
 }
 
-/// A permit; these semaphores are never closed.
+/// Cannot fail: these semaphores are never closed.
 async fn own(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
     match semaphore.acquire_owned().await {
         Ok(permit) => permit,
@@ -127,7 +125,7 @@ async fn own(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
     }
 }
 
-/// The address that callers are counted by: all of IPv4, and the network of IPv6, where one host has 2^64 addresses.
+/// The queue key: an IPv4 address, or the /64 of an IPv6 address, since one host can own all of it.
 fn counted_by(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -162,7 +160,7 @@ mod tests {
         for (who, at) in ["10.0.0.1"; 10].iter().chain(["10.0.0.2"; 2].iter()).zip(0..) {
             let (queue, order) = (Arc::clone(&queue), Arc::clone(&order));
             tasks.push(tokio::spawn(async move {
-                // All wait, in this order, before the first is done.
+                // All tasks queue in this order before the first finishes.
                 tokio::time::sleep(Duration::from_millis(at)).await;
                 let permit = queue.take(address(who)).await.unwrap();
                 tokio::time::sleep(Duration::from_secs(1)).await;

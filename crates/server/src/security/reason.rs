@@ -1,5 +1,4 @@
-//! Why a handshake failed, for the person who has to act on it: what the other side did, and which
-//! file or flag to look at.
+//! Explains a failed TLS handshake to the operator: the cause, and the file or flag to check.
 
 use std::error::Error as StdError;
 use std::io;
@@ -10,10 +9,8 @@ use super::credentials::Credentials;
 use super::verifier;
 
 impl Credentials {
-    /// The reason of a failed handshake, from the error that [`tokio_rustls`] or [`rustls`] gave.
-    /// Etcd logs it as `error` of `rejected connection on client endpoint`, with `remote-addr` and
-    /// `server-name`, as a warning; at debug where the error is [`io::ErrorKind::UnexpectedEof`],
-    /// since probes of load balancers end like that.
+    /// Explains a handshake error from [`tokio_rustls`] or [`rustls`], for etcd's log line
+    /// `rejected connection on client endpoint`.
     #[must_use]
     pub fn reason(&self, error: &(dyn StdError + 'static)) -> String {
         if let Some(error) = error.downcast_ref::<Error>() {
@@ -78,7 +75,7 @@ impl Credentials {
         }
     }
 
-    /// What the client says that it does not like of us.
+    /// Explains an alert that the client sent.
     fn of_alert(&self, alert: AlertDescription) -> String {
         let cert = &self.sources.cert;
         match alert {
@@ -104,7 +101,7 @@ impl Credentials {
         }
     }
 
-    /// What the client offers and we do not have.
+    /// Explains a ClientHello that has nothing in common with the server's configuration.
     fn of_offer(&self, error: &PeerIncompatible) -> String {
         match error {
             PeerIncompatible::NoCipherSuitesInCommon => {

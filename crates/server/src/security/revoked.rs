@@ -1,5 +1,5 @@
-//! `--client-crl-file`: the serial numbers that it revokes. As in etcd neither its signature, nor
-//! its issuer, nor its dates are looked at: who may write the file decides.
+//! Parses `--client-crl-file`. As in etcd, the list's signature, issuer and dates are not checked:
+//! write access to the file is the only protection.
 
 use std::collections::HashSet;
 
@@ -11,12 +11,11 @@ use x509_parser::revocation_list::CertificateRevocationList;
 pub(super) struct Revoked(HashSet<Vec<u8>>);
 
 impl Revoked {
-    /// None.
     pub(super) fn none() -> Self {
         Self(HashSet::new())
     }
 
-    /// From a list in DER.
+    /// Parses a DER-encoded list.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, String> {
         if bytes.trim_ascii_start().starts_with(b"-----BEGIN") {
             return Err("is PEM, and etcd and this server read DER: convert it with 'openssl crl \
@@ -32,12 +31,10 @@ impl Revoked {
         Ok(Self(serials.collect()))
     }
 
-    /// Whether the list names this serial number.
     pub(super) fn has(&self, serial: &[u8]) -> bool {
         self.0.contains(bare(serial))
     }
 
-    /// How many it names.
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }

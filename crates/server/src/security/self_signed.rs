@@ -1,6 +1,5 @@
-//! `--auto-tls`: a certificate that the server makes for itself and finds again at the next start,
-//! of the kind and in the place that etcd has for it. One that has expired is not made again, as in
-//! etcd: clients may have pinned it.
+//! `--auto-tls`: generates a self-signed certificate with etcd's key type and path, and reuses it
+//! on later starts. As in etcd, an expired one is not replaced, because clients may have pinned it.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -17,7 +16,7 @@ use crate::config::{SelfSigned, Side, Tls};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Makes both files unless both exist.
+/// Generates the certificate and key unless both files exist.
 pub(super) fn provide(tls: &Tls, wanted: &SelfSigned) -> Result<(), String> {
     if tls.cert_file.exists() && tls.key_file.exists() {
         return Ok(());
@@ -34,7 +33,7 @@ pub(super) fn provide(tls: &Tls, wanted: &SelfSigned) -> Result<(), String> {
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
         made.map_err(|error| failed(folder, error))?;
     }
-    // Half a pair: the certificate comes last, so that both are there only if they fit.
+    // Remove the certificate first and write it last, so that both files exist only if they match.
     if tls.cert_file.exists() {
         fs::remove_file(&tls.cert_file).map_err(|error| failed(&tls.cert_file, error))?;
     }
@@ -45,7 +44,7 @@ pub(super) fn provide(tls: &Tls, wanted: &SelfSigned) -> Result<(), String> {
     Ok(())
 }
 
-/// A file is there whole or not at all.
+/// Writes a file atomically.
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let unfinished = path.with_extension("unfinished");
     let mut options = OpenOptions::new();
@@ -56,7 +55,7 @@ fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     fs::rename(&unfinished, path)
 }
 
-/// Certificate and key, PEM.
+/// Returns the certificate and key in PEM.
 fn make(wanted: &SelfSigned) -> Result<(String, String), rcgen::Error> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512)?;
     let mut params = CertificateParams::default();
@@ -74,7 +73,7 @@ fn make(wanted: &SelfSigned) -> Result<(String, String), rcgen::Error> {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let years = u32::try_from(wanted.years).unwrap_or(u32::MAX);
     params.not_before = date_time_ymd(1970, 1, 1) + since;
-    // The settings let no more years through than dates can hold.
+    // The configuration limits `years`, so the date cannot overflow.
     params.not_after = params.not_before + YEAR.saturating_mul(years);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![

@@ -1,4 +1,4 @@
-//! Which files the credentials of a [`Tls`] come from, and what each of them says.
+//! Locates and reads the credential files of a [`Tls`] configuration.
 
 use std::path::PathBuf;
 
@@ -7,9 +7,9 @@ use super::material::{self, Authority, Identity};
 use super::revoked::Revoked;
 use crate::config::{Side, Tls};
 
-/// How often files are read again that change while they are read.
+/// Maximum reads of files that keep changing while they are read.
 const ATTEMPTS: usize = 3;
-/// Where systems keep the CAs they trust, in Go's order.
+/// Locations of the system CA bundle, in Go's search order.
 const SYSTEM_BUNDLES: [&str; 6] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -19,7 +19,6 @@ const SYSTEM_BUNDLES: [&str; 6] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The files.
 #[derive(Debug)]
 pub(super) struct Sources {
     pub(super) cert: Source,
@@ -28,8 +27,8 @@ pub(super) struct Sources {
     pub(super) revoked: Option<Source>,
 }
 
-/// What is shown where this side calls, if that is not what it is called with. Clients are not called, but
-/// etcd does not start with a bad one.
+/// Loads the separate certificate for outgoing connections, if configured. It is unused on the
+/// client side, but etcd refuses to start with an invalid one.
 pub(super) fn calling(tls: &Tls) -> Result<Option<Identity>, String> {
     let Some((cert, key)) = &tls.calling else { return Ok(None) };
     let (cert_flag, key_flag) = match tls.side {
@@ -41,7 +40,7 @@ pub(super) fn calling(tls: &Tls) -> Result<Option<Identity>, String> {
     material::identity((&cert, &cert_pem), (&key, &key_pem)).map(Some)
 }
 
-/// The CAs by which servers are known that are called, where the setting that names a file is not used.
+/// Loads the system's CAs. The error suggests `setting` as the alternative.
 pub(super) fn system_authorities(setting: &str) -> Result<Vec<Authority>, String> {
     let source = system_bundle("the system's CAs in").ok_or_else(|| {
         format!("the server's CA is not known, since this system trusts none: set {setting}")
@@ -109,7 +108,7 @@ impl Sources {
         self.all().map(|source| source.map_or(Stamp::Absent, Source::stamp))
     }
 
-    /// Reads all files at one moment, as far as that can be seen.
+    /// Reads all files, and retries if any changed meanwhile.
     pub(super) fn read(&self) -> ([Stamp; 4], [Contents; 4]) {
         let mut stamps = self.stamps();
         let mut attempts = 1;
@@ -148,7 +147,7 @@ impl Sources {
         }
     }
 
-    /// Says what it found: who is refused by it depends on it alone.
+    /// Parses the revocation list and logs the result, since it decides which clients are rejected.
     pub(super) fn revoked(&self, read: &[Contents; 4]) -> Result<Revoked, String> {
         let Some(source) = &self.revoked else { return Ok(Revoked::none()) };
         let list = read[3]
@@ -168,7 +167,7 @@ impl Sources {
     }
 }
 
-/// Go's rule: the file that `SSL_CERT_FILE` names, or the first that there is.
+/// As in Go: `SSL_CERT_FILE`, or the first bundle that exists.
 fn system_bundle(flag: &'static str) -> Option<Source> {
     let named = std::env::var_os("SSL_CERT_FILE").filter(|name| !name.is_empty());
     let path = named

@@ -12,22 +12,22 @@ use super::files::Source;
 use super::revoked::Revoked;
 use crate::config::{AllowedClients, Side};
 
-/// The most bytes of CA names that are sent to a client; the message has room for 64 KiB.
+/// Maximum bytes of CA names sent to a client; the TLS message is limited to 64 KiB.
 const MOST_HINTS: usize = 60 << 10;
 
 tokio::task_local! {
-    /// Why the client of this task was refused. The errors that make rustls send the right alert have no
-    /// place for it.
+    /// The reason this task's client was rejected. The rustls errors that produce the right alert
+    /// cannot carry it.
     static REFUSED: RefCell<Option<String>>;
 }
 
-/// Carries out a handshake so that [`Credentials::reason`](super::Credentials::reason), called within it, can
-/// name the certificate that was refused.
+/// Runs a handshake in a scope where [`Credentials::reason`](super::Credentials::reason) can name
+/// the rejected certificate.
 pub async fn with_reason<T>(handshake: impl Future<Output = T>) -> T {
     REFUSED.scope(RefCell::default(), handshake).await
 }
 
-/// Why the client of this task was refused, if its certificate was.
+/// Takes the reason this task's client certificate was rejected, if it was.
 pub(super) fn refused() -> Option<String> {
     REFUSED.try_with(RefCell::take).ok().flatten()
 }
@@ -37,7 +37,7 @@ pub(super) fn refused() -> Option<String> {
 pub(super) struct ClientVerifier {
     roots: Arc<Roots>,
     hints: Vec<DistinguishedName>,
-    /// Where the roots come from.
+    /// The flag and file of the roots, for error messages.
     authorities: String,
     side: Side,
     allowed: AllowedClients,
@@ -46,7 +46,8 @@ pub(super) struct ClientVerifier {
 }
 
 impl ClientVerifier {
-    /// `authorities` names the file of the roots. Clients get the names of these if `sends_names`.
+    /// `authorities` names the file of the roots. With `sends_names`, their subjects are
+    /// advertised.
     pub(super) fn new(
         (roots, authorities, sends_names): (Arc<Roots>, String, bool),
         (side, allowed): (Side, AllowedClients),
@@ -141,7 +142,7 @@ impl ClientCertVerifier for ClientVerifier {
             Ok(()) => Ok(ClientCertVerified::assertion()),
             Err(refusal) => {
                 let why = self.explain(&refusal);
-                // Outside of a task with a place for it only the kind of the reason is known.
+                // Outside [`with_reason`] the details are lost and only the alert remains.
                 REFUSED.try_with(|refused| refused.replace(Some(why))).ok();
                 Err(refusal.alert())
             }

@@ -1,4 +1,4 @@
-//! The accept loop of a listener, and each connection from its handshake to the code that answers it.
+//! The accept loop of a listener. Takes each connection through its handshake to its service.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,10 +18,9 @@ use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Caller;
 
-/// After an accept failed (too many open files, mostly), the next is tried after this long.
+/// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// What all listeners share.
 pub(super) struct Shared {
     pub(super) services: Services,
     pub(super) peers: Option<PeerService>,
@@ -31,7 +30,7 @@ pub(super) struct Shared {
     pub(super) stopping: watch::Receiver<bool>,
     pub(super) handshakes: Arc<Handshakes>,
     pub(super) refusals: Refusals,
-    /// One permit for each connection. Without a free one, connections wait in the system's queue.
+    /// One permit per connection. When none is free, new connections wait in the listen backlog.
     pub(super) connections: Arc<Semaphore>,
 }
 
@@ -52,7 +51,7 @@ struct Accepted {
 }
 
 impl Acceptor {
-    /// Accepts until told to stop, then waits for the connections, but no longer than `drain`.
+    /// Accepts until shutdown, then waits at most `drain` for connections to close.
     pub(super) async fn accept(self: Arc<Self>, socket: Socket, drain: Duration) {
         let mut connections = JoinSet::new();
         let mut stopping = self.shared.stopping.clone();
@@ -67,7 +66,7 @@ impl Acceptor {
         }
         drop(socket);
         let ended = async { while connections.join_next().await.is_some() {} };
-        // Dropping the set ends what is left: watches do not end by themselves.
+        // Dropping the set aborts the remaining connections; watches never end by themselves.
         drop(tokio::time::timeout(drain, ended).await);
     }
 
@@ -115,7 +114,7 @@ impl Acceptor {
         drop(permit);
     }
 
-    /// Carries out the TLS handshake, if this listener has TLS.
+    /// Performs the TLS handshake, if the listener has TLS.
     async fn open(&self, wire: Wire, permit: Option<Permit>) -> Result<(Stream, Caller), Refused> {
         let either = matches!(self.encryption, Encryption::Either(_));
         match (&self.encryption, permit) {
@@ -144,9 +143,9 @@ impl Acceptor {
         let mut settings = self.shared.settings;
         settings.grpc = matches!(self.traffic, Traffic::All | Traffic::Grpc);
         settings.http1 = self.traffic != Traffic::Grpc;
-        // Without TLS, pages are for HTTP/1 alone: etcd tells gRPC from them by the version.
+        // Without TLS, HTTP endpoints need HTTP/1: etcd tells them from gRPC by the HTTP version.
         settings.http2 = settings.grpc || secure;
-        // Where calls share TLS with pages, etcd's pings are answered by a server that counts none.
+        // On a TLS port shared with HTTP, etcd uses Go's HTTP/2 server, which does not limit pings.
         settings.pings_apart = settings.pings_apart.filter(|_| !secure || !settings.http1);
         let address = peer.address;
         let ended = serve_connection(stream, peer, services, pages, settings, shutdown).await;
@@ -178,7 +177,7 @@ impl Acceptor {
         }
     }
 
-    /// The warning for an error that only an operator can mend; `None` for others.
+    /// The warning for an error that points to a misconfiguration; `None` for other errors.
     fn warning(&self, broken: &Broken) -> Option<Refused> {
         match broken {
             Broken::Tls if self.traffic == Traffic::Peers => Some(Refused::new(

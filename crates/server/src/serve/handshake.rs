@@ -1,5 +1,4 @@
-//! TLS handshakes, limited in time and number so that slow clients cannot keep others from connecting. The result is a
-//! stream with what the client's certificate says of it, or the reason for a failure.
+//! TLS handshakes, limited in duration and number so that slow clients cannot lock others out.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,21 +17,21 @@ use super::socket::{Stream, Wire};
 use crate::grpc::{Rewound, looks_like_tls};
 use crate::security::{Caller, Credentials, check_address, with_reason};
 
-/// From accept to the end of the handshake, as etcd.
+/// Measured from accept, as in etcd.
 const WITHIN: Duration = Duration::from_secs(10);
-/// How long a rejected connection stays open. If it were closed at once, with bytes of the client unread, the client's
-/// system would drop the alert that says why.
+/// Time that a rejected connection stays open. Closing it with unread input would reset it, and the
+/// client would lose the TLS alert.
 const LINGER: Duration = Duration::from_millis(500);
-/// The most handshakes at a time. When there are as many, the oldest is aborted for the next.
+/// At this many concurrent handshakes, a new one aborts the oldest.
 const MOST: usize = 1024;
-/// The least time that a handshake has before it can be aborted for another.
+/// A handshake younger than this is never aborted for another.
 const SPARED: Duration = Duration::from_secs(1);
 
-/// The response of Go's server to plaintext, and so etcd's where no multiplexer is before it.
+/// Go's response to plaintext HTTP, which etcd sends on ports without a multiplexer.
 const SPEAK_TLS: &[u8] =
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
 
-/// The handshakes of all listeners that are under way.
+/// Limits the concurrent handshakes of all listeners.
 #[derive(Debug, Default)]
 pub(super) struct Handshakes {
     under_way: Mutex<UnderWay>,
@@ -42,11 +41,11 @@ pub(super) struct Handshakes {
 #[derive(Debug, Default)]
 struct UnderWay {
     next: u64,
-    /// By age; dropping the sender aborts the handshake.
+    /// Oldest first. Dropping a sender aborts its handshake.
     since: BTreeMap<u64, (Instant, oneshot::Sender<()>)>,
 }
 
-/// Permits one handshake, which no longer counts when this is dropped.
+/// Counts a handshake until it is dropped.
 #[derive(Debug)]
 pub(super) struct Permit {
     handshakes: Arc<Handshakes>,
@@ -64,7 +63,7 @@ impl Handshakes {
         }
     }
 
-    /// How long to wait at least, or `None` if there is room. Aborts the oldest handshake if it has had its time.
+    /// Aborts the oldest handshake if necessary. Returns the time to wait if that one is too young.
     fn crowded(&self, now: Instant) -> Option<Duration> {
         let mut under_way = self.under_way.lock();
         if under_way.since.len() < MOST {
@@ -79,7 +78,6 @@ impl Handshakes {
         None
     }
 
-    /// Counts another handshake.
     pub(super) fn begin(self: &Arc<Self>) -> Permit {
         let (sender, aborted) = oneshot::channel();
         let mut under_way = self.under_way.lock();
@@ -97,7 +95,8 @@ impl Drop for Permit {
     }
 }
 
-/// Carries out one handshake. If `plaintext` is allowed, a client that begins without TLS goes on without it.
+/// Performs one handshake. With `plaintext`, a client that does not start TLS is accepted without
+/// it.
 pub(super) async fn accept(
     wire: Wire,
     credentials: &Credentials,
@@ -176,7 +175,7 @@ async fn negotiate(
     }
 }
 
-/// Reads enough to tell TLS from HTTP; less if the client ends before.
+/// Reads enough bytes to tell TLS from HTTP, or up to the end of the stream.
 async fn first_bytes(wire: &mut Wire) -> io::Result<Bytes> {
     let mut first = BytesMut::with_capacity(1 << 10);
     loop {

@@ -1,4 +1,4 @@
-//! The pages that a listener serves beside gRPC: all, those of a metrics listener, or none.
+//! Selects the HTTP endpoints that a listener serves.
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -8,7 +8,7 @@ use super::Traffic;
 use crate::grpc::{Code, ReplyBody, Status, Web};
 use crate::http::Pages;
 
-/// Answers the HTTP requests of one listener that are not gRPC.
+/// Handles the non-gRPC requests of one listener.
 #[derive(Clone)]
 pub(super) enum ListenerPages {
     All(Pages),

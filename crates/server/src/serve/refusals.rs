@@ -1,5 +1,5 @@
-//! Logs rejected connections. A rejected client tries again, often for days: for each reason a few lines are logged, and
-//! then only their number.
+//! Logs rejected connections with a rate limit per error, since a rejected client may retry for
+//! days.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -10,22 +10,22 @@ use parking_lot::Mutex;
 
 use super::Traffic;
 
-/// The most lines for one reason in each [`SPAN`].
+/// Maximum lines per error in each [`WINDOW`].
 const LINES: u32 = 5;
 const SPAN: Duration = Duration::from_secs(10);
-/// The most reasons that are counted apart; all others share one.
+/// Maximum errors tracked separately. Further ones share one limit.
 const REASONS: usize = 64;
 
-/// Why a connection was rejected.
+/// The reason a connection was rejected.
 #[derive(Debug)]
 pub(super) struct Refused {
-    /// The name that the client asked for.
+    /// The SNI name that the client sent.
     pub(super) server_name: String,
-    /// The error. Each different one has its own limit of lines.
+    /// Also the key of the rate limit.
     pub(super) error: Cow<'static, str>,
-    /// The cause and what to look at.
+    /// The cause and the remedy.
     pub(super) reason: Cow<'static, str>,
-    /// Whether an operator need not know, as of a port that a load balancer probes.
+    /// Log at debug level, as for the probes of a load balancer.
     pub(super) quiet: bool,
 }
 
@@ -36,7 +36,7 @@ impl Refused {
     }
 }
 
-/// The lines that were logged, by error.
+/// The rate limiter of the log lines, shared by all listeners.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
     logged: Mutex<HashMap<String, Lines>>,
@@ -50,7 +50,7 @@ struct Lines {
 }
 
 impl Refusals {
-    /// Logs one in etcd's words, or only counts it.
+    /// Writes etcd's log line unless the rate limit suppresses it.
     pub(super) fn log(&self, traffic: Traffic, address: Option<SocketAddr>, refused: &Refused) {
         let endpoint = if traffic == Traffic::Peers { "peer" } else { "client" };
         let peer = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
@@ -86,7 +86,7 @@ impl Refusals {
         }
     }
 
-    /// Whether a line may be written now; how many were left out before it.
+    /// If a line may be logged now, returns the number suppressed since the last one.
     pub(super) fn admit(&self, error: &str, now: Instant) -> Option<u64> {
         let mut logged = self.logged.lock();
         let known = logged.len() < REASONS || logged.contains_key(error);

@@ -24,28 +24,28 @@ const KEEPALIVE_EVERY: Duration = Duration::from_secs(15);
 /// A bound socket.
 #[derive(Debug)]
 pub enum Socket {
-    /// An address and port.
+    /// A TCP listener.
     Tcp(TcpListener),
-    /// A file.
+    /// A unix domain socket.
     Unix(UnixSocket),
-    /// A source of streams that are no sockets of this system.
+    /// A simulated listener.
     Other(Box<dyn Arrivals>),
 }
 
 /// A stream, and the address of its other end.
 pub type Arrival = (Box<dyn ByteStream>, Option<SocketAddr>);
 
-/// A source of streams that are no sockets of this system, as in a simulation.
+/// A listener that is not an operating system socket, as in the simulator.
 pub trait Arrivals: fmt::Debug + Send + Sync {
-    /// The next.
+    /// Accepts the next connection.
     fn next(&self) -> BoxFuture<'_, io::Result<Arrival>>;
 }
 
-/// A stream that is no socket of this system.
+/// Any bidirectional byte stream, such as a socket or a simulated connection.
 pub trait ByteStream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> ByteStream for T {}
 
-/// A unix socket; its file is removed with this, if it is still the same.
+/// A unix listener. Dropping it removes the socket file, unless that was replaced.
 #[derive(Debug)]
 pub struct UnixSocket {
     listener: UnixListener,
@@ -54,10 +54,10 @@ pub struct UnixSocket {
 }
 
 impl UnixSocket {
-    /// Listens on a path that is not there yet.
+    /// Binds a path that does not exist yet.
     ///
     /// # Errors
-    /// What the system says.
+    /// The bind fails.
     pub fn bind(path: &Path) -> io::Result<Self> {
         let listener = UnixListener::bind(path)?;
         Ok(Self { listener, path: path.to_owned(), file: identity(path)? })
@@ -78,7 +78,7 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
 }
 
 impl Socket {
-    /// The next connection, and where it comes from; a unix socket has no address.
+    /// Accepts a connection. The address is `None` on a unix socket.
     pub(super) async fn accept(&self) -> io::Result<(Wire, Option<SocketAddr>)> {
         match self {
             Self::Tcp(listener) => {
@@ -112,7 +112,7 @@ pub(super) enum Wire {
 }
 
 impl Wire {
-    /// Where the other end is; a unix socket has no address.
+    /// The remote address; `None` on a unix socket.
     pub(super) fn peer(&self) -> Option<SocketAddr> {
         match self {
             Self::Tcp(stream) => stream.peer_addr().ok(),
@@ -143,8 +143,8 @@ impl Stream {
     }
 }
 
-/// A TLS stream that sends `close_notify` when it is dropped, by which the client tells a shutdown from an attack on the
-/// connection.
+/// A TLS stream that sends `close_notify` on drop, so that the client can tell a shutdown from a
+/// truncation attack.
 #[derive(Debug)]
 pub(super) struct NotifyingStream(TlsStream<Rewound<Wire>>);
 
@@ -153,12 +153,12 @@ impl Drop for NotifyingStream {
         let (wire, session) = self.0.get_mut();
         session.send_close_notify();
         let mut now = NonBlocking(wire.inner());
-        // As far as it can be done without waiting: no task is left that could wait.
+        // Best effort: `drop` cannot wait.
         while session.wants_write() && session.write_tls(&mut now).is_ok_and(|count| count > 0) {}
     }
 }
 
-/// Writes what can be written without waiting.
+/// Adapts a socket's non-blocking write to [`Write`].
 struct NonBlocking<'a>(&'a Wire);
 
 impl Write for NonBlocking<'_> {

@@ -1,5 +1,5 @@
-//! etcd's messages as prost types, generated from `proto/` at build time. They live between the
-//! socket and `rpc/translate.rs`, and are never what is persisted. And what is told to others.
+//! Wire formats: gRPC's status and framing, and the protobuf messages generated from `proto/` at
+//! build time. The journal and checkpoints never store these types.
 
 /// Traces, for an OpenTelemetry collector.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
@@ -13,7 +13,7 @@ pub mod profile {
     include!(concat!(env!("OUT_DIR"), "/profile.rs"));
 }
 
-/// What replicas tell each other.
+/// The peer protocol between members.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod peer {
     include!(concat!(env!("OUT_DIR"), "/meridian.peer.v1.rs"));
@@ -21,7 +21,7 @@ pub mod peer {
 
 mod secret;
 
-/// Users and rights.
+/// User options and permissions.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod authpb {
     include!(concat!(env!("OUT_DIR"), "/authpb.rs"));
@@ -33,7 +33,7 @@ pub mod mvccpb {
     include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
 }
 
-/// Requests and replies.
+/// etcd's requests and responses.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod etcdserverpb {
     include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
@@ -45,7 +45,7 @@ pub mod health {
     include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
 }
 
-/// What an etcd writes into its log.
+/// The records of etcd's write-ahead log.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod raftpb {
     include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));

@@ -1,4 +1,4 @@
-//! How messages that hold a password or a token are shown: by whom they are about, and nothing else.
+//! `Debug` for messages that contain a password or token: only the user name is printed.
 
 use std::fmt;
 

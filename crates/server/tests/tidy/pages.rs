@@ -1,4 +1,4 @@
-//! Pages and scripts that name code: the code they name exists.
+//! Checks that the code and tests named in documentation and scripts exist.
 
 use std::fs;
 
@@ -84,7 +84,8 @@ fn every_planted_fault_breaks_an_invariant() {
     }
 }
 
-/// `deploy/postgres/tables.sql`, for roles that may not create tables, makes those that the program makes.
+/// `deploy/postgres/tables.sql`, for roles that may not create tables, matches the server's own
+/// DDL.
 #[test]
 fn the_tables_of_the_manual_are_the_programs() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -46,7 +46,7 @@ fn functions_have_a_limited_length() {
     }
 }
 
-/// Line, name and length of each function, found by indentation (rustfmt sees to that).
+/// Line, name and length of each function. Relies on rustfmt's indentation.
 fn functions(text: &str) -> Vec<(usize, String, usize)> {
     let mut found = Vec::new();
     let mut open: Option<(usize, usize, String)> = None;

@@ -1,6 +1,5 @@
-//! Signed tokens (JWT) as etcd writes and reads them: a header that names the method, the claims
-//! `username`, `revision` and `exp`, a signature. Tokens that were verified are remembered, since a
-//! signature is dearer than a request.
+//! JWTs in etcd's format, with the claims `username`, `revision` and `exp`. Verified tokens are
+//! cached, because checking a signature costs more than a request.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -16,11 +15,11 @@ use super::shards::Shards;
 use crate::config::JwtOptions;
 use crate::grpc::{Code, Status};
 
-/// Tokens that one shard remembers.
+/// Cache capacity per shard.
 const MOST_REMEMBERED: usize = 256;
 /// Longer tokens are verified each time.
 const LONGEST_REMEMBERED: usize = 4096;
-/// Go's seconds run over beyond it.
+/// Larger values overflow Go's `int64` seconds.
 const LAST_SECOND: f64 = 9.0e18;
 
 pub(super) struct Jwt {
@@ -30,11 +29,11 @@ pub(super) struct Jwt {
     verified: Shards<Verified>,
 }
 
-/// What a good token says.
+/// The claims of a verified token.
 #[derive(Clone)]
 struct Verified {
     identity: Identity,
-    /// The first second at which it is no longer good.
+    /// Expiry in Unix seconds, exclusive.
     until: u64,
 }
 
@@ -90,12 +89,12 @@ impl Jwt {
         Some(verified.identity)
     }
 
-    /// All that makes a token good, in the order in which it can be trusted; or why it is not.
+    /// Checks the algorithm, then the signature, and only then the claims.
     fn verify(&self, token: &str, now: u64) -> Result<Verified, &'static str> {
         let (signed, signature) = token.rsplit_once('.').ok_or("it has not three parts")?;
         let (header, claims) = signed.split_once('.').ok_or("it has not three parts")?;
         let header = object(header).ok_or("its header cannot be read")?;
-        // The method is the server's to choose: a token that names another one is not looked at.
+        // The configuration chooses the algorithm, never the token.
         if header.get("alg").and_then(Value::as_str) != Some(self.method) {
             return Err("it is signed by another method than sign-method");
         }
@@ -123,7 +122,7 @@ impl Jwt {
     }
 }
 
-/// Adds a token; where there is no room, in the place of those that ended, or of any other.
+/// Caches a token. A full shard evicts its expired tokens, or else an arbitrary one.
 fn remember(shard: &mut HashMap<Box<str>, Verified>, token: &str, verified: Verified, now: u64) {
     if shard.len() >= MOST_REMEMBERED {
         shard.retain(|_, known| now < known.until);
@@ -144,8 +143,8 @@ fn object(part: &str) -> Option<Map<String, Value>> {
     serde_json::from_slice(&BASE64.decode(part).ok()?).ok()
 }
 
-/// A moment in whole seconds. As in Go's library one that is left out, or zero, binds nothing, one
-/// that is no number spoils the token, and parts of a second are cut off.
+/// Reads a date claim in whole seconds. As in Go's library, a missing or zero claim is no limit
+/// (`Some(None)`), and a non-number invalidates the token (`None`).
 fn date(claims: &Map<String, Value>, name: &str) -> Option<Option<u64>> {
     let Some(value) = claims.get(name) else { return Some(None) };
     let seconds = value.as_f64()?;
@@ -155,12 +154,12 @@ fn date(claims: &Map<String, Value>, name: &str) -> Option<Option<u64>> {
     whole(seconds).map(Some)
 }
 
-/// Go reads numbers as floating-point, and so do we.
+/// Parsed as a float, as in Go.
 fn revision(claims: &Map<String, Value>) -> Option<u64> {
     whole(claims.get("revision")?.as_f64()?)
 }
 
-/// Cut to a whole number; what is below zero is zero.
+/// Truncates to an integer; negative numbers become zero.
 fn whole(number: f64) -> Option<u64> {
     (number < LAST_SECOND).then_some(number.max(0.0) as u64)
 }

@@ -1,4 +1,4 @@
-//! Tests of signed tokens: every method, every way to forge one, and tokens that Go signed.
+//! Tests of JWTs: all signing methods, forged tokens, and tokens signed by Go.
 
 use std::fs;
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ use super::jwt::Jwt;
 use super::keys::Key;
 use crate::config::{JwtOptions, SignMethod};
 
-/// Both halves of a key, in DER.
+/// A key pair in DER.
 struct Pair {
     private: Vec<u8>,
     public: Vec<u8>,
@@ -64,7 +64,7 @@ fn pem(label: &str, der: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
 }
 
-/// Options whose files live as long as the folder.
+/// JWT options with key files in a temporary directory.
 struct Files {
     folder: TempDir,
     options: JwtOptions,
@@ -113,7 +113,7 @@ fn is_hmac(method: SignMethod) -> bool {
     method.name().starts_with('H')
 }
 
-/// A token with whatever it is to say, signed with the key of `files`.
+/// Signs an arbitrary header and claims with the key of `files`.
 fn forge(files: &Files, header: &Value, claims: &str) -> String {
     let signed = format!("{}.{}", BASE64.encode(header.to_string()), BASE64.encode(claims));
     let signature = Key::open(&files.options).unwrap().sign(signed.as_bytes()).unwrap();
@@ -324,7 +324,7 @@ fn what_is_remembered_ends_with_the_token_and_is_bounded() {
     assert_eq!(jwt.remembered(), 0);
     assert_eq!(jwt.identify_at(&format!("{short}x"), NOW), None);
     assert_eq!(jwt.remembered(), 0, "what is not good is not remembered");
-    // So many that every shard is full, wherever chance puts them.
+    // Enough tokens to fill every shard.
     for user in 0..8000 {
         assert!(jwt.identify_at(&token(&user.to_string(), NOW + 5), NOW).is_some());
     }
@@ -387,7 +387,7 @@ fn keys_that_cannot_be_used_are_refused_at_start() {
     }
 }
 
-/// The public half of a key of 1024 bits.
+/// A 1024-bit public key.
 const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQCflW7QsOF3pkCzrDcIcfvQnu+C34BqJm8D\
     mbojlTNcMXigTSYs3aTpg5CU+LQTuSv6G52SpKgQTxA7qBGcBJpoeVFRDzEbieLocdb0hkcCsHwcpcO84qAoUQ0LckGX\
     Ux/c1ghCInZr08b6+fY3BpB1I3l1pNDnpFmmLcyTD+MPfQIDAQAB";

@@ -1,5 +1,5 @@
-//! Keys of signed tokens: read from their files once, at start, as etcd reads them; then they sign
-//! and verify by the one method they were read for, whatever a token says of itself.
+//! JWT keys, read once at start as in etcd. A key is bound to the configured signing method,
+//! regardless of a token's header.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,15 +21,15 @@ use crate::security::files::Source;
 const NOT_PEM: &str = "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key";
 const MISSING: &str = "auth: missing key data";
 const MISMATCH: &str = "auth: public and private keys don't match";
-/// The key of all tokens.
+/// The key that signs and verifies all tokens.
 pub(super) enum Key {
-    /// Who knows it signs and verifies.
+    /// An HMAC secret.
     Secret(Box<hmac::Key>),
-    /// Without the private half tokens are only verified.
+    /// Without the private key, tokens can only be verified.
     Pair(Option<Private>, Public),
 }
 
-/// RSA signs by a scheme of TLS: what it signs over is the same there.
+/// RSA uses rustls's signer: TLS and JWT have the same signature formats.
 pub(super) enum Private {
     Rsa(Arc<dyn SigningKey>, SignatureScheme),
     Ec(EcdsaKeyPair),
@@ -74,7 +74,6 @@ fn family(method: SignMethod) -> Family {
     }
 }
 
-/// What a file holds, and what it is called.
 struct Text {
     source: Source,
     bytes: Vec<u8>,
@@ -95,7 +94,7 @@ impl Text {
         let bytes = text::decode(self.bytes.clone())
             .map_err(|cause| self.fault(NOT_PEM, &cause.to_string()))?;
         let mut blocks = Pem::parse(&bytes).blocks.into_iter();
-        // `openssl ecparam -genkey` puts one before the key that holds none.
+        // `openssl ecparam -genkey` writes a parameter block before the key.
         let key = blocks.find(|block| block.label != "EC PARAMETERS");
         let key = key.ok_or_else(|| self.fault(NOT_PEM, "it holds none"))?;
         if key.is_encrypted || key.label.starts_with("ENCRYPTED ") {
@@ -136,7 +135,7 @@ impl Key {
         Ok(key)
     }
 
-    /// Both halves fit each other if the one verifies what the other signs.
+    /// Checks that the public key verifies a signature of the private key.
     fn check_match(&self) -> Result<(), String> {
         let probe = b"meridian";
         match self.sign(probe) {
@@ -163,7 +162,6 @@ impl Key {
         }
     }
 
-    /// Whether `signature` is one of this key's on `message`.
     pub(super) fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         match self {
             Self::Secret(key) => hmac::verify(key, message, signature).is_ok(),
@@ -183,7 +181,7 @@ impl Family {
         }
     }
 
-    /// What a key has to be.
+    /// Describes the required key, for error messages.
     fn wanted(&self) -> String {
         match self {
             Self::Rsa(_) => "RSA of 1024 bits or more".to_owned(),
@@ -221,7 +219,7 @@ impl Family {
         key.ok_or_else(|| self.refuse(text, "private"))
     }
 
-    /// As in Go a certificate will do for a public key, except for Ed25519.
+    /// As in Go, a certificate is accepted as a public key, except for Ed25519.
     fn public(&self, text: &Text) -> Result<Public, String> {
         let der = text.der()?;
         let certificate = Certificate::parse(&der).ok();

@@ -29,10 +29,10 @@ enum Kind {
 }
 
 impl Tokens {
-    /// Reads the keys, if the kind has some.
+    /// Loads the keys, if the token type has any.
     ///
     /// # Errors
-    /// What is wrong with them, in etcd's words where it has some.
+    /// A key is unusable. The message is etcd's where one exists.
     pub fn open(settings: &AuthToken) -> Result<Self, String> {
         Ok(Self(match settings {
             AuthToken::Off => Kind::Off,
@@ -41,17 +41,17 @@ impl Tokens {
         }))
     }
 
-    /// Whether a token of [`issue`](Self::issue) is valid only once the state machine has its digest.
+    /// Returns true if a token is valid only after its digest is committed to the state machine.
     #[must_use]
     pub const fn are_kept(&self) -> bool {
         matches!(self.0, Kind::Simple(_))
     }
 
-    /// A new token for a user whose password was right at this revision of users and roles; `index`
-    /// is the number that etcd puts behind the letters of a simple token.
+    /// Issues a token for a user authenticated at auth revision `at`. `index` is the numeric suffix
+    /// of a simple token.
     ///
     /// # Errors
-    /// There are too many simple tokens; there is no key to sign with; no kind of token is on.
+    /// There are too many simple tokens, there is no signing key, or tokens are disabled.
     pub fn issue(&self, user: &str, at: AuthRevision, index: u64) -> Result<String, Status> {
         match &self.0 {
             Kind::Off => Err(Status::fixed(
@@ -77,20 +77,20 @@ impl Tokens {
         }
     }
 
-    /// The tokens of the state machine that were not used for their time to live; they are no longer accepted. To be called
-    /// every second: a token that is seen for the first time, as after a restart, has its full time again.
+    /// Returns the stored tokens that were idle for their TTL and are no longer accepted. Call it
+    /// every second. A token seen for the first time, as after a restart, gets a full TTL.
     #[must_use]
     pub fn expired(&self, auth: &Auth) -> Vec<TokenDigest> {
         let kept = auth.tokens().map(|(digest, _)| *digest);
         match &self.0 {
             Kind::Simple(simple) => simple.expired(kept),
-            // These are left from a time when tokens were simple.
+            // Left over from an earlier configuration with simple tokens.
             Kind::Off | Kind::Jwt(_) => kept.take(simple::MOST_EXPIRED).collect(),
         }
     }
 }
 
-/// As without any flag.
+/// etcd's default: simple tokens with a TTL of five minutes.
 impl Default for Tokens {
     fn default() -> Self {
         Self(Kind::Simple(Box::new(Simple::new(Duration::from_secs(300)))))
@@ -107,7 +107,7 @@ impl fmt::Debug for Tokens {
     }
 }
 
-/// The SHA-256 of a token, which the state machine has in its place.
+/// The SHA-256 of a token, which the state machine stores instead of the token.
 #[must_use]
 pub fn digest(token: &str) -> TokenDigest {
     let mut digest = [0; 32];
@@ -115,7 +115,7 @@ pub fn digest(token: &str) -> TokenDigest {
     TokenDigest(digest)
 }
 
-/// What the log may show of a token, as in etcd.
+/// A short digest that identifies a token in the log, as in etcd.
 #[must_use]
 pub fn fingerprint(token: &str) -> String {
     digest(token).0.iter().take(6).map(|byte| format!("{byte:02x}")).collect()
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn digests_are_sha_256_and_fingerprints_etcd_s() {
-        // Of "abc", from the standard.
+        // The standard's test vector for "abc".
         let start = [0xba, 0x78, 0x16, 0xbf, 0x8f, 0x01];
         assert!(digest("abc").0.starts_with(&start));
         assert_eq!(fingerprint("abc"), "ba7816bf8f01");

@@ -16,14 +16,14 @@ use crate::grpc::{Code, Status};
 
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const LENGTH: usize = 16;
-/// The digits of the largest number.
+/// Digits of `u64::MAX`.
 const MOST_DIGITS: usize = 20;
-/// Tokens that may be alive at once.
+/// Maximum number of live tokens.
 const MOST_ALIVE: usize = 100_000;
-/// Tokens that one call of [`Simple::expired`] names; the rest waits for the next.
+/// Maximum tokens returned by one call of [`Simple::expired`].
 pub(super) const MOST_EXPIRED: usize = 1024;
 
-/// When a token was used last.
+/// The last use of a token.
 #[derive(Debug)]
 struct Usage {
     digest: TokenDigest,
@@ -33,7 +33,7 @@ struct Usage {
 
 #[derive(Default)]
 struct Alive {
-    /// With the last round of [`Simple::expired`] in which the state machine had them.
+    /// Each with the last round of [`Simple::expired`] that saw it in the state machine.
     tokens: HashMap<TokenDigest, (Arc<Usage>, u64)>,
     round: u64,
 }
@@ -42,9 +42,9 @@ pub(super) struct Simple {
     ttl: Duration,
     began: Instant,
     most_alive: usize,
-    /// All tokens that the state machine has had.
+    /// All known tokens, by digest.
     alive: Mutex<Alive>,
-    /// Those that were used, for the next request with the same.
+    /// A cache by token text, which avoids computing the digest.
     shards: Shards<Arc<Usage>>,
 }
 
@@ -111,7 +111,8 @@ impl Simple {
                 expired.push(digest);
             }
         }
-        // Not at once: a token that is just being identified may be newer than the state that the caller has.
+        // Keep entries for one more round: a token being identified may be newer than the caller's
+        // state.
         let before = alive.tokens.len();
         alive.tokens.retain(|_, (_, seen)| *seen + 1 >= round);
         let gone = before - alive.tokens.len();
@@ -122,14 +123,14 @@ impl Simple {
         expired
     }
 
-    /// Drops the texts of tokens that are no longer alive: only the shard still refers to their usage.
+    /// Evicts removed tokens from the cache, which holds the last reference to their usage.
     fn forget(&self) {
         for shard in self.shards.all() {
             shard.write().retain(|_, usage| Arc::strong_count(usage) > 1);
         }
     }
 
-    /// Notes a use, unless the token's time is over.
+    /// Records a use. Returns false if the token has expired.
     fn touch(&self, usage: &Usage, now: u64) -> bool {
         if self.is_over(usage, now) {
             return false;
@@ -162,7 +163,7 @@ fn fresh(digest: TokenDigest, now: u64) -> Arc<Usage> {
     Arc::new(Usage { digest, last: AtomicU64::new(now) })
 }
 
-/// Sixteen letters, each as likely as any other.
+/// Sixteen uniformly random letters.
 fn letters() -> Result<String, Status> {
     let mut drawn = String::with_capacity(LENGTH);
     let mut bytes = [0; LENGTH * 2];
@@ -175,7 +176,7 @@ fn letters() -> Result<String, Status> {
     Ok(drawn)
 }
 
-/// Whether it has the form of a simple token, which costs no digest.
+/// A syntax check that avoids hashing arbitrary input.
 fn is_well_formed(token: &str) -> bool {
     let Some((letters, number)) = token.split_once('.') else { return false };
     letters.len() == LENGTH
@@ -214,7 +215,7 @@ mod tests {
             user.map(|user| user.to_string())
         }
 
-        /// A round of the sweeper, which takes away what has expired.
+        /// Removes expired tokens and returns their number.
         fn sweep(&self, tokens: &Simple) -> usize {
             let kept: Vec<_> = self.0.lock().keys().copied().collect();
             let expired = tokens.expired(kept);
