@@ -6,7 +6,7 @@
 mod accept;
 mod handshake;
 mod pages;
-mod refusals;
+mod rejections;
 mod socket;
 
 use std::future::Future;
@@ -24,13 +24,14 @@ use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Credentials;
 use accept::{Acceptor, Shared};
-pub use socket::{Arrival, Arrivals, ByteStream, Socket, UnixSocket};
+pub use grpc::ByteStream;
+pub use socket::{Arrival, Arrivals, Socket, UnixSocket};
 
 /// File descriptors reserved for files, as in etcd.
 const RESERVED_DESCRIPTORS: u64 = 150;
 /// Bounds of the connection limit. The maximum applies if the descriptor limit is unknown.
-const FEWEST_CONNECTIONS: u64 = 16;
-const MOST_CONNECTIONS: u64 = 1 << 20;
+const MIN_CONNECTIONS: u64 = 16;
+const MAX_CONNECTIONS: u64 = 1 << 20;
 
 /// The services and settings for [`serve`].
 pub struct Parts {
@@ -104,8 +105,8 @@ pub async fn serve(
         gateway: parts.gateway,
         stopping,
         handshakes: Arc::default(),
-        refusals: refusals::Refusals::default(),
-        connections: Arc::new(Semaphore::new(most_connections())),
+        rejections: rejections::RejectionLog::default(),
+        connections: Arc::new(Semaphore::new(connection_limit())),
     });
     let mut acceptors = JoinSet::new();
     for listener in listeners {
@@ -121,8 +122,8 @@ pub async fn serve(
     Ok(())
 }
 
-fn most_connections() -> usize {
-    let descriptors = process::descriptor_limit().unwrap_or(MOST_CONNECTIONS);
-    let most = descriptors.saturating_sub(RESERVED_DESCRIPTORS);
-    usize::try_from(most.clamp(FEWEST_CONNECTIONS, MOST_CONNECTIONS)).unwrap_or(usize::MAX)
+fn connection_limit() -> usize {
+    let descriptors = process::descriptor_limit().unwrap_or(MAX_CONNECTIONS);
+    let limit = descriptors.saturating_sub(RESERVED_DESCRIPTORS);
+    usize::try_from(limit.clamp(MIN_CONNECTIONS, MAX_CONNECTIONS)).unwrap_or(usize::MAX)
 }

@@ -2,9 +2,10 @@
 
 use aws_lc_rs::digest;
 
+use crate::algorithm::{Algorithm, Hash};
 use crate::der::{self, Der, context, explicit};
 use crate::extensions::Extensions;
-use crate::key::{Algorithm, Curve, Hash, Key, Kind};
+use crate::key::{Curve, Key, Kind};
 use crate::name::Name;
 use crate::names::AlternativeNames;
 
@@ -63,7 +64,7 @@ impl<'a> Certificate<'a> {
         let key = Key::parse(body.whole(der::SEQUENCE).ok_or("malformed public key")?)?;
         let extensions =
             if version > 1 { extensions(&mut body, version)? } else { Extensions::default() };
-        let signature = outer.whole_bits().ok_or("malformed signature")?;
+        let signature = outer.aligned_bits().ok_or("malformed signature")?;
         Ok(Self {
             whole: der,
             signed,
@@ -127,7 +128,7 @@ impl<'a> Certificate<'a> {
     pub fn channel_binding(&self) -> Option<Vec<u8>> {
         let hash = match self.algorithm {
             Algorithm::RsaPkcs1(hash) | Algorithm::RsaPss(hash) | Algorithm::Ecdsa(hash) => hash,
-            Algorithm::Broken => Hash::Sha256,
+            Algorithm::Insecure => Hash::Sha256,
             Algorithm::Ed25519 | Algorithm::Unknown => return None,
         };
         let hash = match hash {

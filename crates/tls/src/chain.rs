@@ -5,17 +5,19 @@ use std::collections::{HashMap, HashSet};
 
 use rustls::pki_types::CertificateDer;
 
+use crate::algorithm::Algorithm;
 use crate::certificate::{Certificate, Seconds};
-use crate::constraints;
+use crate::error::{Cause, VerifyError, format_time};
 use crate::extensions::Purpose;
-use crate::key::{Algorithm, Kind};
+use crate::key::Kind;
 use crate::policy;
-use crate::refusal::{Cause, Refusal, moment};
 
+/// Maximum comparisons of names with constraints per chain.
+const MAX_COMPARISONS: usize = 250_000;
 /// Maximum issuers tried in one verification, over all chains.
-const MOST_CANDIDATES: usize = 100;
+const MAX_CANDIDATES: usize = 100;
 /// Maximum size of a peer's RSA key.
-const LONGEST_RSA: usize = 8192;
+const MAX_RSA_BITS: usize = 8192;
 
 /// The certificates that are trusted, in the order in which they were added.
 #[derive(Clone, Debug, Default)]
@@ -64,63 +66,68 @@ impl Roots {
     /// There is no valid chain.
     pub fn verify<'a>(
         &self,
-        shown: &[&'a CertificateDer<'_>],
+        presented: &[&'a CertificateDer<'_>],
         purpose: Purpose,
         now: Seconds,
-    ) -> Result<Certificate<'a>, Refusal> {
-        let mut all = read(shown)?.into_iter();
+    ) -> Result<Certificate<'a>, VerifyError> {
+        let mut all = read(presented)?.into_iter();
         let leaf =
-            all.next().ok_or_else(|| Refusal::new(Cause::Malformed, None, "it is missing"))?;
-        let others: Vec<_> = all.collect();
-        let refuse = |cause, why: &str| Refusal::new(cause, Some(&leaf), why);
-        check_dates(&leaf, now).map_err(|why| refuse(Cause::Expired, &why))?;
-        check_extensions(&leaf).map_err(|why| refuse(Cause::Unfit, &why))?;
+            all.next().ok_or_else(|| VerifyError::new(Cause::Malformed, None, "it is missing"))?;
+        let intermediates: Vec<_> = all.collect();
+        let reject = |cause, why: &str| VerifyError::new(cause, Some(&leaf), why);
+        check_dates(&leaf, now).map_err(|why| reject(Cause::Expired, &why))?;
+        check_extensions(&leaf).map_err(|why| reject(Cause::NotPermitted, &why))?;
         let mut search = Search {
             roots: self,
-            others: &others,
+            intermediates: &intermediates,
             purpose,
             now,
             candidates: 0,
-            hint: None,
-            unfit: None,
+            issuer_error: None,
+            chain_error: None,
         };
         let found = if self.whole.contains(leaf.whole) {
-            search.is_good(&[&leaf])
+            search.is_valid_chain(&[&leaf])
         } else {
-            search.continues(&[&leaf])
+            search.extend(&[&leaf])
         };
         if !found {
-            return Err(match (search.unfit, search.hint) {
-                (Some(why), _) => refuse(Cause::Unfit, &why),
-                (None, Some(hint)) => refuse(Cause::UnknownAuthority, &hint),
+            return Err(match (search.chain_error, search.issuer_error) {
+                (Some(why), _) => reject(Cause::NotPermitted, &why),
+                (None, Some(issuer_error)) => reject(Cause::UnknownAuthority, &issuer_error),
                 (None, None) => {
                     let why = format!(
                         "its issuer ({}) is an unknown CA: trust that CA, or show the certificates between \
                          it and a trusted one as well",
                         leaf.issuer
                     );
-                    refuse(Cause::UnknownAuthority, &why)
+                    reject(Cause::UnknownAuthority, &why)
                 }
             });
         }
-        if leaf.key.kind == Kind::Useless {
-            return Err(refuse(Cause::Unfit, "its key is of a kind that TLS has no use for"));
+        if leaf.key.kind == Kind::Unsupported {
+            return Err(reject(
+                Cause::NotPermitted,
+                "its key is of a kind that TLS has no use for",
+            ));
         }
         Ok(leaf)
     }
 }
 
 /// Parses the presented certificates. Fails if any is malformed.
-pub(crate) fn read<'a>(shown: &[&'a CertificateDer<'_>]) -> Result<Vec<Certificate<'a>>, Refusal> {
-    let mut all = Vec::with_capacity(shown.len());
-    for (at, der) in shown.iter().enumerate() {
-        let refuse = |why: &str| {
+pub(crate) fn read<'a>(
+    presented: &[&'a CertificateDer<'_>],
+) -> Result<Vec<Certificate<'a>>, VerifyError> {
+    let mut all = Vec::with_capacity(presented.len());
+    for (at, der) in presented.iter().enumerate() {
+        let reject = |why: &str| {
             let why = format!("certificate {} of those shown cannot be read: {why}", at + 1);
-            Refusal::new(Cause::Malformed, None, &why)
+            VerifyError::new(Cause::Malformed, None, &why)
         };
-        let certificate = Certificate::parse(der).map_err(refuse)?;
-        if matches!(certificate.key.kind, Kind::Rsa(bits) if bits > LONGEST_RSA) {
-            return Err(refuse("its RSA key has more than 8192 bits"));
+        let certificate = Certificate::parse(der).map_err(reject)?;
+        if matches!(certificate.key.kind, Kind::Rsa(bits) if bits > MAX_RSA_BITS) {
+            return Err(reject("its RSA key has more than 8192 bits"));
         }
         all.push(certificate);
     }
@@ -131,29 +138,33 @@ pub(crate) fn read<'a>(shown: &[&'a CertificateDer<'_>]) -> Result<Vec<Certifica
 struct Search<'a> {
     roots: &'a Roots,
     /// Untrusted certificates that may lead to a root.
-    others: &'a [Certificate<'a>],
+    intermediates: &'a [Certificate<'a>],
     purpose: Purpose,
     now: Seconds,
     candidates: usize,
     /// The error of the first rejected issuer.
-    hint: Option<String>,
+    issuer_error: Option<String>,
     /// The error of the first chain that reached a root and was rejected.
-    unfit: Option<String>,
+    chain_error: Option<String>,
 }
 
 impl Search<'_> {
     /// Returns true if `chain` can be extended to a valid chain.
-    fn continues(&mut self, chain: &[&Certificate<'_>]) -> bool {
+    fn extend(&mut self, chain: &[&Certificate<'_>]) -> bool {
         let Some(last) = chain.last() else { return false };
         let roots = self.roots.named(last.issuer.encoded());
-        for root in in_order(roots.iter(), last) {
-            if self.takes(chain, root, true) && self.is_good(&[chain, &[root]].concat()) {
+        for root in by_key_id(roots.iter(), last) {
+            if self.accepts_issuer(chain, root, true)
+                && self.is_valid_chain(&[chain, &[root]].concat())
+            {
                 return true;
             }
         }
-        let named = |one: &&Certificate<'_>| one.subject.encoded() == last.issuer.encoded();
-        for other in in_order(self.others.iter().filter(named), last) {
-            if self.takes(chain, other, false) && self.continues(&[chain, &[other]].concat()) {
+        let named =
+            |certificate: &&Certificate<'_>| certificate.subject.encoded() == last.issuer.encoded();
+        for other in by_key_id(self.intermediates.iter().filter(named), last) {
+            if self.accepts_issuer(chain, other, false) && self.extend(&[chain, &[other]].concat())
+            {
                 return true;
             }
         }
@@ -161,62 +172,70 @@ impl Search<'_> {
     }
 
     /// Returns true if `ca` is a valid issuer of the last certificate in `chain`.
-    fn takes(&mut self, chain: &[&Certificate<'_>], ca: &Certificate<'_>, is_root: bool) -> bool {
+    fn accepts_issuer(
+        &mut self,
+        chain: &[&Certificate<'_>],
+        ca: &Certificate<'_>,
+        is_root: bool,
+    ) -> bool {
         self.candidates += 1;
-        if self.candidates > MOST_CANDIDATES || is_in(ca, chain) {
+        if self.candidates > MAX_CANDIDATES || already_in_chain(ca, chain) {
             return false;
         }
         let checked = check_signature(chain, ca)
             .and_then(|()| check_extensions(ca))
             .and_then(|()| check_dates(ca, self.now))
-            .and_then(|()| check_authority(chain, ca, is_root));
+            .and_then(|()| check_path_length(chain, ca, is_root));
         if let Err(why) = &checked
-            && self.hint.is_none()
+            && self.issuer_error.is_none()
         {
-            self.hint = Some(format!("its issuer ({}) cannot vouch for it: {why}", ca.subject));
+            self.issuer_error =
+                Some(format!("its issuer ({}) cannot vouch for it: {why}", ca.subject));
         }
         checked.is_ok()
     }
 
     /// Checks the policies, extended key usages and name constraints of a complete chain.
-    fn is_good(&mut self, chain: &[&Certificate<'_>]) -> bool {
+    fn is_valid_chain(&mut self, chain: &[&Certificate<'_>]) -> bool {
         let checked = if !policy::is_valid(chain) {
             Err("a CA above it demands certificate policies that it does not have".to_owned())
-        } else if let Some(other) = chain.iter().find(|one| !one.extensions.allows(self.purpose)) {
-            let (usage, who) = match self.purpose {
+        } else if let Some(other) =
+            chain.iter().find(|certificate| !certificate.extensions.allows(self.purpose))
+        {
+            let (usage, role) = match self.purpose {
                 Purpose::Server => ("serverAuth", "servers"),
                 Purpose::Client => ("clientAuth", "clients"),
             };
-            let whose = if other.whole == chain[0].whole {
+            let source = if other.whole == chain[0].whole {
                 "its extended key usage".to_owned()
             } else {
                 format!("the extended key usage of its CA ({})", other.subject)
             };
-            Err(format!("it is not made for {who}: {whose} lacks {usage}; sign it again"))
+            Err(format!("it is not made for {role}: {source} lacks {usage}; sign it again"))
         } else {
-            constraints::check(chain)
+            check_name_constraints(chain)
         };
         if let Err(why) = &checked
-            && self.unfit.is_none()
+            && self.chain_error.is_none()
         {
-            self.unfit = Some(why.clone());
+            self.chain_error = Some(why.clone());
         }
         checked.is_ok()
     }
 }
 
 /// Sorts candidates that match the child's authority key identifier first.
-fn in_order<'a, 'b>(
+fn by_key_id<'a, 'b>(
     candidates: impl Iterator<Item = &'a Certificate<'b>>,
     child: &Certificate<'_>,
 ) -> Vec<&'a Certificate<'b>>
 where
     'b: 'a,
 {
-    let wanted = child.extensions.authority_key;
+    let wanted = child.extensions.authority_key_id;
     let mut ordered: Vec<_> = candidates.collect();
     ordered.sort_by_key(|ca| {
-        let own = ca.extensions.subject_key;
+        let own = ca.extensions.subject_key_id;
         if own == wanted { 0 } else { 1 + usize::from(!own.is_empty() && !wanted.is_empty()) }
     });
     ordered
@@ -224,12 +243,13 @@ where
 
 /// Returns true if the chain already has a CA with this subject and key. This prevents loops
 /// between cross-signed CAs.
-fn is_in(ca: &Certificate<'_>, chain: &[&Certificate<'_>]) -> bool {
-    let same = |one: &&&Certificate<'_>| {
-        one.subject.encoded() == ca.subject.encoded() && one.public_key() == ca.public_key()
+fn already_in_chain(ca: &Certificate<'_>, chain: &[&Certificate<'_>]) -> bool {
+    let same = |certificate: &&&Certificate<'_>| {
+        certificate.subject.encoded() == ca.subject.encoded()
+            && certificate.public_key() == ca.public_key()
     };
-    for one in chain.iter().filter(same) {
-        match (ca.extensions.names.encoded, one.extensions.names.encoded) {
+    for certificate in chain.iter().filter(same) {
+        match (ca.extensions.names.encoded, certificate.extensions.names.encoded) {
             (None, None) => return true,
             (Some(own), Some(other)) if own == other => return true,
             (Some(_), Some(_)) => {}
@@ -241,8 +261,8 @@ fn is_in(ca: &Certificate<'_>, chain: &[&Certificate<'_>]) -> bool {
 
 fn check_signature(chain: &[&Certificate<'_>], ca: &Certificate<'_>) -> Result<(), String> {
     let Some(child) = chain.last() else { return Ok(()) };
-    let is_ca = match ca.extensions.authority {
-        Some(authority) => authority.is_ca,
+    let is_ca = match ca.extensions.basic_constraints {
+        Some(basic_constraints) => basic_constraints.is_ca,
         None => ca.version < 3,
     };
     if !is_ca {
@@ -252,7 +272,7 @@ fn check_signature(chain: &[&Certificate<'_>], ca: &Certificate<'_>) -> Result<(
         return Err("its key usage lacks keyCertSign".to_owned());
     }
     let why = match child.algorithm {
-        Algorithm::Broken => {
+        Algorithm::Insecure => {
             "the signature is made with MD5 or SHA-1, which can be forged: renew the \
                               certificate with SHA-256"
         }
@@ -260,7 +280,7 @@ fn check_signature(chain: &[&Certificate<'_>], ca: &Certificate<'_>) -> Result<(
         _ if matches!(ca.key.kind, Kind::Rsa(bits) if bits < 1024) => {
             "its RSA key has fewer than 1024 bits"
         }
-        known if ca.key.has_signed(known, child.signed, child.signature) => return Ok(()),
+        known if ca.key.verifies(known, child.signed, child.signature) => return Ok(()),
         _ => "it has the issuer's name, and another key than the one that signed",
     };
     Err(why.to_owned())
@@ -279,28 +299,52 @@ fn check_extensions(certificate: &Certificate<'_>) -> Result<(), String> {
 fn check_dates(certificate: &Certificate<'_>, now: Seconds) -> Result<(), String> {
     let (from, to) = certificate.validity();
     if now < from {
-        Err(format!("it is valid only from {}; compare the clocks", moment(from)))
+        Err(format!("it is valid only from {}; compare the clocks", format_time(from)))
     } else if now > to {
-        Err(format!("it expired at {}; renew it", moment(to)))
+        Err(format!("it expired at {}; renew it", format_time(to)))
     } else {
         Ok(())
     }
 }
 
-fn check_authority(
+fn check_path_length(
     chain: &[&Certificate<'_>],
     ca: &Certificate<'_>,
     is_root: bool,
 ) -> Result<(), String> {
-    let Some(authority) = ca.extensions.authority else {
+    let Some(basic_constraints) = ca.extensions.basic_constraints else {
         let why = "it is of X.509 version 1 or 2, and such a CA must be trusted itself";
         return if is_root { Ok(()) } else { Err(why.to_owned()) };
     };
     let between = i64::try_from(chain.len()).unwrap_or(i64::MAX) - 1;
-    match authority.path_length {
-        Some(most) if between > most => Err(format!(
-            "its path length lets only {most} CAs stand below it, and there are {between}"
+    match basic_constraints.path_length {
+        Some(max) if between > max => Err(format!(
+            "its path length lets only {max} CAs stand below it, and there are {between}"
         )),
         _ => Ok(()),
     }
+}
+
+/// Checks the names of every certificate against the constraints of those above it. The last one of
+/// the chain is the root.
+fn check_name_constraints(chain: &[&Certificate<'_>]) -> Result<(), String> {
+    let mut comparisons = 0;
+    for (at, certificate) in chain.iter().enumerate() {
+        let names = &certificate.extensions.names;
+        for ca in chain.iter().skip(at + 1) {
+            let Some(constraints) = &ca.extensions.constraints else { continue };
+            comparisons += names.len() * constraints.len();
+            if comparisons > MAX_COMPARISONS {
+                return Err("it has too many names to compare with name constraints".to_owned());
+            }
+            if let Some(name) = constraints.violation(names) {
+                return Err(format!(
+                    "it has the name {}, which its CA ({}) may not vouch for (name constraints)",
+                    name.escape_debug(),
+                    ca.subject
+                ));
+            }
+        }
+    }
+    Ok(())
 }

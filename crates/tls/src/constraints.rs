@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use crate::certificate::Certificate;
 use crate::der::{self, Der, explicit};
+use crate::domain::is_domain;
 use crate::mailbox::Mailbox;
-use crate::names::{self, AlternativeNames, is_domain};
+use crate::names::{self, AlternativeNames};
 use crate::uri;
 
 /// The permitted and excluded subtrees of a CA.
@@ -25,7 +25,7 @@ struct Subtrees<'a> {
 }
 
 /// One name, ready to be compared.
-enum Subject<'a> {
+enum GeneralName<'a> {
     Dns(&'a str),
     Uri(String),
     Email(Mailbox),
@@ -33,8 +33,6 @@ enum Subject<'a> {
 }
 
 const MALFORMED: &str = "invalid name constraints";
-/// Maximum comparisons of names with constraints per chain.
-const MOST_COMPARISONS: usize = 250_000;
 
 impl<'a> Constraints<'a> {
     /// Also returns whether all constraint types are supported.
@@ -52,20 +50,20 @@ impl<'a> Constraints<'a> {
         Ok((Self { permitted, excluded }, one && other))
     }
 
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.permitted.len() + self.excluded.len()
     }
 
     /// The first name that is not allowed, or that cannot be compared.
-    fn refused(&self, names: &AlternativeNames<'_>) -> Option<String> {
-        let refused = |(subject, name)| (!self.allow(&subject)).then_some(name);
-        match subjects(names) {
-            Ok(all) => all.into_iter().find_map(refused),
+    pub(crate) fn violation(&self, names: &AlternativeNames<'_>) -> Option<String> {
+        let violation = |(subject, name)| (!self.allow(&subject)).then_some(name);
+        match general_names(names) {
+            Ok(all) => all.into_iter().find_map(violation),
             Err(name) => Some(name),
         }
     }
 
-    fn allow(&self, subject: &Subject<'_>) -> bool {
+    fn allow(&self, subject: &GeneralName<'_>) -> bool {
         self.permitted.has(subject, true).unwrap_or(true)
             && !self.excluded.has(subject, false).unwrap_or(false)
     }
@@ -74,7 +72,7 @@ impl<'a> Constraints<'a> {
 impl<'a> Subtrees<'a> {
     fn parse(mut list: Der<'a>) -> Option<(Self, bool)> {
         let mut all = Self::default();
-        let mut understood = true;
+        let mut supported = true;
         while !list.is_empty() {
             let base = list.read(der::SEQUENCE)?.element()?;
             let text = || std::str::from_utf8(base.value).ok().filter(|text| text.is_ascii());
@@ -92,10 +90,10 @@ impl<'a> Subtrees<'a> {
                     }
                 })?),
                 names::ADDRESS => all.addresses.push(Some(base.value).filter(|v| is_network(v))?),
-                _ => understood = false,
+                _ => supported = false,
             }
         }
-        Some((all, understood))
+        Some((all, supported))
     }
 
     fn len(&self) -> usize {
@@ -103,21 +101,21 @@ impl<'a> Subtrees<'a> {
     }
 
     /// Matches a name against the subtrees; `None` if there is no subtree of its type.
-    fn has(&self, subject: &Subject<'_>, permits: bool) -> Option<bool> {
+    fn has(&self, subject: &GeneralName<'_>, permits: bool) -> Option<bool> {
         let any = |list: &[&str], name: &str| {
-            let is_in = |tree: &&str| is_below(name, tree) || !permits && covers(name, tree);
+            let is_in = |tree: &&str| is_in_subtree(name, tree) || !permits && covers(name, tree);
             (!list.is_empty()).then(|| list.iter().any(is_in))
         };
         match subject {
-            Subject::Dns(name) => any(&self.dns, name),
-            Subject::Uri(host) => any(&self.uris, host),
-            Subject::Email(mailbox) => (!self.emails.is_empty()).then(|| {
+            GeneralName::Dns(name) => any(&self.dns, name),
+            GeneralName::Uri(host) => any(&self.uris, host),
+            GeneralName::Email(mailbox) => (!self.emails.is_empty()).then(|| {
                 self.emails.iter().any(|tree| match Mailbox::parse(tree) {
                     Some(whole) => whole == *mailbox,
                     None => any(&[tree], &mailbox.domain) == Some(true),
                 })
             }),
-            Subject::Address(address) => {
+            GeneralName::Address(address) => {
                 let is_in = |network: &&[u8]| contains(network, address);
                 (!self.addresses.is_empty()).then(|| self.addresses.iter().any(is_in))
             }
@@ -125,56 +123,34 @@ impl<'a> Subtrees<'a> {
     }
 }
 
-/// Checks the names of every certificate against the constraints of those above it. The last one of
-/// the chain is the root.
-pub(crate) fn check(chain: &[&Certificate<'_>]) -> Result<(), String> {
-    let mut comparisons = 0;
-    for (at, certificate) in chain.iter().enumerate() {
-        let names = &certificate.extensions.names;
-        for ca in chain.iter().skip(at + 1) {
-            let Some(constraints) = &ca.extensions.constraints else { continue };
-            comparisons += names.len() * constraints.len();
-            if comparisons > MOST_COMPARISONS {
-                return Err("it has too many names to compare with name constraints".to_owned());
-            }
-            if let Some(name) = constraints.refused(names) {
-                return Err(format!(
-                    "it has the name {}, which its CA ({}) may not vouch for (name constraints)",
-                    name.escape_debug(),
-                    ca.subject
-                ));
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Parses all SANs and pairs each with its text. The error is the first invalid name.
-fn subjects<'a>(names: &AlternativeNames<'a>) -> Result<Vec<(Subject<'a>, String)>, String> {
+fn general_names<'a>(
+    names: &AlternativeNames<'a>,
+) -> Result<Vec<(GeneralName<'a>, String)>, String> {
     let mut all = Vec::new();
     for address in &names.addresses {
         let text = names::address(address).map_or_else(String::new, |ip| ip.to_string());
-        all.push((Subject::Address(address), text));
+        all.push((GeneralName::Address(address), text));
     }
     for name in &names.dns {
         if !is_domain(name, false) {
             return Err((*name).to_owned());
         }
-        all.push((Subject::Dns(name), (*name).to_owned()));
+        all.push((GeneralName::Dns(name), (*name).to_owned()));
     }
     for uri in &names.uris {
-        all.push((Subject::Uri(uri::host(uri).ok_or(*uri)?), (*uri).to_owned()));
+        all.push((GeneralName::Uri(uri::host(uri).ok_or(*uri)?), (*uri).to_owned()));
     }
     for email in &names.emails {
         let mailbox = Mailbox::parse(email).ok_or(*email)?;
-        all.push((Subject::Email(mailbox), (*email).to_owned()));
+        all.push((GeneralName::Email(mailbox), (*email).to_owned()));
     }
     Ok(all)
 }
 
 /// Returns true if `name` is `tree` or a subdomain. A leading dot in `tree` requires a subdomain,
 /// and an empty `tree` matches everything.
-fn is_below(name: &str, tree: &str) -> bool {
+fn is_in_subtree(name: &str, tree: &str) -> bool {
     let Some(start) = name.len().checked_sub(tree.len()) else { return false };
     let (front, end) = name.as_bytes().split_at(start);
     let is_border = front.is_empty() || tree.starts_with('.') || front.ends_with(b".");
@@ -204,10 +180,10 @@ fn contains(network: &[u8], address: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{contains, covers, is_below, is_network};
+    use super::{contains, covers, is_in_subtree, is_network};
 
     #[test]
-    fn a_domain_has_itself_and_what_is_below_it() {
+    fn subtree_matches_the_domain_and_its_subdomains() {
         for (name, tree, expected) in [
             ("example.com", "example.com", true),
             ("A.Example.com", "example.COM", true),
@@ -218,7 +194,7 @@ mod tests {
             ("anything", "", true),
             ("*.example.com", "example.com", true),
         ] {
-            assert_eq!(is_below(name, tree), expected, "{name} {tree}");
+            assert_eq!(is_in_subtree(name, tree), expected, "{name} {tree}");
         }
         assert!(covers("*.example.com", "A.Example.com"));
         assert!(!covers("*.example.com", "a.b.example.com"));

@@ -117,7 +117,7 @@ impl<'a> Der<'a> {
     }
 
     /// The bytes of a bit string. It is empty if there are unused bits, which keys and signatures do not have.
-    pub(crate) fn whole_bits(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn aligned_bits(&mut self) -> Option<&'a [u8]> {
         self.bits().map(|(bytes, unused)| if unused == 0 { bytes } else { &[] })
     }
 
@@ -139,7 +139,7 @@ impl<'a> Der<'a> {
             UTC_TIME => utc_time(found.value),
             GENERALIZED_TIME => {
                 let (year, rest) = found.value.split_at_checked(4)?;
-                moment(digits(year)?, rest, true)
+                unix_time(digits(year)?, rest, true)
             }
             _ => None,
         }
@@ -173,11 +173,11 @@ fn utc_time(text: &[u8]) -> Option<i64> {
     let (year, rest) = text.split_at_checked(2)?;
     let year = digits(year)?;
     let year = if year < 50 { 2000 + year } else { 1900 + year };
-    moment(year, rest, true).or_else(|| moment(year, rest, false))
+    unix_time(year, rest, true).or_else(|| unix_time(year, rest, false))
 }
 
 /// Parses `MMDDhhmm[ss]` and the time zone.
-fn moment(year: i64, text: &[u8], has_seconds: bool) -> Option<i64> {
+fn unix_time(year: i64, text: &[u8], has_seconds: bool) -> Option<i64> {
     let (date, zone) = text.split_at_checked(if has_seconds { 10 } else { 8 })?;
     let mut parts = date.chunks(2).map(digits);
     let mut part = || parts.next().flatten();
@@ -225,7 +225,7 @@ mod tests {
     use super::{Der, INTEGER, dotted, is_canonical};
 
     #[test]
-    fn lengths_are_the_shortest() {
+    fn lengths_must_be_minimal() {
         let long = [&[0x04, 0x81, 0x80][..], &[7; 128]].concat();
         let padded = [&[0x04, 0x82, 0x00, 0x80][..], &[7; 128]].concat();
         for (bytes, expected) in [
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_the_shortest() {
+    fn integers_must_be_minimal() {
         for (bytes, expected) in [
             (&[2, 1, 0][..], Some(0)),
             (&[2, 1, 0xff], Some(-1)),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_those_that_go_reads() {
+    fn times_parse_as_in_go() {
         for (tag, text, expected) in [
             (0x17, "700101000000Z", Some(0)),
             (0x17, "7001010000Z", Some(0)),

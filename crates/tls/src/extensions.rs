@@ -18,7 +18,7 @@ const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 /// The `keyCertSign` bit of the key usage.
 const SIGNS_CERTIFICATES: usize = 5;
 /// Maximum policies, and mappings, per certificate: validation is quadratic in them.
-const MOST_POLICIES: usize = 1000;
+const MAX_POLICIES: usize = 1000;
 /// Number of defined key usage bits.
 const USAGES: usize = 9;
 
@@ -34,22 +34,22 @@ pub enum Purpose {
 /// The supported extensions of a certificate.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Extensions<'a> {
-    pub(crate) authority: Option<Authority>,
+    pub(crate) basic_constraints: Option<BasicConstraints>,
     /// The `keyCertSign` bit; `None` if no key usage is set.
     pub(crate) signs_certificates: Option<bool>,
     /// The extended key usages, as object identifiers.
     usages: Vec<&'a [u8]>,
     pub(crate) names: AlternativeNames<'a>,
     pub(crate) constraints: Option<Constraints<'a>>,
-    pub(crate) subject_key: &'a [u8],
-    pub(crate) authority_key: &'a [u8],
+    pub(crate) subject_key_id: &'a [u8],
+    pub(crate) authority_key_id: &'a [u8],
     pub(crate) policies: Policies<'a>,
     /// The first unsupported critical extension.
     pub(crate) unhandled: Option<&'a [u8]>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Authority {
+pub(crate) struct BasicConstraints {
     pub(crate) is_ca: bool,
     /// Maximum number of intermediate CAs below this certificate.
     pub(crate) path_length: Option<i64>,
@@ -76,7 +76,7 @@ impl<'a> Extensions<'a> {
             if !seen.insert(oid) {
                 return Err("duplicate extension");
             }
-            if !all.take(oid, critical, value)? && critical {
+            if !all.parse_extension(oid, critical, value)? && critical {
                 all.unhandled = all.unhandled.or(Some(oid));
             }
         }
@@ -94,10 +94,15 @@ impl<'a> Extensions<'a> {
     }
 
     /// Parses one extension. Returns false if it is unsupported.
-    fn take(&mut self, oid: &[u8], critical: bool, value: Der<'a>) -> Result<bool, &'static str> {
+    fn parse_extension(
+        &mut self,
+        oid: &[u8],
+        critical: bool,
+        value: Der<'a>,
+    ) -> Result<bool, &'static str> {
         if oid == AUTHORITY_INFORMATION {
-            let is_fine = !critical && authority_information(value).is_some();
-            return is_fine.then_some(true).ok_or("invalid authority information access");
+            let well_formed = !critical && authority_information(value).is_some();
+            return well_formed.then_some(true).ok_or("invalid authority information access");
         }
         let &[first, second, number] = oid else { return Ok(false) };
         if standard(number) != [first, second, number] {
@@ -107,7 +112,7 @@ impl<'a> Extensions<'a> {
             14 if critical => return Err("subject key identifier marked critical"),
             14 => {
                 let key = { value }.read(der::OCTET_STRING);
-                self.subject_key = key.ok_or("invalid subject key identifier")?.0;
+                self.subject_key_id = key.ok_or("invalid subject key identifier")?.0;
             }
             15 => {
                 let usage = key_usage(value).ok_or("invalid key usage")?;
@@ -117,20 +122,25 @@ impl<'a> Extensions<'a> {
                 self.names = AlternativeNames::parse(value)?;
                 return Ok(!self.names.is_empty());
             }
-            19 => self.authority = Some(authority(value).ok_or("invalid basic constraints")?),
+            19 => {
+                self.basic_constraints =
+                    Some(basic_constraints(value).ok_or("invalid basic constraints")?)
+            }
             30 => {
-                let (constraints, understood) = Constraints::parse(value)?;
+                let (constraints, supported) = Constraints::parse(value)?;
                 self.constraints = Some(constraints);
-                return Ok(understood);
+                return Ok(supported);
             }
             31 => distribution_points(value).ok_or("invalid CRL distribution points")?,
             35 if critical => return Err("authority key identifier marked critical"),
             35 => {
-                self.authority_key =
-                    authority_key(value).ok_or("invalid authority key identifier")?
+                self.authority_key_id =
+                    authority_key_id(value).ok_or("invalid authority key identifier")?
             }
             37 => self.usages = usages(value).ok_or("invalid extended key usages")?,
-            32 | 33 | 36 | 54 => self.policies.take(number, value).ok_or("invalid policies")?,
+            32 | 33 | 36 | 54 => {
+                self.policies.parse_extension(number, value).ok_or("invalid policies")?
+            }
             _ => return Ok(false),
         }
         Ok(true)
@@ -138,7 +148,7 @@ impl<'a> Extensions<'a> {
 }
 
 impl<'a> Policies<'a> {
-    fn take(&mut self, number: u8, mut value: Der<'a>) -> Option<()> {
+    fn parse_extension(&mut self, number: u8, mut value: Der<'a>) -> Option<()> {
         if number == 54 {
             self.inhibit_any = Some(value.number(der::INTEGER)?);
             return Some(());
@@ -160,7 +170,7 @@ impl<'a> Policies<'a> {
             } else {
                 self.own.push(policy);
             }
-            if self.own.len().max(self.mappings.len()) > MOST_POLICIES {
+            if self.own.len().max(self.mappings.len()) > MAX_POLICIES {
                 return None;
             }
         }
@@ -182,7 +192,7 @@ fn key_usage(mut value: Der<'_>) -> Option<Option<bool>> {
     Some((0..USAGES).any(has).then(|| has(SIGNS_CERTIFICATES)))
 }
 
-fn authority(mut value: Der<'_>) -> Option<Authority> {
+fn basic_constraints(mut value: Der<'_>) -> Option<BasicConstraints> {
     let mut both = value.read(der::SEQUENCE)?;
     let is_ca = both.boolean()?;
     let path_length = if both.has(der::INTEGER) {
@@ -190,7 +200,7 @@ fn authority(mut value: Der<'_>) -> Option<Authority> {
     } else {
         None
     };
-    Some(Authority { is_ca, path_length })
+    Some(BasicConstraints { is_ca, path_length })
 }
 
 fn usages<'a>(mut value: Der<'a>) -> Option<Vec<&'a [u8]>> {
@@ -202,7 +212,7 @@ fn usages<'a>(mut value: Der<'a>) -> Option<Vec<&'a [u8]>> {
     Some(all)
 }
 
-fn authority_key<'a>(mut value: Der<'a>) -> Option<&'a [u8]> {
+fn authority_key_id<'a>(mut value: Der<'a>) -> Option<&'a [u8]> {
     let key = value.read(der::SEQUENCE)?.optional(context(0))?;
     Some(key.map_or(&[], |key| key.0))
 }

@@ -18,7 +18,7 @@ const TRUSTED_CERTIFICATE: &str = "TRUSTED CERTIFICATE";
 const PRIVATE_KEY: &str = "PRIVATE KEY";
 
 /// Block types often mistaken for a certificate or key, with their error messages.
-const OTHERS: [(&str, &str); 4] = [
+const WRONG_LABELS: [(&str, &str); 4] = [
     ("PKCS7", "holds PKCS #7: convert it with 'openssl pkcs7 -print_certs -in FILE -out NEW'"),
     ("CERTIFICATE REQUEST", REQUEST),
     ("NEW CERTIFICATE REQUEST", REQUEST),
@@ -67,7 +67,7 @@ fn select(
 ) -> Result<Certificates, String> {
     let mut pem = Pem::parse(text);
     let mut found = Certificates::default();
-    found.passed_over.extend(pem.damaged.iter().map(ToString::to_string));
+    found.passed_over.extend(pem.malformed.iter().map(ToString::to_string));
     for block in &mut pem.blocks {
         if block.label == TRUSTED_CERTIFICATE {
             block.contents = first_element(&block.contents);
@@ -91,7 +91,7 @@ fn no_certificate(text: &[u8], pem: &Pem) -> String {
         Some(block) if block.label.ends_with(PRIVATE_KEY) => {
             "holds a key and no certificate; is it exchanged with the file of the key?".to_owned()
         }
-        _ => nothing(text, pem, "certificate (no '-----BEGIN CERTIFICATE-----')"),
+        _ => explain_missing(text, pem, "certificate (no '-----BEGIN CERTIFICATE-----')"),
     }
 }
 
@@ -111,7 +111,7 @@ pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
                 "holds a certificate and no key; is it exchanged with the certificate's file?"
                     .to_owned()
             }
-            _ => nothing(text, &pem, "private key (no '-----BEGIN PRIVATE KEY-----')"),
+            _ => explain_missing(text, &pem, "private key (no '-----BEGIN PRIVATE KEY-----')"),
         });
     };
     if let Some(key) = signing_key(&key.contents) {
@@ -135,14 +135,14 @@ pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
 }
 
 /// Explains why a file has no usable block.
-fn nothing(text: &[u8], pem: &Pem, wanted: &str) -> String {
+fn explain_missing(text: &[u8], pem: &Pem, wanted: &str) -> String {
     let known = pem.blocks.iter().find_map(|block| {
-        OTHERS.iter().find(|(label, _)| *label == block.label).map(|(_, why)| *why)
+        WRONG_LABELS.iter().find(|(label, _)| *label == block.label).map(|(_, why)| *why)
     });
     if let Some(why) = known {
         why.to_owned()
-    } else if let Some(damage) = pem.damaged.first() {
-        format!("is damaged: {damage}")
+    } else if let Some(error) = pem.malformed.first() {
+        format!("is damaged: {error}")
     } else if let Some(block) = pem.blocks.first() {
         format!("holds {} and no {wanted}", block.label)
     } else if text.trim_ascii().is_empty() {

@@ -5,8 +5,9 @@ use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, SignatureScheme};
 
+use crate::algorithm::{Algorithm, Hash};
 use crate::certificate::Certificate;
-use crate::key::{Algorithm, Curve, Hash, Kind};
+use crate::key::{Curve, Kind};
 
 /// The supported schemes, in Go's order, because a peer may pick the first that fits its key.
 const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
@@ -103,7 +104,7 @@ fn verify(
     let Some(algorithm) = known.filter(|one| allowed(*one, certificate.key.kind)) else {
         return Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
     };
-    if certificate.key.has_signed(algorithm, message, signed.signature()) {
+    if certificate.key.verifies(algorithm, message, signed.signature()) {
         return Ok(HandshakeSignatureValid::assertion());
     }
     Err(CertificateError::BadSignature.into())

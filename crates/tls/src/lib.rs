@@ -8,10 +8,13 @@
 //!
 //! `tests/answers.rs` compares every rule with results recorded from Go.
 
+mod algorithm;
 mod certificate;
 mod chain;
 mod constraints;
 mod der;
+mod domain;
+mod error;
 mod extensions;
 mod files;
 mod handshake;
@@ -22,7 +25,6 @@ mod name;
 mod names;
 mod pem;
 mod policy;
-mod refusal;
 mod servers;
 mod signature;
 mod signing;
@@ -30,12 +32,12 @@ mod uri;
 
 pub use certificate::{Certificate, Seconds};
 pub use chain::Roots;
+pub use error::{Cause, VerifyError, format_time, refusal};
 pub use extensions::Purpose;
 pub use files::{Certificates, authorities, certificates, private_key};
 pub use handshake::{schemes, verify_tls12, verify_tls13};
 pub use name::Name;
 pub use names::AlternativeNames;
-pub use pem::{Block, Damage, Pem};
-pub use refusal::{Cause, Refusal, moment, refusal};
+pub use pem::{Block, MalformedBlock, Pem};
 pub use servers::{Names, ServerVerifier, seconds};
 pub use signing::{PublicKey, signing_key};

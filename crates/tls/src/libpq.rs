@@ -24,7 +24,7 @@ pub(crate) fn is_valid_for(certificate: &Certificate<'_>, host: &str) -> bool {
 pub(crate) fn names(certificate: &Certificate<'_>) -> String {
     let names = &certificate.extensions.names;
     match common_name(certificate) {
-        Some(common) if names.names_no_host() => common.escape_debug().to_string(),
+        Some(common) if names.has_no_host() => common.escape_debug().to_string(),
         _ => names.to_string(),
     }
 }
@@ -35,9 +35,9 @@ fn common_name(certificate: &Certificate<'_>) -> Option<String> {
 
 /// A wildcard is the whole first label, and stands for one label.
 fn matches(pattern: &str, host: &str) -> bool {
-    let behind = |name: &str| name.find('.').map(|dot| name[dot..].to_ascii_lowercase());
+    let suffix = |name: &str| name.find('.').map(|dot| name[dot..].to_ascii_lowercase());
     pattern.eq_ignore_ascii_case(host)
-        || pattern.len() > 2 && pattern.starts_with("*.") && behind(pattern) == behind(host)
+        || pattern.len() > 2 && pattern.starts_with("*.") && suffix(pattern) == suffix(host)
 }
 
 #[cfg(test)]

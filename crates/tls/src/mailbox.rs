@@ -1,6 +1,6 @@
 //! Email addresses among the alternative names.
 
-use crate::names::is_domain;
+use crate::domain::is_domain;
 
 /// An address, its domain in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ mod tests {
     use super::Mailbox;
 
     #[test]
-    fn mailboxes_are_those_that_go_reads() {
+    fn mailboxes_parse_as_in_go() {
         for (text, local) in [
             ("a@b.c", Some("a")),
             ("a.b+c@B.c", Some("a.b+c")),

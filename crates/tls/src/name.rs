@@ -108,13 +108,13 @@ fn text(tag: u8, value: &[u8]) -> Option<String> {
         PRINTABLE if value.iter().all(is_printable) => ascii(|_| true),
         T61 => ascii(|_| true),
         IA5 => ascii(u8::is_ascii),
-        BMP => wide(value),
+        BMP => bmp_string(value),
         _ => None,
     }
 }
 
 /// Decodes a BMPString, ignoring one trailing NUL.
-fn wide(value: &[u8]) -> Option<String> {
+fn bmp_string(value: &[u8]) -> Option<String> {
     let (pairs, odd) = value.as_chunks::<2>();
     let pairs = pairs.strip_suffix(&[[0, 0]]).unwrap_or(pairs);
     let letter = |pair: &[u8; 2]| {
@@ -129,7 +129,7 @@ mod tests {
     use super::text;
 
     #[test]
-    fn strings_are_of_the_types_and_letters_that_go_reads() {
+    fn strings_decode_as_in_go() {
         for (tag, value, expected) in [
             (0x0c, "größe".as_bytes(), Some("größe")),
             (0x0c, b"\xff", None),

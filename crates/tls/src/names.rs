@@ -59,7 +59,7 @@ impl<'a> AlternativeNames<'a> {
 
     /// Returns true if there is neither a DNS name nor an IP address.
     #[must_use]
-    pub fn names_no_host(&self) -> bool {
+    pub fn has_no_host(&self) -> bool {
         self.dns.is_empty() && self.addresses.is_empty()
     }
 
@@ -137,21 +137,9 @@ fn matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// Returns true if a name has only printable ASCII and no empty label or trailing dot. A constraint
-/// may have a leading dot.
-pub(crate) fn is_domain(name: &str, is_constraint: bool) -> bool {
-    if name.is_empty() {
-        return true;
-    }
-    let bare = if is_constraint { name.strip_prefix('.').unwrap_or(name) } else { name };
-    let label =
-        |label: &str| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_graphic());
-    !name.ends_with('.') && bare.split('.').all(label)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{AlternativeNames, is_domain};
+    use super::AlternativeNames;
 
     #[test]
     fn names_match_as_in_go() {
@@ -196,23 +184,6 @@ mod tests {
             ("10.0.0.9", false),
         ] {
             assert_eq!(names.are_valid_for(host), expected, "{host}");
-        }
-    }
-
-    #[test]
-    fn a_domain_has_no_empty_label() {
-        for (name, plain, constraint) in [
-            ("", true, true),
-            ("a.b", true, true),
-            ("*.a_b", true, true),
-            (".a.b", false, true),
-            ("a..b", false, false),
-            ("a.b.", false, false),
-            ("a b", false, false),
-            (".", false, false),
-        ] {
-            assert_eq!(is_domain(name, false), plain, "{name:?}");
-            assert_eq!(is_domain(name, true), constraint, "{name:?}");
         }
     }
 }

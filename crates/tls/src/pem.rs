@@ -27,7 +27,7 @@ pub struct Pem {
     /// The valid blocks.
     pub blocks: Vec<Block>,
     /// The malformed blocks.
-    pub damaged: Vec<Damage>,
+    pub malformed: Vec<MalformedBlock>,
 }
 
 /// One block.
@@ -44,7 +44,7 @@ pub struct Block {
 
 /// A block that cannot be read.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Damage {
+pub struct MalformedBlock {
     /// The line of its `BEGIN`, from 1.
     pub line: usize,
     /// The cause, worded to follow "the PEM block".
@@ -58,7 +58,7 @@ impl fmt::Debug for Block {
     }
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for MalformedBlock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the PEM block in line {} {}", self.line, self.why)
     }
@@ -76,7 +76,7 @@ impl Pem {
             let (found, length) = Block::parse(&text[begin..], line);
             match found {
                 Ok(block) => pem.blocks.push(block),
-                Err(why) => pem.damaged.push(Damage { line, why }),
+                Err(why) => pem.malformed.push(MalformedBlock { line, why }),
             }
             from = begin + length;
         }
@@ -92,8 +92,8 @@ impl Block {
         let Some((label, body)) = split_label(&text[BEGIN.len()..end]) else {
             return (Err("has no dashes behind its name"), end + END.len());
         };
-        let behind = &text[end + END.len()..];
-        if !behind.starts_with(label) || !behind[label.len()..].starts_with(DASHES) {
+        let suffix = &text[end + END.len()..];
+        if !suffix.starts_with(label) || !suffix[label.len()..].starts_with(DASHES) {
             return (Err("ends as a block of another name"), end + END.len());
         }
         let length = end + END.len() + label.len() + DASHES.len();
@@ -149,8 +149,8 @@ fn split_headers(body: &[u8]) -> (&[u8], &[u8]) {
     body.split_at(end)
 }
 
-fn find(text: &[u8], words: &[u8]) -> Option<usize> {
-    text.windows(words.len()).position(|window| window == words)
+fn find(text: &[u8], needle: &[u8]) -> Option<usize> {
+    text.windows(needle.len()).position(|window| window == needle)
 }
 
 /// Counts LF, CR LF and CR line endings.
@@ -165,7 +165,7 @@ fn line_ends(text: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{Damage, Pem};
+    use super::{MalformedBlock, Pem};
 
     const BLOCK: &str = "-----BEGIN X-----\nAAEC\nAw==\n-----END X-----\n";
 
@@ -194,11 +194,11 @@ mod tests {
         }
         let joined = Pem::parse(format!("{bare}{bare}{bare}").as_bytes());
         assert_eq!(joined.blocks.len(), 3);
-        assert!(joined.damaged.is_empty());
+        assert!(joined.malformed.is_empty());
     }
 
     #[test]
-    fn what_cannot_be_read_is_told_with_its_line() {
+    fn malformed_blocks_report_their_line() {
         for (text, line, why) in [
             ("-----BEGIN X-----\nAAAA\n", 1, "has no end"),
             ("a\r\nb\r\n-----BEGIN X-----\nAAAA\n-----BEGIN X-----\n", 3, "has no end"),
@@ -209,13 +209,13 @@ mod tests {
         ] {
             let pem = Pem::parse(text.as_bytes());
             assert!(pem.blocks.is_empty(), "{text}");
-            let Damage { line: found, why: told } = pem.damaged[0];
-            assert!(found == line && told.starts_with(why), "{text}: {:?}", pem.damaged);
+            let MalformedBlock { line: found, why: message } = pem.malformed[0];
+            assert!(found == line && message.starts_with(why), "{text}: {:?}", pem.malformed);
         }
     }
 
     #[test]
-    fn what_is_commented_out_is_no_block() {
+    fn commented_out_blocks_are_ignored() {
         let first = BLOCK.replace("-----B", "# -----B");
         let all = format!("# {}\n", BLOCK.replace('\n', "\n# "));
         for text in ["hello", "-----BEGIN", "-----END X-----", &first[..], &all[..]] {
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn encrypted_blocks_say_so() {
+    fn encrypted_blocks_are_detected() {
         let text = BLOCK.replace("X-----\nA", "X-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: a\n\nA");
         assert!(Pem::parse(text.as_bytes()).blocks[0].is_encrypted);
     }

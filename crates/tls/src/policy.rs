@@ -43,10 +43,10 @@ pub(crate) fn is_valid(chain: &[&Certificate<'_>]) -> bool {
             *count = limit.filter(|limit| *limit >= 0).map_or(*count, |limit| limit.min(*count));
         }
     }
-    let demanded = below
+    let required = below
         .first()
         .is_some_and(|leaf| explicit <= 1 || leaf.extensions.policies.require_explicit == Some(0));
-    !demanded || valid.is_some_and(|valid| !valid.0.is_empty())
+    !required || valid.is_some_and(|valid| !valid.0.is_empty())
 }
 
 impl<'a> Valid<'a> {

@@ -8,9 +8,9 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::certificate::{Certificate, Seconds};
 use crate::chain::{self, Roots};
+use crate::error::{Cause, VerifyError};
 use crate::extensions::Purpose;
 use crate::libpq;
-use crate::refusal::{Cause, Refusal};
 
 /// The host name check for a server certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub fn seconds(now: UnixTime) -> Seconds {
     Seconds::try_from(now.as_secs()).unwrap_or(Seconds::MAX)
 }
 
-fn check_name(certificate: &Certificate<'_>, host: &str, names: Names) -> Result<(), Refusal> {
+fn check_name(certificate: &Certificate<'_>, host: &str, names: Names) -> Result<(), VerifyError> {
     let own = &certificate.extensions.names;
     let (is_valid, valid_for) = match names {
         Names::Any => return Ok(()),
@@ -62,25 +62,25 @@ fn check_name(certificate: &Certificate<'_>, host: &str, names: Names) -> Result
         return Ok(());
     }
     let why = format!("it is valid for {valid_for}, and the server was called {host}");
-    Err(Refusal::new(Cause::Unfit, Some(certificate), &why))
+    Err(VerifyError::new(Cause::NotPermitted, Some(certificate), &why))
 }
 
 impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let shown: Vec<_> = std::iter::once(leaf).chain(others).collect();
+        let presented: Vec<_> = std::iter::once(leaf).chain(intermediates).collect();
         match &self.trusted {
             Some((roots, names)) => {
-                let leaf = roots.verify(&shown, Purpose::Server, seconds(now))?;
+                let leaf = roots.verify(&presented, Purpose::Server, seconds(now))?;
                 check_name(&leaf, &name.to_str(), *names)?;
             }
-            None => drop(chain::read(&shown)?),
+            None => drop(chain::read(&presented)?),
         }
         Ok(ServerCertVerified::assertion())
     }

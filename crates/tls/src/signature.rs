@@ -6,7 +6,7 @@ use std::ptr;
 
 use aws_lc_sys as lc;
 
-use crate::key::{Algorithm, Hash};
+use crate::algorithm::{Algorithm, Hash};
 
 /// An owned `EVP_PKEY`: a public key or a key pair.
 struct Key(ptr::NonNull<lc::EVP_PKEY>);
@@ -22,7 +22,7 @@ impl Key {
         // ours to free, and holds no pointer to either.
         let key = ptr::NonNull::new(unsafe { lc::EVP_parse_public_key(&raw mut input) });
         if key.is_none() {
-            forget_errors();
+            clear_errors();
         }
         key.map(Self).filter(|_| input.len == 0)
     }
@@ -61,7 +61,7 @@ pub(crate) fn verify(key: &[u8], algorithm: Algorithm, message: &[u8], signature
     let mut options = ptr::null_mut();
     // SAFETY: key and context live until the end of this function. `options` belongs to the context; it is set by the
     // first call and used only if that succeeded. The slices are read within their lengths.
-    let is_good = unsafe {
+    let is_valid = unsafe {
         let context = context.0.as_ptr();
         lc::EVP_DigestVerifyInit(context, &raw mut options, digest, ptr::null_mut(), key.0.as_ptr())
             == 1
@@ -74,10 +74,10 @@ pub(crate) fn verify(key: &[u8], algorithm: Algorithm, message: &[u8], signature
                 message.len(),
             ) == 1
     };
-    if !is_good {
-        forget_errors();
+    if !is_valid {
+        clear_errors();
     }
-    is_good
+    is_valid
 }
 
 pub(crate) struct PrivateKey(Key);
@@ -100,7 +100,7 @@ impl PrivateKey {
                 key = unsafe { lc::d2i_PrivateKey(kind, ptr::null_mut(), &raw mut start, length) };
             }
         }
-        forget_errors();
+        clear_errors();
         ptr::NonNull::new(key).map(|key| Self(Key(key)))
     }
 
@@ -119,8 +119,8 @@ impl PrivateKey {
     pub(crate) fn sign(&self, algorithm: Algorithm, message: &[u8]) -> Option<Vec<u8>> {
         let (context, digest, key) = (Context::new()?, digest(algorithm)?, self.0.0.as_ptr());
         // SAFETY: the key is valid while `self` is borrowed.
-        let most = unsafe { lc::EVP_PKEY_size(key) };
-        let mut signature = vec![0; usize::try_from(most).ok()?];
+        let max = unsafe { lc::EVP_PKEY_size(key) };
+        let mut signature = vec![0; usize::try_from(max).ok()?];
         let (mut length, mut options) = (signature.len(), ptr::null_mut());
         // SAFETY: key and context live until the end of this function. `options` belongs to the context; it is set by
         // the first call and used only if that succeeded. `length` says how much room `signature` has.
@@ -137,7 +137,7 @@ impl PrivateKey {
                 ) == 1
         };
         if !is_signed {
-            forget_errors();
+            clear_errors();
             return None;
         }
         signature.truncate(length);
@@ -175,7 +175,7 @@ unsafe fn pad(options: *mut lc::EVP_PKEY_CTX, algorithm: Algorithm) -> bool {
 }
 
 /// Clears AWS-LC's thread-local error queue, which is never read.
-fn forget_errors() {
+fn clear_errors() {
     // SAFETY: no arguments; it touches this thread's list alone.
     unsafe { lc::ERR_clear_error() }
 }

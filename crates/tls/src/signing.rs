@@ -9,22 +9,23 @@ use rustls::pki_types::{PrivateKeyDer, SubjectPublicKeyInfoDer};
 use rustls::sign::{Signer, SigningKey};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
+use crate::algorithm::Algorithm;
 use crate::handshake::algorithm;
-use crate::key::{Algorithm, Key, Kind};
+use crate::key::{Key, Kind};
 use crate::signature::PrivateKey;
 
 /// A key that rustls does not support.
 #[derive(Clone)]
-struct OldKey {
+struct LegacyKey {
     private: Arc<PrivateKey>,
     public: Arc<[u8]>,
     kind: Kind,
 }
 
-/// A [`OldKey`] with the negotiated signature scheme.
+/// A [`LegacyKey`] with the negotiated signature scheme.
 #[derive(Debug)]
-struct OldSigner {
-    key: OldKey,
+struct LegacySigner {
+    key: LegacyKey,
     scheme: SignatureScheme,
     algorithm: Algorithm,
 }
@@ -39,17 +40,17 @@ pub fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
     let private = Arc::new(PrivateKey::parse(der)?);
     let public: Arc<[u8]> = private.public()?.into();
     let kind = Key::parse(&public).ok()?.kind;
-    let key = OldKey { private, public, kind };
+    let key = LegacyKey { private, public, kind };
     key.choose_scheme(&crate::schemes())?;
     Some(Arc::new(key))
 }
 
-impl SigningKey for OldKey {
+impl SigningKey for LegacyKey {
     /// Picks the first suitable scheme in the peer's order, as Go does.
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
         offered.iter().find_map(|scheme| {
-            let algorithm = algorithm(*scheme).filter(|one| self.kind.signs_by(*one))?;
-            let signer = OldSigner { key: self.clone(), scheme: *scheme, algorithm };
+            let algorithm = algorithm(*scheme).filter(|one| self.kind.supports(*one))?;
+            let signer = LegacySigner { key: self.clone(), scheme: *scheme, algorithm };
             Some(Box::new(signer) as Box<dyn Signer>)
         })
     }
@@ -62,12 +63,12 @@ impl SigningKey for OldKey {
         match self.kind {
             Kind::Rsa(_) => SignatureAlgorithm::RSA,
             Kind::Ecdsa(_) => SignatureAlgorithm::ECDSA,
-            Kind::Ed25519 | Kind::Useless => SignatureAlgorithm::ED25519,
+            Kind::Ed25519 | Kind::Unsupported => SignatureAlgorithm::ED25519,
         }
     }
 }
 
-impl Signer for OldSigner {
+impl Signer for LegacySigner {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
         let signature = self.key.private.sign(self.algorithm, message);
         signature.ok_or_else(|| Error::General("cannot sign the handshake".to_owned()))
@@ -78,7 +79,7 @@ impl Signer for OldSigner {
     }
 }
 
-impl fmt::Debug for OldKey {
+impl fmt::Debug for LegacyKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "OldKey({:?})", self.kind)
     }
@@ -97,14 +98,13 @@ impl PublicKey {
     pub fn new(encoded: &[u8], scheme: SignatureScheme) -> Option<Self> {
         let algorithm = algorithm(scheme)?;
         let key = Key::parse(encoded).ok()?;
-        let fits = key.kind.signs_by(algorithm);
+        let fits = key.kind.supports(algorithm);
         fits.then(|| Self { encoded: encoded.to_vec(), algorithm })
     }
 
     /// Returns true if `signature` is valid for `message`.
     #[must_use]
-    pub fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
-        Key::parse(&self.encoded)
-            .is_ok_and(|key| key.has_signed(self.algorithm, message, signature))
+    pub fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
+        Key::parse(&self.encoded).is_ok_and(|key| key.verifies(self.algorithm, message, signature))
     }
 }

@@ -3,7 +3,7 @@
 
 use std::net::Ipv6Addr;
 
-use crate::names::is_domain;
+use crate::domain::is_domain;
 
 /// Returns true if an ASCII URI is well-formed and its host, if any, is a valid domain.
 pub(crate) fn is_valid(uri: &str) -> bool {
@@ -36,14 +36,14 @@ fn authority(uri: &str) -> Option<String> {
         let is_plain = !segment.contains(':') && is_escaped(rest);
         return (!scheme.is_empty() || is_plain).then(String::new);
     }
-    let behind = rest.strip_prefix("//").filter(|_| !scheme.is_empty() || !rest.starts_with("///"));
-    let Some(behind) = behind else { return is_escaped(rest).then(String::new) };
-    let (authority, path) = behind.split_at(behind.find('/').unwrap_or(behind.len()));
+    let suffix = rest.strip_prefix("//").filter(|_| !scheme.is_empty() || !rest.starts_with("///"));
+    let Some(suffix) = suffix else { return is_escaped(rest).then(String::new) };
+    let (authority, path) = suffix.split_at(suffix.find('/').unwrap_or(suffix.len()));
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     let is_user = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:~!$&'()*+,;=%@".contains(&byte);
-    let is_fine = is_escaped(path) && is_escaped(user) && user.bytes().all(is_user);
+    let well_formed = is_escaped(path) && is_escaped(user) && user.bytes().all(is_user);
     let is_web = ["http", "https"].iter().any(|web| scheme.eq_ignore_ascii_case(web));
-    is_fine.then(|| host_and_port(host, is_web)).flatten()
+    well_formed.then(|| host_and_port(host, is_web)).flatten()
 }
 
 fn scheme(uri: &str) -> Option<(&str, &str)> {
@@ -80,14 +80,15 @@ fn host_and_port(host: &str, is_web: bool) -> Option<String> {
         let (address, port) = literal.rsplit_once(']')?;
         let (address, zone) = address.split_once("%25").unwrap_or((address, "-"));
         let is_zone = !zone.is_empty() && !zone.contains('%');
-        let is_fine = is_port(port) && is_zone && address.parse::<Ipv6Addr>().is_ok();
-        return is_fine.then(|| host.replace("%25", "%"));
+        let well_formed = is_port(port) && is_zone && address.parse::<Ipv6Addr>().is_ok();
+        return well_formed.then(|| host.replace("%25", "%"));
     }
     let colon = if is_web { host.find(':') } else { host.rfind(':') };
     let port = colon.map_or("", |at| &host[at..]);
     // The only ASCII character that may be escaped is `%`, and non-ASCII hosts are invalid.
-    let is_fine = !host.contains('[') && is_port(port) && !host.replace("%25", "").contains('%');
-    is_fine.then(|| host.replace("%25", "%"))
+    let well_formed =
+        !host.contains('[') && is_port(port) && !host.replace("%25", "").contains('%');
+    well_formed.then(|| host.replace("%25", "%"))
 }
 
 #[cfg(test)]
@@ -95,7 +96,7 @@ mod tests {
     use super::{host, is_valid};
 
     #[test]
-    fn uris_are_those_that_go_reads() {
+    fn uris_parse_as_in_go() {
         for (uri, valid, name) in [
             ("spiffe://example.org/ns/default", true, Some("example.org")),
             ("https://User:pw@Example.org:8443/a?b#c", true, Some("example.org")),

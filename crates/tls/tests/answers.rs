@@ -9,7 +9,7 @@ use tls::{Purpose, Roots};
 /// A presented chain, the trusted roots, and Go's result for each purpose.
 struct Row<'a> {
     name: &'a str,
-    shown: Vec<&'a CertificateDer<'static>>,
+    presented: Vec<&'a CertificateDer<'static>>,
     trusted: Vec<&'a CertificateDer<'static>>,
     client: bool,
     server: bool,
@@ -23,25 +23,25 @@ impl<'a> Row<'a> {
             let numbers = words.next()?.split(',');
             numbers.map(|number| all.get(number.parse::<usize>().ok()?)).collect::<Option<_>>()
         };
-        let (shown, trusted) = (chain()?, chain()?);
-        Some(Self { name: words.next()?, shown, trusted, client, server })
+        let (presented, trusted) = (chain()?, chain()?);
+        Some(Self { name: words.next()?, presented, trusted, client, server })
     }
 
     /// Verifies the chain for a client, or for a server at 127.0.0.1.
-    fn is_taken(&self, purpose: Purpose, now: i64) -> Result<(), String> {
+    fn verify(&self, purpose: Purpose, now: i64) -> Result<(), String> {
         let mut roots = Roots::default();
         for root in &self.trusted {
             // Go skips roots that it cannot parse.
             roots.add((*root).clone()).ok();
         }
-        let leaf = roots.verify(&self.shown, purpose, now).map_err(|why| why.to_string())?;
+        let leaf = roots.verify(&self.presented, purpose, now).map_err(|why| why.to_string())?;
         let is_named = purpose == Purpose::Client || leaf.names().are_valid_for("127.0.0.1");
         is_named.then_some(()).ok_or_else(|| "the name is not its".to_owned())
     }
 }
 
 #[test]
-fn chains_are_taken_and_refused_as_by_go() {
+fn chain_verification_matches_go() {
     let text = include_str!("answers.txt");
     let fields = |kind: &'static str| text.lines().filter_map(move |line| line.strip_prefix(kind));
     let now = fields("now ").next().unwrap().parse().unwrap();
@@ -52,7 +52,7 @@ fn chains_are_taken_and_refused_as_by_go() {
     let mut wrong = Vec::new();
     for row in &rows {
         for (purpose, expected) in [(Purpose::Client, row.client), (Purpose::Server, row.server)] {
-            let found = row.is_taken(purpose, now);
+            let found = row.verify(purpose, now);
             if found.is_ok() != expected {
                 wrong
                     .push(format!("{}, {purpose:?}: Go says {expected}, here {found:?}", row.name));

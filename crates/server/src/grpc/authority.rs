@@ -15,81 +15,83 @@ use httlib_huffman::DecoderSpeed;
 use http::uri::Authority;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::frames::{HEAD, HEADERS, PREFACE};
+use super::http2::{FRAME_HEADER_LENGTH, HEADERS, PREFACE};
 
 /// hyper's default frame size limit. Larger frames are passed on for hyper to reject.
-const LARGEST: usize = 16 << 10;
+const MAX_FRAME_SIZE: usize = 16 << 10;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 /// The index of `:authority` in HPACK's static table.
 const AUTHORITY: usize = 1;
 
 /// A connection that replaces invalid `:authority` values in the bytes read from it.
-pub(super) struct Readable<IO> {
+pub(super) struct AuthorityFilter<IO> {
     io: IO,
     /// `None` if the first request needed no change: a client sends the same value each time.
-    watched: Option<Watched>,
+    rewriter: Option<Rewriter>,
 }
 
-struct Watched {
+struct Rewriter {
     /// Bytes not yet inspected: at most one frame and the rest of the last read.
-    held: BytesMut,
+    input: BytesMut,
     /// Bytes for hyper.
-    passed: BytesMut,
+    output: BytesMut,
     /// Bytes to pass through before the next frame header.
     skip: usize,
     /// At least one request was rewritten.
     changed: bool,
-    over: bool,
+    done: bool,
 }
 
-impl<IO> Readable<IO> {
+impl<IO> AuthorityFilter<IO> {
     /// `io` must be positioned before the HTTP/2 preface. HTTP/1 passes through unchanged.
     pub(super) fn new(io: IO, is_http2: bool) -> Self {
-        let watched = is_http2.then(|| Watched {
-            held: BytesMut::new(),
-            passed: BytesMut::new(),
+        let rewriter = is_http2.then(|| Rewriter {
+            input: BytesMut::new(),
+            output: BytesMut::new(),
             skip: PREFACE,
             changed: false,
-            over: false,
+            done: false,
         });
-        Self { io, watched }
+        Self { io, rewriter }
     }
 }
 
-impl Watched {
+impl Rewriter {
     /// Moves everything except an incomplete HEADERS frame to the output.
-    fn look(&mut self) {
-        while !self.over {
-            let skipped = self.skip.min(self.held.len());
-            self.passed.unsplit(self.held.split_to(skipped));
+    fn process(&mut self) {
+        while !self.done {
+            let skipped = self.skip.min(self.input.len());
+            self.output.unsplit(self.input.split_to(skipped));
             self.skip -= skipped;
-            let Some(&[a, b, c, kind, ..]) = self.held.first_chunk::<HEAD>() else { return };
-            let length = HEAD + u32::from_be_bytes([0, a, b, c]) as usize;
-            if kind != HEADERS || length > HEAD + LARGEST {
+            let Some(&[a, b, c, kind, ..]) = self.input.first_chunk::<FRAME_HEADER_LENGTH>() else {
+                return;
+            };
+            let length = FRAME_HEADER_LENGTH + u32::from_be_bytes([0, a, b, c]) as usize;
+            if kind != HEADERS || length > FRAME_HEADER_LENGTH + MAX_FRAME_SIZE {
                 self.skip = length;
                 continue;
             }
-            if self.held.len() < length {
+            if self.input.len() < length {
                 return;
             }
-            let frame = self.held.split_to(length);
-            if let Some(changed) = with_a_host(&frame) {
+            let frame = self.input.split_to(length);
+            if let Some(changed) = rewrite_authority(&frame) {
                 self.changed = true;
-                self.passed.extend_from_slice(&changed);
+                self.output.extend_from_slice(&changed);
             } else {
-                self.over = !self.changed;
-                self.passed.unsplit(frame);
+                self.done = !self.changed;
+                self.output.unsplit(frame);
             }
         }
-        self.passed.unsplit(self.held.split());
+        self.output.unsplit(self.input.split());
     }
 }
 
 /// Returns the rewritten HEADERS frame, or `None` if it needs no change or cannot be parsed.
-fn with_a_host(frame: &[u8]) -> Option<Vec<u8>> {
+fn rewrite_authority(frame: &[u8]) -> Option<Vec<u8>> {
     let flags = frame[4];
-    let mut block = Block { bytes: frame, at: HEAD };
+    let mut block = Block { bytes: frame, at: FRAME_HEADER_LENGTH };
     if flags & PADDED != 0 {
         let padding = usize::from(block.byte()?);
         block.bytes = frame.get(..frame.len().checked_sub(padding)?)?;
@@ -106,21 +108,22 @@ fn with_a_host(frame: &[u8]) -> Option<Vec<u8>> {
     put_length(&mut changed, text.len());
     changed.resize(changed.len() + text.len(), b'a');
     changed.extend_from_slice(&frame[value.end..]);
-    let length =
-        u32::try_from(changed.len() - HEAD).ok().filter(|length| *length <= LARGEST as u32)?;
+    let length = u32::try_from(changed.len() - FRAME_HEADER_LENGTH)
+        .ok()
+        .filter(|length| *length <= MAX_FRAME_SIZE as u32)?;
     changed[..3].copy_from_slice(&length.to_be_bytes()[1..]);
     Some(changed)
 }
 
 /// Writes the HPACK length of a string without Huffman coding.
 fn put_length(out: &mut Vec<u8>, length: usize) {
-    const MOST: usize = 0x7f;
-    if length < MOST {
+    const PREFIX_MAX: usize = 0x7f;
+    if length < PREFIX_MAX {
         out.push(length as u8);
         return;
     }
-    out.push(MOST as u8);
-    let mut rest = length - MOST;
+    out.push(PREFIX_MAX as u8);
+    let mut rest = length - PREFIX_MAX;
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);
         rest >>= 7;
@@ -169,9 +172,9 @@ impl Block<'_> {
 
     /// Reads an integer with a prefix of `bits` bits.
     fn integer(&mut self, bits: u32) -> Option<usize> {
-        let most = (1 << bits) - 1;
-        let mut value = usize::from(self.byte()?) & most;
-        if value < most {
+        let prefix_max = (1 << bits) - 1;
+        let mut value = usize::from(self.byte()?) & prefix_max;
+        if value < prefix_max {
             return Some(value);
         }
         for shift in [0, 7, 14, 21] {
@@ -193,9 +196,9 @@ impl Block<'_> {
     }
 
     /// Decodes a string located by [`string`](Self::string).
-    fn text(&self, place: std::ops::Range<usize>) -> Option<Vec<u8>> {
-        let mut inside = Block { bytes: &self.bytes[..place.end], at: place.start };
-        let is_compressed = self.bytes[place.start] & 0x80 != 0;
+    fn text(&self, span: std::ops::Range<usize>) -> Option<Vec<u8>> {
+        let mut inside = Block { bytes: &self.bytes[..span.end], at: span.start };
+        let is_compressed = self.bytes[span.start] & 0x80 != 0;
         inside.integer(7)?;
         let bytes = &inside.bytes[inside.at..];
         if !is_compressed {
@@ -207,39 +210,39 @@ impl Block<'_> {
     }
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for Readable<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for AuthorityFilter<IO> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         out: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { io, watched } = &mut *self;
-        let Some(watching) = watched else { return Pin::new(io).poll_read(cx, out) };
-        while watching.passed.is_empty() {
+        let Self { io, rewriter } = &mut *self;
+        let Some(state) = rewriter else { return Pin::new(io).poll_read(cx, out) };
+        while state.output.is_empty() {
             let mut piece = [0; 4 << 10];
             let mut piece = ReadBuf::new(&mut piece);
             ready!(Pin::new(&mut *io).poll_read(cx, &mut piece))?;
             if piece.filled().is_empty() {
                 // End of stream: pass any incomplete frame to hyper.
-                watching.over = true;
+                state.done = true;
             }
-            watching.held.extend_from_slice(piece.filled());
-            watching.look();
-            if watching.over && watching.passed.is_empty() {
+            state.input.extend_from_slice(piece.filled());
+            state.process();
+            if state.done && state.output.is_empty() {
                 break;
             }
         }
-        let length = watching.passed.len().min(out.remaining());
-        out.put_slice(&watching.passed[..length]);
-        watching.passed.advance(length);
-        if watching.over && watching.passed.is_empty() {
-            *watched = None;
+        let length = state.output.len().min(out.remaining());
+        out.put_slice(&state.output[..length]);
+        state.output.advance(length);
+        if state.done && state.output.is_empty() {
+            *rewriter = None;
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Readable<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for AuthorityFilter<IO> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -293,15 +296,15 @@ mod tests {
         out
     }
 
-    fn tokio_test_io(pieces: &[&[u8]]) -> Readable<impl AsyncRead + Unpin> {
+    fn tokio_test_io(pieces: &[&[u8]]) -> AuthorityFilter<impl AsyncRead + Unpin> {
         let pieces: Vec<Vec<u8>> = pieces.iter().map(|piece| piece.to_vec()).collect();
-        let (mut there, here) = tokio::io::duplex(1);
+        let (mut client, server) = tokio::io::duplex(1);
         tokio::spawn(async move {
             for piece in pieces {
-                tokio::io::AsyncWriteExt::write_all(&mut there, &piece).await.unwrap();
+                tokio::io::AsyncWriteExt::write_all(&mut client, &piece).await.unwrap();
             }
         });
-        Readable::new(here, true)
+        AuthorityFilter::new(server, true)
     }
 
     fn session(requests: &[Vec<u8>]) -> Vec<u8> {
@@ -312,24 +315,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_host_becomes_as_many_letters() {
-        let odd: [&[u8]; 4] = [
+    async fn invalid_authority_is_replaced_with_the_same_length() {
+        let invalid: [&[u8]; 4] = [
             b"#initially=[127.0.0.1:2379]",
             b"127.0.0.1:1,127.0.0.1:2",
             b"%2Frun%2Fetcd.sock",
             &[b'#'; 150],
         ];
-        for authority in odd {
+        for authority in invalid {
             let letters = vec![b'a'; authority.len()];
             for compressed in [false, true] {
                 for first in [&b"\x41"[..], b"\x01", b"\x11", b"\x40\x0a:authority"] {
                     let sent = request(first, authority, compressed);
                     let good = request(b"\x41", b"localhost", compressed);
-                    let shown = request(first, &letters, false);
+                    let expected = request(first, &letters, false);
                     let sent = session(&[sent.clone(), good.clone(), sent]);
-                    let shown = session(&[shown.clone(), good, shown]);
+                    let expected = session(&[expected.clone(), good, expected]);
                     for cut in [1, 7, 4096] {
-                        assert_eq!(read(&sent, cut).await, shown, "{}", authority.escape_ascii());
+                        assert_eq!(
+                            read(&sent, cut).await,
+                            expected,
+                            "{}",
+                            authority.escape_ascii()
+                        );
                     }
                 }
             }
@@ -337,12 +345,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_else_passes_as_it_came() {
+    async fn other_input_is_unchanged() {
         let good = request(b"\x41", b"localhost:2379", true);
-        let strange = request(b"\x41", b"#", false);
-        let unfinished = &strange[..strange.len() - 1];
+        let invalid = request(b"\x41", b"#", false);
+        let unfinished = &invalid[..invalid.len() - 1];
         let cases = [
-            session(&[good.clone(), strange.clone()]),
+            session(&[good.clone(), invalid.clone()]),
             session(&[unfinished.to_vec()]),
             session(&[vec![0, 0, 3, HEADERS, 0x2c, 0, 0, 0, 1, 200, 1, 1]]),
             session(&[vec![0, 0, 2, HEADERS, FLAGS, 0, 0, 0, 1, 0x41, 0xff]]),

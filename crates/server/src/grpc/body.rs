@@ -13,12 +13,12 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::deadline::EXCEEDED;
 use super::pings::OpenCall;
-use super::status::Status;
 use super::{Messages, Payload};
 use crate::observe::metrics::Meter;
+use crate::wire::grpc::Status;
 
 /// Stream messages that are ready at the same time are sent as one chunk, up to this size.
-const TOGETHER: usize = 64 << 10;
+const MAX_BATCH_BYTES: usize = 64 << 10;
 
 /// The chunks of a streamed non-gRPC body. Dropped when the client disconnects.
 pub type Growing = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
@@ -69,7 +69,7 @@ impl ReplyBody {
     }
 
     /// The response to a successful unary call.
-    pub(super) fn answer(payload: Payload, mut meter: Meter) -> Self {
+    pub(super) fn unary(payload: Payload, mut meter: Meter) -> Self {
         match payload {
             Payload::Whole(message) => {
                 meter.sent(message.len());
@@ -169,15 +169,15 @@ impl Streaming {
             Poll::Ready(Ok(message)) => message,
             other => return other,
         };
-        if first.len() >= TOGETHER {
+        if first.len() >= MAX_BATCH_BYTES {
             return Poll::Ready(Ok(first));
         }
-        Poll::Ready(Ok(self.gather(first, cx)))
+        Poll::Ready(Ok(self.batch_ready(first, cx)))
     }
 
     /// Appends to `first` the messages that are already available.
-    fn gather(&mut self, first: Bytes, cx: &mut Context<'_>) -> Bytes {
-        let mut together = BytesMut::new();
+    fn batch_ready(&mut self, first: Bytes, cx: &mut Context<'_>) -> Bytes {
+        let mut batch = BytesMut::new();
         loop {
             let next = match self.poll_one(cx) {
                 Poll::Ready(Ok(message)) => message,
@@ -187,16 +187,16 @@ impl Streaming {
                 }
                 Poll::Pending => break,
             };
-            if together.is_empty() {
-                together.reserve(first.len() + next.len());
-                together.extend_from_slice(&first);
+            if batch.is_empty() {
+                batch.reserve(first.len() + next.len());
+                batch.extend_from_slice(&first);
             }
-            together.extend_from_slice(&next);
-            if together.len() >= TOGETHER {
+            batch.extend_from_slice(&next);
+            if batch.len() >= MAX_BATCH_BYTES {
                 break;
             }
         }
-        if together.is_empty() { first } else { together.freeze() }
+        if batch.is_empty() { first } else { batch.freeze() }
     }
 
     fn poll_one(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {

@@ -9,15 +9,16 @@ use tokio::time::Instant;
 
 use super::body::ReplyBody;
 use super::compression::{GRPC_ENCODING, GZIP, compressed_messages, compressed_payload, is_gzip};
-use super::connection::{Settings, Web};
 use super::deadline;
-use super::frame::Decoder;
+use super::decoder::Decoder;
+use super::handler::Web;
 use super::pings::OpenCalls;
 use super::receive::Receiver;
-use super::status::Status;
+use super::settings::Settings;
 use super::{Context, Kind, Peer, Service};
 use crate::observe::metrics::Meter;
 use crate::observe::spans;
+use crate::wire::grpc::Status;
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
@@ -36,7 +37,7 @@ impl<S, W> Shared<S, W> {
     }
 }
 
-pub(super) async fn answer<S: Service, W: Web>(
+pub(super) async fn handle<S: Service, W: Web>(
     shared: Arc<Shared<S, W>>,
     request: Request<Incoming>,
 ) -> Response<ReplyBody> {
@@ -45,36 +46,36 @@ pub(super) async fn answer<S: Service, W: Web>(
     }
     let (method, kind) = match shared.service.route(request.uri().path()) {
         Ok(route) => route,
-        Err(status) => return refusal(&status),
+        Err(status) => return trailers_only(&status),
     };
     let gzip = is_gzip(request.headers()) == Ok(true);
     let open = shared.calls.begin();
     let mut meter = shared.service.meter(method);
     meter.follow(shared.service.follow(method, request.headers()));
-    let answered = match kind {
+    let result = match kind {
         Kind::Unary => unary(&shared, method, request, &mut meter).await,
         Kind::ServerStream => Box::pin(server_stream(&shared, method, request, &mut meter)).await,
         Kind::Bidirectional => bidirectional(&shared, method, request, &mut meter),
     };
-    match answered {
-        Ok(Answer::Unary(payload)) if gzip => {
-            in_gzip(ReplyBody::answer(compressed_payload(payload), meter))
+    match result {
+        Ok(CallResponse::Unary(payload)) if gzip => {
+            gzip_response(ReplyBody::unary(compressed_payload(payload), meter))
         }
-        Ok(Answer::Unary(payload)) => reply(ReplyBody::answer(payload, meter)),
-        Ok(Answer::Stream(messages, until)) if gzip => {
-            in_gzip(ReplyBody::stream(compressed_messages(messages), until, meter, open))
+        Ok(CallResponse::Unary(payload)) => grpc_response(ReplyBody::unary(payload, meter)),
+        Ok(CallResponse::Stream(messages, deadline)) if gzip => {
+            gzip_response(ReplyBody::stream(compressed_messages(messages), deadline, meter, open))
         }
-        Ok(Answer::Stream(messages, until)) => {
-            reply(ReplyBody::stream(messages, until, meter, open))
+        Ok(CallResponse::Stream(messages, deadline)) => {
+            grpc_response(ReplyBody::stream(messages, deadline, meter, open))
         }
         Err(status) => {
             meter.ended(&status);
-            refusal(&status)
+            trailers_only(&status)
         }
     }
 }
 
-enum Answer {
+enum CallResponse {
     Unary(super::Payload),
     Stream(super::Messages, Option<Instant>),
 }
@@ -84,11 +85,13 @@ async fn unary<S: Service, W: Web>(
     method: S::Method,
     request: Request<Incoming>,
     meter: &mut Meter,
-) -> Result<Answer, Status> {
+) -> Result<CallResponse, Status> {
     let span = meter.span();
     let work =
         |context, message| spans::within(span, shared.service.unary(method, context, message));
-    only(shared, request, meter, work).await.map(|(payload, _)| Answer::Unary(payload))
+    single_request(shared, request, meter, work)
+        .await
+        .map(|(payload, _)| CallResponse::Unary(payload))
 }
 
 async fn server_stream<S: Service, W: Web>(
@@ -96,32 +99,32 @@ async fn server_stream<S: Service, W: Web>(
     method: S::Method,
     request: Request<Incoming>,
     meter: &mut Meter,
-) -> Result<Answer, Status> {
+) -> Result<CallResponse, Status> {
     let work = |context, message| shared.service.server_stream(method, context, message);
-    only(shared, request, meter, work)
+    single_request(shared, request, meter, work)
         .await
-        .map(|(messages, until)| Answer::Stream(messages, until))
+        .map(|(messages, deadline)| CallResponse::Stream(messages, deadline))
 }
 
 /// Receives the single request message and runs `work` within the deadline, which is also returned.
-async fn only<S: Service, W: Web, T, F: Future<Output = Result<T, Status>>>(
+async fn single_request<S: Service, W: Web, T, F: Future<Output = Result<T, Status>>>(
     shared: &Shared<S, W>,
     request: Request<Incoming>,
     meter: &mut Meter,
     work: impl FnOnce(Context, Bytes) -> F,
 ) -> Result<(T, Option<Instant>), Status> {
     let (head, body) = request.into_parts();
-    let until = deadline::of(&head.headers)?;
+    let deadline = deadline::from_headers(&head.headers)?;
     // Keep the receiver until the response is ready: dropping it resets the stream if the client
     // has not half-closed yet.
     let mut receiver = Receiver::new(body, shared.decoder(&head.headers)?);
     let context = Context { metadata: head.headers, peer: shared.peer.clone() };
     let work = async {
-        let message = receiver.only().await?;
+        let message = receiver.single_request().await?;
         meter.received(message.len());
         work(context, message).await
     };
-    deadline::bound(until, work).await.map(|answer| (answer, until))
+    deadline::bound(deadline, work).await.map(|response| (response, deadline))
 }
 
 fn bidirectional<S: Service, W: Web>(
@@ -129,14 +132,14 @@ fn bidirectional<S: Service, W: Web>(
     method: S::Method,
     request: Request<Incoming>,
     meter: &mut Meter,
-) -> Result<Answer, Status> {
+) -> Result<CallResponse, Status> {
     let (head, body) = request.into_parts();
-    let until = deadline::of(&head.headers)?;
+    let deadline = deadline::from_headers(&head.headers)?;
     let receiver = Receiver::new(body, shared.decoder(&head.headers)?);
     let context = Context { metadata: head.headers, peer: shared.peer.clone() };
     let requests = receiver.into_requests(meter.counter());
     let messages = shared.service.bidirectional(method, context, requests)?;
-    Ok(Answer::Stream(messages, until))
+    Ok(CallResponse::Stream(messages, deadline))
 }
 
 fn is_grpc(request: &Request<Incoming>) -> bool {
@@ -145,22 +148,22 @@ fn is_grpc(request: &Request<Incoming>) -> bool {
     *request.method() == Method::POST && matches!(rest.first(), None | Some(b'+' | b';'))
 }
 
-fn reply(body: ReplyBody) -> Response<ReplyBody> {
+fn grpc_response(body: ReplyBody) -> Response<ReplyBody> {
     let mut response = Response::new(body);
     response.headers_mut().insert(header::CONTENT_TYPE, GRPC);
     response
 }
 
 /// A response whose messages may be compressed.
-fn in_gzip(body: ReplyBody) -> Response<ReplyBody> {
-    let mut response = reply(body);
+fn gzip_response(body: ReplyBody) -> Response<ReplyBody> {
+    let mut response = grpc_response(body);
     response.headers_mut().insert(GRPC_ENCODING, GZIP);
     response
 }
 
 /// A trailers-only response.
-fn refusal(status: &Status) -> Response<ReplyBody> {
-    let mut response = reply(ReplyBody::none());
+fn trailers_only(status: &Status) -> Response<ReplyBody> {
+    let mut response = grpc_response(ReplyBody::none());
     status.write_to(response.headers_mut());
     response
 }

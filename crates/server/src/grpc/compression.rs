@@ -10,9 +10,8 @@ use flate2::write::GzEncoder;
 use futures::StreamExt;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-use super::frame::PREFIX;
-use super::status::{Code, Status};
 use super::{Messages, Payload};
+use crate::wire::grpc::{Code, PREFIX, Status};
 
 pub(super) const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 pub(super) const GZIP: HeaderValue = HeaderValue::from_static("gzip");
@@ -82,15 +81,15 @@ pub(super) fn compressed_messages(messages: Messages) -> Messages {
 
 #[cfg(test)]
 mod tests {
-    use super::super::frame::{Decoder, frame_with};
     use super::*;
+    use crate::grpc::{Decoder, frame_with};
 
     fn framed(text: &[u8]) -> Bytes {
         frame_with(text.len(), |out| out.extend_from_slice(text))
     }
 
     #[test]
-    fn a_message_comes_back_as_it_was() {
+    fn compression_round_trips() {
         for text in [&b""[..], b"a", &[b'v'; 100_000]] {
             let mut decoder = Decoder::new(100_000, true);
             let sent = compressed(framed(text));
@@ -102,33 +101,33 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_for_what_comes_out() {
+    fn limit_applies_to_the_decompressed_size() {
         let sent = compressed(framed(&[0; 1_001]));
-        let refused = decompressed(&sent[PREFIX..], 1_000).unwrap_err();
-        assert_eq!(refused.code, Code::ResourceExhausted);
+        let error = decompressed(&sent[PREFIX..], 1_000).unwrap_err();
+        assert_eq!(error.code, Code::ResourceExhausted);
         let text = "grpc: received message after decompression larger than max 1000";
-        assert_eq!(refused.message, text);
+        assert_eq!(error.message, text);
         assert_eq!(decompressed(&sent[PREFIX..], 1_001).unwrap().len(), 1_001);
     }
 
     #[test]
-    fn damage_is_named() {
-        let refused = decompressed(b"no gzip", 1_000).unwrap_err();
-        assert_eq!(refused.code, Code::Internal);
+    fn corrupt_input_is_an_error() {
+        let error = decompressed(b"no gzip", 1_000).unwrap_err();
+        assert_eq!(error.code, Code::Internal);
         let text = "grpc: failed to decompress the received message: ";
-        assert!(refused.message.starts_with(text), "{}", refused.message);
+        assert!(error.message.starts_with(text), "{}", error.message);
     }
 
     #[test]
-    fn only_gzip_is_known() {
+    fn only_gzip_is_supported() {
         let with = |name: &'static str| {
             HeaderMap::from_iter([(GRPC_ENCODING, HeaderValue::from_static(name))])
         };
         assert_eq!(is_gzip(&HeaderMap::new()), Ok(false));
         assert_eq!(is_gzip(&with("identity")), Ok(false));
         assert_eq!(is_gzip(&with("gzip")), Ok(true));
-        let refused = is_gzip(&with("snappy")).unwrap_err();
+        let error = is_gzip(&with("snappy")).unwrap_err();
         let text = "grpc: Decompressor is not installed for grpc-encoding \"snappy\"";
-        assert_eq!((refused.code, &*refused.message), (Code::Unimplemented, text));
+        assert_eq!((error.code, &*error.message), (Code::Unimplemented, text));
     }
 }

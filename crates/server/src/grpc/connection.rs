@@ -6,24 +6,23 @@ use std::future::Future;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures::future::BoxFuture;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::authority::Readable;
+use super::authority::AuthorityFilter;
 use super::body::ReplyBody;
-use super::call::{Shared, answer};
+use super::call::{Shared, handle};
 use super::half_close::{HalfClose, HalfCloseStream};
-use super::io::{JoiningStream, Rewound};
+use super::handler::{Afterwards, Web};
+use super::io::{CoalescingStream, PrefixedStream};
 use super::pings::{OpenCalls, PingLimitedStream};
+use super::settings::Settings;
 use super::{Peer, Service};
 
 /// The start of the HTTP/2 preface. No HTTP/1 method is called PRI.
@@ -37,106 +36,33 @@ const MAX_HEADER_LIST: u32 = 64 << 10;
 /// Maximum streams reset before they are accepted; guards against the rapid reset attack.
 const MAX_PENDING_RESETS: usize = 256;
 
-/// Limits of a connection.
-#[derive(Clone, Copy, Debug)]
-pub struct Settings {
-    /// The largest message, in bytes; a larger one is rejected before it is read.
-    pub max_message: usize,
-    /// Maximum open HTTP/2 streams.
-    pub max_concurrent_streams: u32,
-    /// Idle time before the server pings the client; `None` disables pings.
-    pub keepalive_interval: Option<Duration>,
-    /// Time limit for the acknowledgement of a ping.
-    pub keepalive_timeout: Duration,
-    /// Minimum interval between pings from a client with open calls; `None` disables the limit.
-    pub pings_apart: Option<Duration>,
-    /// Time limit for the first bytes of a connection, and for each HTTP/1 request header.
-    pub first_bytes_within: Duration,
-    /// Serve HTTP/1.
-    pub http1: bool,
-    /// Serve HTTP/2.
-    pub http2: bool,
-    /// Serve gRPC. If false, every request goes to the HTTP handler.
-    pub grpc: bool,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            max_message: 2 << 20,
-            max_concurrent_streams: u32::MAX,
-            keepalive_interval: Some(Duration::from_secs(2 * 3600)),
-            keepalive_timeout: Duration::from_secs(20),
-            pings_apart: Some(Duration::from_secs(5)),
-            first_bytes_within: Duration::from_secs(60),
-            http1: true,
-            http2: true,
-            grpc: true,
-        }
-    }
-}
-
-/// Handles requests that are not gRPC.
-pub trait Web: Clone + Send + Sync + 'static {
-    /// Handles one request. The future or response body is dropped when the client disconnects.
-    fn answer(
-        &self,
-        request: Request<Incoming>,
-    ) -> impl Future<Output = Response<ReplyBody>> + Send;
-
-    /// Returns true if an HTTP/1 half-close cancels this request. Otherwise the response is still
-    /// sent.
-    fn gone_when_silent(&self, request: &Request<Incoming>) -> bool;
-}
-
-/// A response extension with the task that serves an upgraded HTTP/1 connection. The task is
-/// dropped with the connection.
-#[derive(Clone, Default)]
-pub struct Afterwards(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
-
-impl Afterwards {
-    /// Wraps the task that serves the new protocol.
-    #[must_use]
-    pub fn new(other: BoxFuture<'static, ()>) -> Self {
-        Self(Arc::new(Mutex::new(Some(other))))
-    }
-
-    fn put(&self, other: Self) {
-        *self.0.lock() = other.take();
-    }
-
-    fn take(&self) -> Option<BoxFuture<'static, ()>> {
-        self.0.lock().take()
-    }
-}
-
 /// The reason a connection ended abnormally.
 #[derive(Debug)]
-pub enum Broken {
+pub enum ConnectionError {
     /// The client started a TLS handshake on a plaintext listener.
     Tls,
     /// The listener does not serve the client's HTTP version.
     Version,
     /// The client sent nothing in time.
-    Silent,
+    Timeout,
     /// An I/O or protocol error that needs no operator action.
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for ConnectionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tls => f.write_str("TLS on a plaintext connection"),
             Self::Version => f.write_str("a version of HTTP that this listener does not serve"),
-            Self::Silent => f.write_str("silent for too long"),
+            Self::Timeout => f.write_str("silent for too long"),
             Self::Other(error) => error.fmt(f),
         }
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for ConnectionError {}
 
-impl From<hyper::Error> for Broken {
+impl From<hyper::Error> for ConnectionError {
     fn from(error: hyper::Error) -> Self {
         Self::Other(error.into())
     }
@@ -154,62 +80,62 @@ pub async fn serve_connection<IO, S: Service, W: Web>(
     web: W,
     settings: Settings,
     shutdown: impl Future<Output = ()>,
-) -> Result<(), Broken>
+) -> Result<(), ConnectionError>
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut shutdown = pin!(shutdown);
     let first = tokio::select! {
         first = tokio::time::timeout(settings.first_bytes_within, first_bytes(&mut io)) => {
-            first.map_err(|_| Broken::Silent)?.map_err(|error| Broken::Other(error.into()))?
+            first.map_err(|_| ConnectionError::Timeout)?.map_err(|error| ConnectionError::Other(error.into()))?
         }
         () = &mut shutdown => return Ok(()),
     };
     let is_http2 = first.starts_with(PREFACE);
     match first.first() {
         None => return Ok(()),
-        Some(_) if looks_like_tls(&first) => return Err(Broken::Tls),
-        Some(_) if is_http2 && !settings.http2 => return Err(Broken::Version),
-        Some(_) if !is_http2 && !settings.http1 => return Err(Broken::Version),
+        Some(_) if looks_like_tls(&first) => return Err(ConnectionError::Tls),
+        Some(_) if is_http2 && !settings.http2 => return Err(ConnectionError::Version),
+        Some(_) if !is_http2 && !settings.http1 => return Err(ConnectionError::Version),
         Some(_) => {}
     }
     let half_close = HalfClose::default();
     let calls = OpenCalls::default();
     let pings_apart = settings.pings_apart.filter(|_| is_http2);
-    let readable = Readable::new(Rewound::new(first, io), is_http2);
-    let limited = PingLimitedStream::new(readable, pings_apart, calls.clone());
+    let filtered = AuthorityFilter::new(PrefixedStream::new(first, io), is_http2);
+    let limited = PingLimitedStream::new(filtered, pings_apart, calls.clone());
     let io = HalfCloseStream::new(limited, half_close.clone());
-    let io = TokioIo::new(JoiningStream::new(io));
+    let io = TokioIo::new(CoalescingStream::new(io));
     let shared = Arc::new(Shared { service, web, settings, peer, calls });
     if is_http2 {
         let connection = http2_builder(&settings).serve_connection(
             io,
-            service_fn(move |request| Box::pin(infallible(answer(Arc::clone(&shared), request)))),
+            service_fn(move |request| Box::pin(infallible(handle(Arc::clone(&shared), request)))),
         );
         let mut connection = pin!(connection);
         tokio::select! {
-            ended = connection.as_mut() => return Ok(ended?),
+            result = connection.as_mut() => return Ok(result?),
             () = shutdown => connection.as_mut().graceful_shutdown(),
         }
         return Ok(connection.await?);
     }
-    let afterwards = Afterwards::default();
-    let next = afterwards.clone();
+    let upgrade = Afterwards::default();
+    let next = upgrade.clone();
     let service = service_fn(move |request| {
-        infallible(page(Arc::clone(&shared), request, half_close.clone(), next.clone()))
+        infallible(handle_http1(Arc::clone(&shared), request, half_close.clone(), next.clone()))
     });
     let connection = http1_builder(&settings).serve_connection(io, service).with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
-        ended = connection.as_mut() => ended?,
+        result = connection.as_mut() => result?,
         () = &mut shutdown => {
             connection.as_mut().graceful_shutdown();
             return Ok(connection.await?);
         }
     }
-    if let Some(other) = afterwards.take() {
+    if let Some(task) = upgrade.take() {
         tokio::select! {
-            () = other => {}
+            () = task => {}
             () = shutdown => {}
         }
     }
@@ -221,7 +147,7 @@ pub(crate) fn looks_like_tls(first: &[u8]) -> bool {
     first.first() == Some(&0x16) && first.get(1).is_none_or(|major| *major == 3)
 }
 
-async fn page<S: Service, W: Web>(
+async fn handle_http1<S: Service, W: Web>(
     shared: Arc<Shared<S, W>>,
     request: Request<Incoming>,
     half_close: HalfClose,
@@ -230,8 +156,8 @@ async fn page<S: Service, W: Web>(
     half_close.ignore(!shared.web.gone_when_silent(&request));
     let mut response = shared.web.answer(request).await;
     half_close.ignore(false);
-    if let Some(afterwards) = response.extensions_mut().remove::<Afterwards>() {
-        next.put(afterwards);
+    if let Some(upgrade) = response.extensions_mut().remove::<Afterwards>() {
+        next.put(upgrade);
     }
     response
 }

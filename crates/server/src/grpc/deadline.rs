@@ -7,22 +7,22 @@ use std::time::Duration;
 use http::HeaderMap;
 use tokio::time::{Instant, timeout_at};
 
-use super::status::{Code, Status};
+use crate::wire::grpc::{Code, Status};
 
 /// The status of a call whose deadline has passed.
 pub(crate) const EXCEEDED: Status =
     Status::fixed(Code::DeadlineExceeded, "context deadline exceeded");
 
 /// A longer timeout counts as none (gRPC allows 99,999,999 hours).
-const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-pub(super) fn of(headers: &HeaderMap) -> Result<Option<Instant>, Status> {
+pub(super) fn from_headers(headers: &HeaderMap) -> Result<Option<Instant>, Status> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
     let duration =
         value.to_str().ok().and_then(parse).ok_or_else(|| {
             Status::new(Code::Internal, format!("malformed grpc-timeout: {value:?}"))
         })?;
-    Ok((duration < NEVER).then(|| Instant::now() + duration))
+    Ok((duration < MAX_TIMEOUT).then(|| Instant::now() + duration))
 }
 
 /// Runs `work`, and cancels it at `deadline`.
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn work_is_dropped_when_time_is_over() {
+    async fn work_is_canceled_at_the_deadline() {
         let deadline = Some(Instant::now() + Duration::from_millis(5));
         let never = std::future::pending::<Result<(), Status>>();
         assert_eq!(bound(deadline, never).await, Err(EXCEEDED));

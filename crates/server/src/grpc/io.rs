@@ -1,25 +1,25 @@
 //! Stream adapters: one replays the bytes read for protocol detection, one coalesces small writes.
 
-use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::{fmt, io};
 
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A write of this many bytes is not delayed.
-const LARGE: usize = 8 << 10;
+const LARGE_WRITE: usize = 8 << 10;
 
 /// A stream that first replays bytes that were already read from it.
 #[derive(Debug)]
-pub(crate) struct Rewound<IO> {
-    read_before: Bytes,
+pub(crate) struct PrefixedStream<IO> {
+    prefix: Bytes,
     io: IO,
 }
 
-impl<IO> Rewound<IO> {
-    pub(crate) fn new(read_before: Bytes, io: IO) -> Self {
-        Self { read_before, io }
+impl<IO> PrefixedStream<IO> {
+    pub(crate) fn new(prefix: Bytes, io: IO) -> Self {
+        Self { prefix, io }
     }
 
     pub(crate) const fn inner(&self) -> &IO {
@@ -32,23 +32,23 @@ impl<IO> Rewound<IO> {
     }
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for Rewound<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for PrefixedStream<IO> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         out: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.read_before.is_empty() {
+        if self.prefix.is_empty() {
             return Pin::new(&mut self.io).poll_read(cx, out);
         }
-        let length = self.read_before.len().min(out.remaining());
-        out.put_slice(&self.read_before[..length]);
-        self.read_before.advance(length);
+        let length = self.prefix.len().min(out.remaining());
+        out.put_slice(&self.prefix[..length]);
+        self.prefix.advance(length);
         Poll::Ready(Ok(()))
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Rewound<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for PrefixedStream<IO> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -85,7 +85,7 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for Rewound<IO> {
 ///
 /// The first write after a flush is delayed once, behind all tasks that are ready to run. A call that ends wakes its
 /// connection, and tokio runs next what was woken last, so without the delay each response would be written alone.
-pub(super) struct JoiningStream<IO> {
+pub(super) struct CoalescingStream<IO> {
     io: IO,
     delays: Delays,
 }
@@ -114,13 +114,13 @@ enum State {
 
 impl Delays {
     const CREDIT: u8 = 8;
-    const TRIES_AGAIN: u8 = 32;
+    const PROBE_INTERVAL: u8 = 32;
 
     /// Returns true if a write of `ready` bytes should be delayed.
     fn delay(&mut self, ready: usize) -> bool {
         match self.state {
             State::Flushed => {
-                if ready < LARGE && self.pays() {
+                if ready < LARGE_WRITE && self.is_worthwhile() {
                     self.state = State::Delayed(ready);
                     return true;
                 }
@@ -133,13 +133,13 @@ impl Delays {
         false
     }
 
-    fn pays(&mut self) -> bool {
+    fn is_worthwhile(&mut self) -> bool {
         self.undelayed += 1;
-        let pays = self.credit > 0 || self.undelayed == Self::TRIES_AGAIN;
-        if pays {
+        let is_worthwhile = self.credit > 0 || self.undelayed == Self::PROBE_INTERVAL;
+        if is_worthwhile {
             self.undelayed = 0;
         }
-        pays
+        is_worthwhile
     }
 
     fn flushed(&mut self) {
@@ -147,13 +147,13 @@ impl Delays {
     }
 }
 
-impl<IO> JoiningStream<IO> {
+impl<IO> CoalescingStream<IO> {
     pub(super) fn new(io: IO) -> Self {
         Self { io, delays: Delays::default() }
     }
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for JoiningStream<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for CoalescingStream<IO> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -163,7 +163,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for JoiningStream<IO> {
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for JoiningStream<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<IO> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -187,6 +187,11 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for JoiningStream<IO> {
     }
 }
 
+/// Any bidirectional byte stream, such as a socket or a simulated connection.
+pub trait ByteStream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> ByteStream for T {}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -203,19 +208,19 @@ mod tests {
     }
 
     #[test]
-    fn writes_are_delayed_while_that_brings_more() {
+    fn writes_are_delayed_only_while_they_coalesce() {
         let mut delays = Delays::default();
-        let asked = (0..64).filter(|_| flush(&mut delays, 50, 0)).count();
-        assert_eq!(asked, 2, "alone, it only tries now and then");
+        let probes = (0..64).filter(|_| flush(&mut delays, 50, 0)).count();
+        assert_eq!(probes, 2, "alone, it only tries now and then");
         while !flush(&mut delays, 50, 50) {}
         assert!((0..100).all(|_| flush(&mut delays, 50, 50)));
-        let vain = (0..31).filter(|_| flush(&mut delays, 50, 0)).count();
-        assert_eq!(vain, usize::from(Delays::CREDIT));
+        let unproductive = (0..31).filter(|_| flush(&mut delays, 50, 0)).count();
+        assert_eq!(unproductive, usize::from(Delays::CREDIT));
     }
 
     #[test]
     fn a_large_write_is_never_delayed() {
         let mut delays = Delays { credit: Delays::CREDIT, ..Delays::default() };
-        assert!((0..100).all(|_| !flush(&mut delays, LARGE, 0)));
+        assert!((0..100).all(|_| !flush(&mut delays, LARGE_WRITE, 0)));
     }
 }

@@ -7,13 +7,14 @@ mod call;
 mod compression;
 mod connection;
 mod deadline;
-mod frame;
-mod frames;
+mod decoder;
 mod half_close;
+mod handler;
+mod http2;
 mod io;
 mod pings;
 mod receive;
-mod status;
+mod settings;
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -26,13 +27,16 @@ use http::HeaderMap;
 
 pub use body::{Growing, ReplyBody};
 pub(crate) use connection::looks_like_tls;
-pub use connection::{Afterwards, Broken, Settings, Web, serve_connection};
-pub(crate) use frame::put_prefix;
-pub use frame::{Decoder, PREFIX, frame, frame_with};
-pub(crate) use io::Rewound;
-pub use status::{Code, Status};
-
+pub use connection::{ConnectionError, serve_connection};
 pub(crate) use deadline::{EXCEEDED, bound};
+pub use decoder::Decoder;
+pub use handler::{Afterwards, Web};
+pub use io::ByteStream;
+pub(crate) use io::PrefixedStream;
+pub use settings::Settings;
+
+pub(crate) use crate::wire::grpc::put_prefix;
+pub use crate::wire::grpc::{Code, Kind, PREFIX, Status, frame, frame_with};
 
 use crate::observe::metrics::Meter;
 use crate::observe::spans::CallSpan;
@@ -68,17 +72,6 @@ pub struct Context {
     pub metadata: HeaderMap,
     /// The client.
     pub peer: Peer,
-}
-
-/// The streaming kind of a method.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// One message each way.
-    Unary,
-    /// One message in, many out.
-    ServerStream,
-    /// Many each way.
-    Bidirectional,
 }
 
 /// A set of gRPC methods. Cancellation drops the call's future or stream, which must stop all work

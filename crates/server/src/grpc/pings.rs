@@ -11,12 +11,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::frames::{DATA, Frame, Frames, HEADERS, PING, too_many_pings};
+use super::http2::{DATA, Frame, FrameScanner, HEADERS, PING, too_many_pings};
 
 /// Minimum interval between pings from a client without open calls.
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 3600);
 /// Number of early pings that are tolerated.
-const MOST_STRIKES: u8 = 2;
+const MAX_STRIKES: u8 = 2;
 /// Time for the client to read the GOAWAY frame, which an earlier close could discard.
 const CLOSE_AFTER: Duration = Duration::from_secs(1);
 
@@ -34,7 +34,7 @@ impl OpenCalls {
         OpenCall(Arc::clone(&self.0))
     }
 
-    fn none(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.0.load(Relaxed) == 0
     }
 }
@@ -67,27 +67,27 @@ impl Strikes {
             self.strikes = 0;
             return false;
         }
-        let apart = if idle { IDLE_MIN_TIME } else { self.min_time };
-        if last.is_some_and(|last| now < last + apart) {
+        let interval = if idle { IDLE_MIN_TIME } else { self.min_time };
+        if last.is_some_and(|last| now < last + interval) {
             self.strikes += 1;
         }
-        self.strikes > MOST_STRIKES
+        self.strikes > MAX_STRIKES
     }
 }
 
 /// A stream that ends when the client has sent too many pings.
 pub(super) struct PingLimitedStream<IO> {
     io: IO,
-    watched: Option<Watched>,
+    monitor: Option<PingMonitor>,
     closing: Option<Closing>,
 }
 
-struct Watched {
+struct PingMonitor {
     strikes: Strikes,
     calls: OpenCalls,
-    inbound: Frames,
-    outbound: Frames,
-    newest_stream: u32,
+    inbound: FrameScanner,
+    outbound: FrameScanner,
+    last_stream_id: u32,
 }
 
 enum Closing {
@@ -100,41 +100,41 @@ enum Closing {
 impl<IO> PingLimitedStream<IO> {
     /// `min_time` of `None` disables the limit.
     pub(super) fn new(io: IO, min_time: Option<Duration>, calls: OpenCalls) -> Self {
-        let watched = min_time.map(|min_time| Watched {
+        let monitor = min_time.map(|min_time| PingMonitor {
             strikes: Strikes::new(min_time),
             calls,
-            inbound: Frames::of_client(),
-            outbound: Frames::default(),
-            newest_stream: 0,
+            inbound: FrameScanner::for_client(),
+            outbound: FrameScanner::default(),
+            last_stream_id: 0,
         });
-        Self { io, watched, closing: None }
+        Self { io, monitor, closing: None }
     }
 }
 
-impl Watched {
+impl PingMonitor {
     /// Scans client bytes. Returns true if the ping limit is exceeded.
     fn received(&mut self, bytes: &[u8]) -> bool {
-        let Self { strikes, calls, inbound, newest_stream, .. } = self;
-        let mut over = false;
-        inbound.pass(bytes, |frame| match frame {
-            Frame { kind: HEADERS, stream, .. } => *newest_stream = stream.max(*newest_stream),
-            Frame { kind: PING, acknowledges: false, .. } => {
-                over |= strikes.ping(Instant::now(), calls.none());
+        let Self { strikes, calls, inbound, last_stream_id, .. } = self;
+        let mut exceeded = false;
+        inbound.scan(bytes, |frame| match frame {
+            Frame { kind: HEADERS, stream, .. } => *last_stream_id = stream.max(*last_stream_id),
+            Frame { kind: PING, ack: false, .. } => {
+                exceeded |= strikes.ping(Instant::now(), calls.is_empty());
             }
             _ => {}
         });
-        over
+        exceeded
     }
 
     fn sent(&mut self, bytes: &[u8]) {
         let Self { strikes, outbound, .. } = self;
-        outbound.pass(bytes, |frame| strikes.resets |= matches!(frame.kind, DATA | HEADERS));
+        outbound.scan(bytes, |frame| strikes.resets |= matches!(frame.kind, DATA | HEADERS));
     }
 
     /// GOAWAY is omitted if another frame is partly sent.
-    fn last_frame(&self) -> Closing {
-        let whole = self.outbound.is_between();
-        Closing::Sending(if whole { too_many_pings(self.newest_stream) } else { Vec::new() }, 0)
+    fn goaway(&self) -> Closing {
+        let whole = self.outbound.at_boundary();
+        Closing::Sending(if whole { too_many_pings(self.last_stream_id) } else { Vec::new() }, 0)
     }
 }
 
@@ -185,12 +185,12 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncRead for PingLimitedStream<IO> {
         if this.closing.is_none() {
             let before = out.filled().len();
             ready!(Pin::new(&mut this.io).poll_read(cx, out))?;
-            let Some(watched) = &mut this.watched else { return Poll::Ready(Ok(())) };
-            if !watched.received(&out.filled()[before..]) {
+            let Some(monitor) = &mut this.monitor else { return Poll::Ready(Ok(())) };
+            if !monitor.received(&out.filled()[before..]) {
                 return Poll::Ready(Ok(()));
             }
             out.set_filled(before);
-            this.closing = Some(watched.last_frame());
+            this.closing = Some(monitor.goaway());
         }
         this.poll_close(cx).map(Err)
     }
@@ -207,8 +207,8 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncWrite for PingLimitedStream<IO> {
             return Poll::Ready(Err(too_many()));
         }
         let written = ready!(Pin::new(&mut this.io).poll_write(cx, bytes))?;
-        if let Some(watched) = &mut this.watched {
-            watched.sent(&bytes[..written]);
+        if let Some(monitor) = &mut this.monitor {
+            monitor.sent(&bytes[..written]);
         }
         Poll::Ready(Ok(written))
     }
@@ -229,11 +229,11 @@ mod tests {
     const MIN: Duration = Duration::from_secs(5);
 
     /// The ordinal of the first ping that exceeds the limit.
-    fn limit(apart: Duration, idle: bool) -> Option<usize> {
+    fn limit(interval: Duration, idle: bool) -> Option<usize> {
         let mut strikes = Strikes::new(MIN);
         let mut now = Instant::now();
         (1..100).find(|_| {
-            now += apart;
+            now += interval;
             strikes.ping(now, idle)
         })
     }
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_pardons_the_next_ping_and_those_before() {
+    fn sending_data_resets_the_strikes() {
         let mut strikes = Strikes::new(MIN);
         let now = Instant::now();
         for _ in 0..10 {
@@ -255,6 +255,6 @@ mod tests {
             strikes.resets = true;
             assert!(!strikes.ping(now, false));
         }
-        assert!([false, false, true].iter().all(|over| strikes.ping(now, false) == *over));
+        assert!([false, false, true].iter().all(|exceeded| strikes.ping(now, false) == *exceeded));
     }
 }

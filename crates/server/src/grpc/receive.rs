@@ -9,19 +9,19 @@ use http_body::Body;
 use hyper::body::Incoming;
 
 use super::Requests;
-use super::frame::Decoder;
-use super::status::{Code, Status};
+use super::decoder::Decoder;
 use crate::observe::metrics::Meter;
+use crate::wire::grpc::{Code, Status};
 
 pub(super) struct Receiver {
     body: Incoming,
     decoder: Decoder,
-    over: bool,
+    half_closed: bool,
 }
 
 impl Receiver {
     pub(super) fn new(body: Incoming, decoder: Decoder) -> Self {
-        Self { body, decoder, over: false }
+        Self { body, decoder, half_closed: false }
     }
 
     /// The next message, or `None` after the client has half-closed. Cancel-safe.
@@ -30,7 +30,7 @@ impl Receiver {
             if let Some(message) = self.decoder.message()? {
                 return Ok(Some(message));
             }
-            if self.over {
+            if self.half_closed {
                 return self.end();
             }
             match poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx)).await {
@@ -40,13 +40,13 @@ impl Receiver {
                     }
                 }
                 Some(Err(_)) => return Err(Status::fixed(Code::Canceled, "context canceled")),
-                None => self.over = true,
+                None => self.half_closed = true,
             }
         }
     }
 
     /// The request message of a unary or server-streaming call.
-    pub(super) async fn only(&mut self) -> Result<Bytes, Status> {
+    pub(super) async fn single_request(&mut self) -> Result<Bytes, Status> {
         self.next().await?.ok_or_else(|| Status::fixed(Code::Internal, "unexpected EOF"))
     }
 

@@ -9,53 +9,34 @@ use engine::EngineError;
 use http::{HeaderMap, HeaderValue};
 use state::{Auth, Command, Identity, KeyRange, LeaseId, Refusal, Txn};
 
-use super::{Method, Services};
+use super::{Method, ServerState};
 use crate::grpc::{Context, Status};
+use crate::security::Caller;
 use crate::security::tokens::fingerprint;
-use crate::security::{Caller, Passwords, Tokens};
 
 /// Metadata keys of the token: that of gRPC clients, then that of the gateway.
-const TOKEN: [&str; 2] = ["token", "authorization"];
+const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 /// Marks a request relayed by grpc-gateway, whose certificate does not identify the user.
-const GATEWAY: &str = "grpcgateway-accept";
+const GATEWAY_MARKER: &str = "grpcgateway-accept";
 /// Leased keys checked in one access to the state machine, so that commits are not delayed.
-const KEYS_A_TURN: usize = 1000;
-
-/// The means by which this member authenticates clients.
-#[derive(Debug)]
-pub struct Authentication {
-    /// Issues and validates tokens.
-    pub tokens: Tokens,
-    /// Hashes and verifies passwords.
-    pub passwords: Passwords,
-    /// The common name of a verified certificate is a user name (`--client-cert-auth`).
-    pub certificates: bool,
-}
-
-/// etcd's defaults: simple tokens and no certificate authentication.
-impl Default for Authentication {
-    fn default() -> Self {
-        let passwords = Passwords::new(10);
-        Self { tokens: Tokens::default(), passwords, certificates: false }
-    }
-}
+const KEYS_PER_BATCH: usize = 1000;
 
 /// The token and certificate name of a request, kept to identify the caller later in a stream.
-pub(super) struct Shown {
+pub(super) struct StreamCredentials {
     token: Option<HeaderValue>,
     common_name: Option<Arc<str>>,
 }
 
 /// The access that a method requires regardless of its arguments.
-enum For {
+enum Access {
     Root,
-    Known,
+    Authenticated,
     /// The handler checks the arguments, or the method is open to all.
-    Asked,
+    PerRequest,
 }
 
 /// The match is exhaustive so that a new method cannot be left unprotected.
-const fn whom(method: Method) -> For {
+const fn required_access(method: Method) -> Access {
     match method {
         Method::Compact
         | Method::MemberAdd
@@ -67,14 +48,14 @@ const fn whom(method: Method) -> For {
         | Method::HashKv
         | Method::Snapshot
         | Method::MoveLeader
-        | Method::Downgrade => For::Root,
+        | Method::Downgrade => Access::Root,
         Method::Status
         | Method::MemberList
         | Method::Alarm
         | Method::LeaseGrant
         | Method::LeaseRevoke
         | Method::LeaseTimeToLive
-        | Method::LeaseLeases => For::Known,
+        | Method::LeaseLeases => Access::Authenticated,
         Method::Range
         | Method::RangeStream
         | Method::Put
@@ -91,7 +72,7 @@ const fn whom(method: Method) -> For {
         | Method::Resign
         | Method::HealthCheck
         | Method::HealthList
-        | Method::HealthWatch => For::Asked,
+        | Method::HealthWatch => Access::PerRequest,
         Method::AuthEnable
         | Method::AuthDisable
         | Method::AuthStatus
@@ -108,206 +89,234 @@ const fn whom(method: Method) -> For {
         | Method::RoleList
         | Method::RoleDelete
         | Method::RoleGrantPermission
-        | Method::RoleRevokePermission => For::Asked,
+        | Method::RoleRevokePermission => Access::PerRequest,
     }
 }
 
-impl Services {
-    /// Checks the access that the method requires regardless of its arguments.
-    pub(super) fn admit_caller(&self, method: Method, context: &Context) -> Result<(), Status> {
-        match whom(method) {
-            For::Asked => Ok(()),
-            For::Known => self.judge(context, Auth::is_authenticated),
-            For::Root => self.may_administer(context),
-        }
+/// Checks the access that the method requires regardless of its arguments.
+pub(super) fn check_method(
+    server: &ServerState,
+    method: Method,
+    context: &Context,
+) -> Result<(), Status> {
+    match required_access(method) {
+        Access::PerRequest => Ok(()),
+        Access::Authenticated => check(server, context, Auth::is_authenticated),
+        Access::Root => may_administer(server, context),
     }
+}
 
-    /// The caller's identity; `None` if the request is anonymous or authentication is disabled.
-    pub(super) fn who(&self, auth: &Auth, context: &Context) -> Result<Option<Identity>, Status> {
-        if !auth.is_enabled() {
-            return Ok(None);
-        }
-        let common_name = self.common_name(context);
-        Ok(self.identify(auth, token(&context.metadata), common_name)?)
+/// The caller's identity; `None` if the request is anonymous or authentication is disabled.
+pub(super) fn identity(
+    server: &ServerState,
+    auth: &Auth,
+    context: &Context,
+) -> Result<Option<Identity>, Status> {
+    if !auth.is_enabled() {
+        return Ok(None);
     }
+    let common_name = certificate_user(server, context);
+    Ok(identify(server, auth, token(&context.metadata), common_name)?)
+}
 
-    pub(super) fn shown(&self, context: &Context) -> Shown {
-        let token = token(&context.metadata).cloned();
-        Shown { token, common_name: self.common_name(context).cloned() }
+pub(super) fn credentials(server: &ServerState, context: &Context) -> StreamCredentials {
+    let token = token(&context.metadata).cloned();
+    StreamCredentials { token, common_name: certificate_user(server, context).cloned() }
+}
+
+/// Like [`identity`], from the saved credentials of a stream.
+pub(super) fn stream_identity(
+    server: &ServerState,
+    auth: &Auth,
+    credentials: &StreamCredentials,
+) -> Result<Option<Identity>, Refusal> {
+    if !auth.is_enabled() {
+        return Ok(None);
     }
+    identify(server, auth, credentials.token.as_ref(), credentials.common_name.as_ref())
+}
 
-    /// Like [`identity`], from the saved credentials of a stream.
-    pub(super) fn who_showed(
-        &self,
-        auth: &Auth,
-        shown: &Shown,
-    ) -> Result<Option<Identity>, Refusal> {
-        if !auth.is_enabled() {
-            return Ok(None);
-        }
-        self.identify(auth, shown.token.as_ref(), shown.common_name.as_ref())
+/// Returns true if the peer's certificate would authenticate a user in a gRPC request.
+pub(super) fn counts_on_certificate(server: &ServerState, caller: &Caller) -> bool {
+    let named = caller.common_name.as_ref().is_some_and(|name| !name.is_empty());
+    named && server.authentication.certificates && server.engine.auth().is_enabled()
+}
+
+fn certificate_user<'a>(server: &ServerState, context: &'a Context) -> Option<&'a Arc<str>> {
+    let applies =
+        server.authentication.certificates && !context.metadata.contains_key(GATEWAY_MARKER);
+    context.peer.caller.common_name.as_ref().filter(|_| applies)
+}
+
+/// A token takes precedence over the certificate, even if it is invalid.
+fn identify(
+    server: &ServerState,
+    auth: &Auth,
+    token: Option<&HeaderValue>,
+    common_name: Option<&Arc<str>>,
+) -> Result<Option<Identity>, Refusal> {
+    let Some(token) = token else {
+        let auth_revision = auth.revision();
+        return Ok(common_name.cloned().map(|name| Identity::User { name, auth_revision }));
+    };
+    let text = token.to_str().unwrap_or_default();
+    let text = text.strip_prefix("Bearer ").unwrap_or(text);
+    let found = server.authentication.tokens.identify(text, auth);
+    if found.is_none() {
+        tracing::warn!("token-fingerprint" = fingerprint(text), "invalid auth token");
+        return Err(Refusal::InvalidAuthToken);
     }
+    Ok(found)
+}
 
-    /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
-    pub(crate) fn counts_on_certificate(&self, caller: &Caller) -> bool {
-        let named = caller.common_name.as_ref().is_some_and(|name| !name.is_empty());
-        named && self.authentication.certificates && self.engine.auth().is_enabled()
+/// Runs a permission check against the current auth state. Passes if authentication is
+/// disabled.
+fn check(
+    server: &ServerState,
+    context: &Context,
+    permits: impl FnOnce(&Auth, Option<&Identity>) -> Result<(), Refusal>,
+) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Ok(());
     }
+    let caller = identity(server, &auth, context)?;
+    Ok(permits(&auth, caller.as_ref())?)
+}
 
-    fn common_name<'a>(&self, context: &'a Context) -> Option<&'a Arc<str>> {
-        let counts = self.authentication.certificates && !context.metadata.contains_key(GATEWAY);
-        context.peer.caller.common_name.as_ref().filter(|_| counts)
+/// Checks that the caller has the root role.
+pub(super) fn may_administer(server: &ServerState, context: &Context) -> Result<(), Status> {
+    check(server, context, Auth::may_administer)
+}
+
+/// Checks read permission. Call it after taking the view, so that permissions are at least as
+/// new.
+pub(super) fn may_read(
+    server: &ServerState,
+    context: &Context,
+    range: &KeyRange,
+) -> Result<(), Status> {
+    check(server, context, |auth, caller| {
+        require_current_revision(auth, caller, auth.may_read(caller, range))
+    })
+}
+
+/// Like [`may_read`], for a read-only transaction.
+pub(super) fn may_read_txn(
+    server: &ServerState,
+    context: &Context,
+    txn: &Txn,
+) -> Result<(), Status> {
+    check(server, context, |auth, caller| {
+        require_current_revision(auth, caller, auth.may_read_txn(caller, txn))
+    })
+}
+
+/// Checks read permission for the keys attached to a lease.
+pub(super) fn may_read_keys(
+    server: &ServerState,
+    context: &Context,
+    keys: &[bytes::Bytes],
+) -> Result<(), Status> {
+    check(server, context, |auth, caller| auth.may_read_keys(caller, keys.iter().map(|key| &**key)))
+}
+
+/// Attaches the caller's identity to a command. An anonymous command is rejected here, because
+/// the state machine would reject it anyway.
+pub(super) fn as_caller(
+    server: &ServerState,
+    context: &Context,
+    command: Command,
+) -> Result<Command, Status> {
+    as_caller_within_size(server, context, command, 0)
+}
+
+/// Like [`as_caller`], and checks the request size. etcd reports an invalid token first, then
+/// the size, then a missing user.
+pub(super) fn as_caller_within_size(
+    server: &ServerState,
+    context: &Context,
+    command: Command,
+    size: usize,
+) -> Result<Command, Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return server.check_size(size).map(|()| command);
     }
+    let caller = identity(server, &auth, context)?;
+    server.check_size(size)?;
+    let Some(caller) = caller else {
+        state::check_alarms(server.engine.status().alarms.iter(), &command)?;
+        return Err(Refusal::UserEmpty.into());
+    };
+    Ok(command.by(caller))
+}
 
-    /// A token takes precedence over the certificate, even if it is invalid.
-    fn identify(
-        &self,
-        auth: &Auth,
-        token: Option<&HeaderValue>,
-        common_name: Option<&Arc<str>>,
-    ) -> Result<Option<Identity>, Refusal> {
-        let Some(token) = token else {
-            let auth_revision = auth.revision();
-            return Ok(common_name.cloned().map(|name| Identity::User { name, auth_revision }));
+/// Renewing a lease requires the same permissions as revoking it.
+pub(super) async fn may_renew(
+    server: &ServerState,
+    credentials: &StreamCredentials,
+    id: LeaseId,
+) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Ok(());
+    }
+    let caller = stream_identity(server, &auth, credentials)?.ok_or(Refusal::UserEmpty)?;
+    if auth.may_administer(Some(&caller)).is_err() {
+        server.engine.inspect(move |state| state.may_revoke_lease(Some(&caller), id)).await??;
+    }
+    Ok(())
+}
+
+/// Checks the caller's permissions on the keys of all leases, in batches.
+pub(super) async fn may_list_leases(server: &ServerState, context: &Context) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    let caller = identity(server, &auth, context)?;
+    if auth.may_administer(caller.as_ref()).is_ok() {
+        return Ok(());
+    }
+    let mut after = None;
+    loop {
+        let caller = caller.clone();
+        let batch = move |state: &state::State| {
+            state.may_list_leases(caller.as_ref(), after, KEYS_PER_BATCH)
         };
-        let text = token.to_str().unwrap_or_default();
-        let text = text.strip_prefix("Bearer ").unwrap_or(text);
-        let found = self.authentication.tokens.identify(text, auth);
-        if found.is_none() {
-            tracing::warn!("token-fingerprint" = fingerprint(text), "invalid auth token");
-            return Err(Refusal::InvalidAuthToken);
-        }
-        Ok(found)
-    }
-
-    /// Runs a permission check against the current auth state. Passes if authentication is
-    /// disabled.
-    fn judge(
-        &self,
-        context: &Context,
-        judge: impl FnOnce(&Auth, Option<&Identity>) -> Result<(), Refusal>,
-    ) -> Result<(), Status> {
-        let auth = self.engine.auth();
-        if !auth.is_enabled() {
+        after = server.engine.inspect(batch).await??;
+        if after.is_none() {
             return Ok(());
         }
-        let who = self.who(&auth, context)?;
-        Ok(judge(&auth, who.as_ref())?)
     }
+}
 
-    /// Checks that the caller has the root role.
-    pub(super) fn may_administer(&self, context: &Context) -> Result<(), Status> {
-        self.judge(context, Auth::may_administer)
-    }
-
-    /// Checks read permission. Call it after taking the view, so that permissions are at least as
-    /// new.
-    pub(super) fn may_read(&self, context: &Context, range: &KeyRange) -> Result<(), Status> {
-        self.judge(context, |auth, who| current(auth, who, auth.may_read(who, range)))
-    }
-
-    /// Like [`may_read`], for a read-only transaction.
-    pub(super) fn may_read_txn(&self, context: &Context, txn: &Txn) -> Result<(), Status> {
-        self.judge(context, |auth, who| current(auth, who, auth.may_read_txn(who, txn)))
-    }
-
-    /// Checks read permission for the keys attached to a lease.
-    pub(super) fn may_read_keys(
-        &self,
-        context: &Context,
-        keys: &[bytes::Bytes],
-    ) -> Result<(), Status> {
-        self.judge(context, |auth, who| auth.may_read_keys(who, keys.iter().map(|key| &**key)))
-    }
-
-    /// Attaches the caller's identity to a command. An anonymous command is rejected here, because
-    /// the state machine would reject it anyway.
-    pub(super) fn by(&self, context: &Context, command: Command) -> Result<Command, Status> {
-        self.sized(context, command, 0)
-    }
-
-    /// Like [`as_caller`], and checks the request size. etcd reports an invalid token first, then
-    /// the size, then a missing user.
-    pub(super) fn sized(
-        &self,
-        context: &Context,
-        command: Command,
-        size: usize,
-    ) -> Result<Command, Status> {
-        let auth = self.engine.auth();
-        if !auth.is_enabled() {
-            return self.check_size(size).map(|()| command);
+/// Removes expired tokens from the state machine every second, until the engine stops.
+pub(super) async fn sweep_tokens(server: &ServerState) {
+    let mut ticker = tokio::time::interval(std::time::Duration::from_secs(1));
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        ticker.tick().await;
+        let auth = server.engine.auth();
+        let expired = server.authentication.tokens.expired(&auth);
+        if expired.is_empty() {
+            continue;
         }
-        let who = self.who(&auth, context)?;
-        self.check_size(size)?;
-        let Some(who) = who else {
-            state::check_alarms(self.engine.status().alarms.iter(), &command)?;
-            return Err(Refusal::UserEmpty.into());
-        };
-        Ok(command.by(who))
-    }
-
-    /// Renewing a lease requires the same permissions as revoking it.
-    pub(super) async fn may_renew(&self, shown: &Shown, id: LeaseId) -> Result<(), Status> {
-        let auth = self.engine.auth();
-        if !auth.is_enabled() {
-            return Ok(());
-        }
-        let who = self.who_showed(&auth, shown)?.ok_or(Refusal::UserEmpty)?;
-        if auth.may_administer(Some(&who)).is_err() {
-            self.engine.inspect(move |state| state.may_revoke_lease(Some(&who), id)).await??;
-        }
-        Ok(())
-    }
-
-    /// Checks the caller's permissions on the keys of all leases, in batches.
-    pub(super) async fn may_list_leases(&self, context: &Context) -> Result<(), Status> {
-        let auth = self.engine.auth();
-        let who = self.who(&auth, context)?;
-        if auth.may_administer(who.as_ref()).is_ok() {
-            return Ok(());
-        }
-        let mut after = None;
-        loop {
-            let who = who.clone();
-            let looked =
-                move |state: &state::State| state.may_list_leases(who.as_ref(), after, KEYS_A_TURN);
-            after = self.engine.inspect(looked).await??;
-            if after.is_none() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Removes expired tokens from the state machine every second, until the engine stops.
-    pub async fn sweep_tokens(self) {
-        let mut every = tokio::time::interval(std::time::Duration::from_secs(1));
-        every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            every.tick().await;
-            let auth = self.engine.auth();
-            let expired = self.authentication.tokens.expired(&auth);
-            if expired.is_empty() {
-                continue;
-            }
-            let command = Command::Auth(state::AuthChange::TokenExpire { digests: expired });
-            match self.engine.commit_internal(command).await {
-                Ok(_) => {}
-                Err(EngineError::Stopped) => return,
-                Err(error) => tracing::warn!(%error, "tokens that have expired are still kept"),
-            }
+        let command = Command::Auth(state::AuthChange::TokenExpire { digests: expired });
+        match server.engine.commit_internal(command).await {
+            Ok(_) => {}
+            Err(EngineError::Stopped) => return,
+            Err(error) => tracing::warn!(%error, "tokens that have expired are still kept"),
         }
     }
 }
 
 /// Rejects an otherwise permitted read if the token has an outdated auth revision.
-fn current(
+fn require_current_revision(
     auth: &Auth,
-    who: Option<&Identity>,
-    judged: Result<(), Refusal>,
+    caller: Option<&Identity>,
+    result: Result<(), Refusal>,
 ) -> Result<(), Refusal> {
-    judged?;
-    match who {
+    result?;
+    match caller {
         Some(Identity::User { auth_revision, .. }) if *auth_revision != auth.revision() => {
             Err(Refusal::AuthOldRevision)
         }
@@ -316,5 +325,5 @@ fn current(
 }
 
 fn token(metadata: &HeaderMap) -> Option<&HeaderValue> {
-    TOKEN.iter().find_map(|name| metadata.get(*name))
+    TOKEN_KEYS.iter().find_map(|name| metadata.get(*name))
 }

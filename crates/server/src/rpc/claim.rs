@@ -13,7 +13,7 @@ use engine::watch::{Create, EventKind};
 use prost::Message;
 use state::{KeyRange, KeyValue, LeaseId, OpReply, Revision, TxnReply};
 
-use super::{Services, mismatched, status};
+use super::{ServerState, kv, lease, range, status, unexpected_reply};
 use crate::grpc::{Code, Context, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -23,20 +23,20 @@ use pb::request_op::Request;
 const SESSION_TTL: i64 = 60;
 /// Attempts to withdraw a claim while the commit queue is full. The backoff doubles each time, ten
 /// seconds in total.
-const WITHDRAWALS: u32 = 10;
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const WITHDRAW_ATTEMPTS: u32 = 10;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
 
 /// Selects whether the transaction that creates a claim also reads the current owner.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Owner {
-    Asked,
-    Unasked,
+pub(super) enum OwnerLookup {
+    Read,
+    Skip,
 }
 
 /// A caller and the lease that its claims are attached to.
 #[derive(Clone)]
 pub(super) struct Session {
-    services: Services,
+    server: Arc<ServerState>,
     context: Arc<Context>,
     lease: LeaseId,
 }
@@ -44,25 +44,25 @@ pub(super) struct Session {
 impl Session {
     /// Grants a lease if `lease` is 0. The server does not renew it; that is up to the caller.
     pub(super) async fn open(
-        services: &Services,
+        server: &Arc<ServerState>,
         context: Context,
         lease: i64,
     ) -> Result<Self, Status> {
         let mut session =
-            Self { services: services.clone(), context: Arc::new(context), lease: LeaseId(lease) };
+            Self { server: Arc::clone(server), context: Arc::new(context), lease: LeaseId(lease) };
         if session.lease == LeaseId::NONE {
             let request = pb::LeaseGrantRequest { ttl: SESSION_TTL, id: 0 };
             let size = request.encoded_len();
-            let granted = services.grant(&session.context, request, size).await;
-            session.lease = LeaseId(granted.map_err(relayed)?.id);
+            let granted = lease::grant(server, &session.context, request, size).await;
+            session.lease = LeaseId(granted.map_err(as_client_error)?.id);
         }
         Ok(session)
     }
 
     /// A session for requests that create no claim.
-    pub(super) fn without_lease(services: &Services, context: Context) -> Self {
-        let (services, context) = (services.clone(), Arc::new(context));
-        Self { services, context, lease: LeaseId::NONE }
+    pub(super) fn without_lease(server: &Arc<ServerState>, context: Context) -> Self {
+        let (server, context) = (Arc::clone(server), Arc::new(context));
+        Self { server, context, lease: LeaseId::NONE }
     }
 
     pub(super) const fn lease(&self) -> LeaseId {
@@ -74,7 +74,7 @@ impl Session {
         request: pb::TxnRequest,
     ) -> Result<(Revision, TxnReply), Status> {
         let size = request.encoded_len();
-        self.services.transact(&self.context, request, size).await.map_err(relayed)
+        kv::transact(&self.server, &self.context, request, size).await.map_err(as_client_error)
     }
 
     /// The first key that a range request returns, and the revision of the read.
@@ -82,16 +82,16 @@ impl Session {
         &self,
         request: pb::RangeRequest,
     ) -> Result<(Revision, Option<KeyValue>), Status> {
-        let found = self.services.page(&self.context, request).await;
-        let (revision, page) = found.map_err(relayed)?;
+        let found = range::read_page(&self.server, &self.context, request).await;
+        let (revision, page) = found.map_err(as_client_error)?;
         Ok((revision, page.iter().next().map(|kv| kv.to_owned())))
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<Revision, Status> {
         let request = pb::DeleteRangeRequest { key, ..pb::DeleteRangeRequest::default() };
         let size = request.encoded_len();
-        let deleted = self.services.delete(&self.context, request, size).await;
-        Ok(deleted.map_err(relayed)?.0)
+        let deleted = kv::delete(&self.server, &self.context, request, size).await;
+        Ok(deleted.map_err(as_client_error)?.0)
     }
 
     /// Creates a claim under `prefix`, or finds the existing one of this lease. Runs in its own
@@ -100,15 +100,21 @@ impl Session {
         self,
         prefix: Bytes,
         value: Bytes,
-        seen: Owner,
+        lookup: OwnerLookup,
     ) -> Result<Claim, Status> {
-        let made = tokio::spawn(self.make(prefix, value, seen));
-        made.await.map_err(|_| Status::fixed(Code::Internal, "meridian: a claim broke off"))?
+        let task = tokio::spawn(self.create_claim(prefix, value, lookup));
+        task.await.map_err(|_| Status::fixed(Code::Internal, "meridian: a claim broke off"))?
     }
 
-    async fn make(self, prefix: Bytes, value: Bytes, seen: Owner) -> Result<Claim, Status> {
-        let key = Bytes::from([&prefix[..], lease_text(self.lease).as_bytes()].concat());
-        let owner = (seen == Owner::Asked).then(|| op(Request::RequestRange(oldest(&prefix))));
+    async fn create_claim(
+        self,
+        prefix: Bytes,
+        value: Bytes,
+        lookup: OwnerLookup,
+    ) -> Result<Claim, Status> {
+        let key = Bytes::from([&prefix[..], lease_hex(self.lease).as_bytes()].concat());
+        let owner =
+            (lookup == OwnerLookup::Read).then(|| op(Request::RequestRange(oldest(&prefix))));
         let put = self.put(key.clone(), value);
         let get = pb::RangeRequest { key: key.clone(), ..pb::RangeRequest::default() };
         let request = pb::TxnRequest {
@@ -122,23 +128,23 @@ impl Session {
         let (revision, reply) = self.transact(request).await?;
         let is_new = reply.succeeded;
         let mut replies = reply.responses.into_iter().map(|(_, reply)| reply);
-        let found = first_of(replies.next());
-        let owner = first_of(replies.next());
-        let (made, value) = match found {
+        let found = first_kv(replies.next());
+        let owner = first_kv(replies.next());
+        let (create_revision, value) = match found {
             None if is_new => (revision, None),
             Some(found) => (found.create_revision, Some(found.value)),
-            None => return Err(mismatched()),
+            None => return Err(unexpected_reply()),
         };
-        let is_first = owner.is_some_and(|owner| owner.create_revision == made);
+        let is_owner = owner.is_some_and(|owner| owner.create_revision == create_revision);
         Ok(Claim {
             session: self,
             prefix,
             key,
-            made,
-            found: value,
-            answered: revision,
-            is_first,
-            provisional: is_new,
+            create_revision,
+            existing_value: value,
+            revision,
+            is_owner,
+            withdraw_on_drop: is_new,
         })
     }
 
@@ -149,7 +155,7 @@ impl Session {
     /// Waits until a key that existed at `revision` is deleted, or the watch is compacted. The
     /// caller must read again in both cases.
     async fn until_deleted(&self, key: Bytes, revision: Revision) -> Result<(), Status> {
-        let mut watch = self.services.engine.watch();
+        let mut watch = self.server.engine.watch();
         watch.create(Create {
             range: KeyRange { key, range_end: Bytes::new() },
             start_revision: revision.next(),
@@ -172,14 +178,14 @@ pub(super) struct Claim {
     prefix: Bytes,
     pub(super) key: Bytes,
     /// Determines the position in the queue.
-    pub(super) made: Revision,
+    pub(super) create_revision: Revision,
     /// The key's value, if the claim already existed.
-    pub(super) found: Option<Bytes>,
+    pub(super) existing_value: Option<Bytes>,
     /// The revision of the transaction that created or found the claim.
-    pub(super) answered: Revision,
+    pub(super) revision: Revision,
     /// The claim had no predecessor at `revision`. Always false with [`OwnerLookup::Skip`].
-    pub(super) is_first: bool,
-    provisional: bool,
+    pub(super) is_owner: bool,
+    withdraw_on_drop: bool,
 }
 
 impl Claim {
@@ -190,10 +196,10 @@ impl Claim {
     /// Waits until all older claims are gone. Canceling the wait withdraws the claim, even one that
     /// an earlier request created.
     pub(super) async fn wait(&mut self) -> Result<(), Status> {
-        self.provisional = true;
+        self.withdraw_on_drop = true;
         let mut before = oldest(&self.prefix);
         before.sort_order = pb::range_request::SortOrder::Descend as i32;
-        before.max_create_revision = self.made.0 - 1;
+        before.max_create_revision = self.create_revision.0 - 1;
         loop {
             let (revision, found) = self.session.first(before.clone()).await?;
             let Some(last) = found else { return Ok(()) };
@@ -203,50 +209,50 @@ impl Claim {
 
     /// Hands the claim to the client: it is no longer withdrawn on drop.
     pub(super) fn keep(mut self) {
-        self.provisional = false;
+        self.withdraw_on_drop = false;
     }
 
     /// Withdraws the claim and waits for the result.
-    pub(super) async fn give_up(mut self) {
-        self.provisional = true;
+    pub(super) async fn withdraw(mut self) {
+        self.withdraw_on_drop = true;
         let (session, key) = (self.session.clone(), self.key.clone());
-        withdraw(session, key, self.made).await;
-        self.provisional = false;
+        withdraw(session, key, self.create_revision).await;
+        self.withdraw_on_drop = false;
     }
 }
 
 impl Drop for Claim {
     fn drop(&mut self) {
         let runtime = tokio::runtime::Handle::try_current();
-        if let (true, Ok(runtime)) = (self.provisional, runtime) {
+        if let (true, Ok(runtime)) = (self.withdraw_on_drop, runtime) {
             let (session, key) = (self.session.clone(), std::mem::take(&mut self.key));
-            runtime.spawn(withdraw(session, key, self.made));
+            runtime.spawn(withdraw(session, key, self.create_revision));
         }
     }
 }
 
 /// Deletes a claim's key unless it was recreated. On failure the key stays until its lease expires.
-async fn withdraw(session: Session, key: Bytes, made: Revision) {
-    let mut pause = FIRST_PAUSE;
-    for _ in 0..WITHDRAWALS {
-        match session.transact(resignation(key.clone(), made)).await {
+async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
+    let mut backoff = INITIAL_BACKOFF;
+    for _ in 0..WITHDRAW_ATTEMPTS {
+        match session.transact(delete_if_unchanged(key.clone(), create_revision)).await {
             Err(status) if status.message == "etcdserver: too many requests" => {}
-            Err(_) if session.services.engine.stopping() => return,
+            Err(_) if session.server.engine.stopping() => return,
             Err(status) => {
                 tracing::warn!(%status, "a claim that nobody waits for stays until its lease ends");
                 return;
             }
             Ok(_) => return,
         }
-        tokio::time::sleep(pause).await;
-        pause *= 2;
+        tokio::time::sleep(backoff).await;
+        backoff *= 2;
     }
     tracing::warn!("a claim that nobody waits for stays until its lease ends: too many requests");
 }
 
 /// A transaction that deletes `key` if it still has this create revision.
-pub(super) fn resignation(key: Bytes, made: Revision) -> pb::TxnRequest {
-    let compare = vec![created_at(key.clone(), made)];
+pub(super) fn delete_if_unchanged(key: Bytes, create_revision: Revision) -> pb::TxnRequest {
+    let compare = vec![created_at(key.clone(), create_revision)];
     let delete = pb::DeleteRangeRequest { key, ..pb::DeleteRangeRequest::default() };
     let success = vec![op(Request::RequestDeleteRange(delete))];
     pb::TxnRequest { compare, success, failure: Vec::new() }
@@ -260,7 +266,7 @@ pub(super) fn prefix(name: &[u8]) -> Bytes {
 pub(super) fn oldest(prefix: &Bytes) -> pb::RangeRequest {
     pb::RangeRequest {
         key: prefix.clone(),
-        range_end: after(prefix),
+        range_end: prefix_end(prefix),
         limit: 1,
         sort_order: pb::range_request::SortOrder::Ascend as i32,
         sort_target: pb::range_request::SortTarget::Create as i32,
@@ -269,7 +275,7 @@ pub(super) fn oldest(prefix: &Bytes) -> pb::RangeRequest {
 }
 
 /// The range end of a prefix that ends in a slash.
-pub(super) fn after(prefix: &[u8]) -> Bytes {
+pub(super) fn prefix_end(prefix: &[u8]) -> Bytes {
     Bytes::from([&prefix[..prefix.len().saturating_sub(1)], b"0"].concat())
 }
 
@@ -289,12 +295,12 @@ pub(super) const fn op(request: Request) -> pb::RequestOp {
 }
 
 /// Formats a lease id like Go's `%x`.
-fn lease_text(lease: LeaseId) -> String {
+fn lease_hex(lease: LeaseId) -> String {
     let sign = if lease.0 < 0 { "-" } else { "" };
     format!("{sign}{:x}", lease.0.unsigned_abs())
 }
 
-fn first_of(reply: Option<OpReply>) -> Option<KeyValue> {
+fn first_kv(reply: Option<OpReply>) -> Option<KeyValue> {
     match reply {
         Some(OpReply::Range { kvs, .. }) => kvs.into_iter().next(),
         _ => None,
@@ -303,7 +309,7 @@ fn first_of(reply: Option<OpReply>) -> Option<KeyValue> {
 
 /// etcd's Lock and Election services are clients of the KV service and return its client-side
 /// errors, which gRPC reports as Unknown.
-fn relayed(status: Status) -> Status {
+fn as_client_error(status: Status) -> Status {
     Status { code: Code::Unknown, ..status }
 }
 
@@ -312,15 +318,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leases_are_written_as_go_writes_them() {
+    fn lease_ids_are_formatted_like_go() {
         for (lease, text) in [(0, "0"), (255, "ff"), (-1, "-1"), (i64::MIN, "-8000000000000000")] {
-            assert_eq!(lease_text(LeaseId(lease)), text);
+            assert_eq!(lease_hex(LeaseId(lease)), text);
         }
     }
 
     #[test]
-    fn claims_to_a_name_stand_in_a_range_of_their_own() {
+    fn prefix_range_handles_a_name_ending_in_0xff() {
         let prefix = prefix(b"a\xff");
-        assert_eq!((&prefix[..], &after(&prefix)[..]), (&b"a\xff/"[..], &b"a\xff0"[..]));
+        assert_eq!((&prefix[..], &prefix_end(&prefix)[..]), (&b"a\xff/"[..], &b"a\xff0"[..]));
     }
 }

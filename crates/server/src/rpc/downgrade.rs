@@ -3,85 +3,76 @@
 
 use state::{ClusterVersion, Command, Reply};
 
-use super::maintenance::version_of;
-use super::{Services, mismatched, status};
+use super::{ServerState, authorize, status, unexpected_reply};
 use crate::grpc::{Context, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
 
-impl Services {
-    pub(super) async fn downgrade(
-        &self,
-        context: &Context,
-        request: pb::DowngradeRequest,
-    ) -> Result<pb::DowngradeResponse, Status> {
-        let action = DowngradeAction::try_from(request.action);
-        let action = action.map_err(|_| status::UNKNOWN_ACTION)?;
-        self.engine.linearizable_view().await?;
-        let version = self.cluster_version();
-        match action {
-            DowngradeAction::Validate => self.may_downgrade(&request.version).map(drop)?,
-            DowngradeAction::Enable => {
-                let to = Some(self.may_downgrade(&request.version)?);
-                self.change_version(context, to).await?;
-            }
-            // As in etcd, a failure to cancel is only logged.
-            DowngradeAction::Cancel => {
-                if let Err(status) = self.change_version(context, None).await {
-                    tracing::warn!(error = %status.message, "failed to cancel downgrade");
-                }
+pub(super) async fn downgrade(
+    server: &ServerState,
+    context: &Context,
+    request: pb::DowngradeRequest,
+) -> Result<pb::DowngradeResponse, Status> {
+    let action = DowngradeAction::try_from(request.action);
+    let action = action.map_err(|_| status::UNKNOWN_ACTION)?;
+    server.engine.linearizable_view().await?;
+    let version = server.cluster_version();
+    match action {
+        DowngradeAction::Validate => validate_target(server, &request.version).map(drop)?,
+        DowngradeAction::Enable => {
+            let to = Some(validate_target(server, &request.version)?);
+            change_version(server, context, to).await?;
+        }
+        // As in etcd, a failure to cancel is only logged.
+        DowngradeAction::Cancel => {
+            if let Err(status) = change_version(server, context, None).await {
+                tracing::warn!(error = %status.message, "failed to cancel downgrade");
             }
         }
-        let version = format!("{}.{}", version.major, version.minor);
-        Ok(pb::DowngradeResponse { header: Some(self.header_now()), version })
     }
+    let version = format!("{}.{}", version.major, version.minor);
+    Ok(pb::DowngradeResponse { header: Some(server.current_header()), version })
+}
 
-    /// The highest version that all members support, or the target of a downgrade in progress.
-    #[must_use]
-    pub fn cluster_version(&self) -> ClusterVersion {
-        version_of(&self.engine.status().cluster)
+fn validate_target(server: &ServerState, text: &str) -> Result<ClusterVersion, Status> {
+    let target = parse(text).ok_or(status::BAD_VERSION)?;
+    let version = server.cluster_version();
+    let is_previous = target.minor.checked_add(1) == Some(version.minor);
+    if target.major != version.major || !is_previous {
+        return Err(status::INVALID_DOWNGRADE_TARGET);
     }
+    if server.engine.status().cluster.downgrade().is_some() {
+        return Err(state::Refusal::DowngradeInProgress.into());
+    }
+    Ok(target)
+}
 
-    fn may_downgrade(&self, text: &str) -> Result<ClusterVersion, Status> {
-        let target = parse(text).ok_or(status::BAD_VERSION)?;
-        let version = self.cluster_version();
-        let is_before = target.minor.checked_add(1) == Some(version.minor);
-        if target.major != version.major || !is_before {
-            return Err(status::NOT_A_DOWNGRADE);
-        }
-        if self.engine.status().cluster.downgrade().is_some() {
-            return Err(state::Refusal::DowngradeInProgress.into());
-        }
-        Ok(target)
-    }
-
-    async fn change_version(
-        &self,
-        context: &Context,
-        to: Option<ClusterVersion>,
-    ) -> Result<(), Status> {
-        let command = self.by(context, Command::Downgrade { to })?;
-        let outcome = self.commit(command).await?;
-        let Reply::Downgrade = outcome.result? else { return Err(mismatched()) };
-        Ok(())
-    }
+async fn change_version(
+    server: &ServerState,
+    context: &Context,
+    to: Option<ClusterVersion>,
+) -> Result<(), Status> {
+    let command = authorize::as_caller(server, context, Command::Downgrade { to })?;
+    let outcome = server.commit(command).await?;
+    let Reply::Downgrade = outcome.result? else { return Err(unexpected_reply()) };
+    Ok(())
 }
 
 /// The major and minor of `1.2.3`, `1.2.3-pre+build` or `1.2`.
 fn parse(text: &str) -> Option<ClusterVersion> {
-    dotted(text).or_else(|| dotted(&format!("{text}.0")))
+    parse_semver(text).or_else(|| parse_semver(&format!("{text}.0")))
 }
 
-fn dotted(text: &str) -> Option<ClusterVersion> {
+fn parse_semver(text: &str) -> Option<ClusterVersion> {
     let (text, build) = text.split_once('+').unwrap_or((text, ""));
     let (text, pre) = text.split_once('-').unwrap_or((text, ""));
-    let mut parts = text.splitn(3, '.').map(number);
-    let (major, minor, _) = (parts.next()??, parts.next()??, parts.next()??);
-    let is_named = |names: &str| {
+    let mut server = text.splitn(3, '.').map(number);
+    let (major, minor, _) = (server.next()??, server.next()??, server.next()??);
+    let is_valid_suffix = |names: &str| {
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-';
         names.is_empty() || names.split('.').all(|name| !name.is_empty() && name.chars().all(plain))
     };
-    (is_named(build) && is_named(pre)).then_some(ClusterVersion { major, minor })
+    (is_valid_suffix(build) && is_valid_suffix(pre)).then_some(ClusterVersion { major, minor })
 }
 
 /// Parses decimal digits within the range of Go's `int64`.

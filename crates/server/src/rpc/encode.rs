@@ -11,7 +11,7 @@ use crate::grpc::{Code, PREFIX, Payload, Status, frame_with, put_prefix};
 use crate::wire::etcdserverpb::ResponseHeader;
 
 /// A larger response is encoded incrementally while it is sent.
-const WHOLE_UP_TO: usize = 256 << 10;
+const MAX_BUFFERED_RESPONSE: usize = 256 << 10;
 /// Bytes encoded per step of an incremental response.
 const PIECE: usize = 128 << 10;
 /// grpc-go's default limit for a sent message.
@@ -76,7 +76,7 @@ impl Fields<'_> {
 
 /// The slice of a page that goes into one `RangeResponse`, with that response's other fields.
 #[derive(Clone, Copy)]
-pub(super) struct Part {
+pub(super) struct PageSlice {
     pub(super) header: Option<ResponseHeader>,
     pub(super) from: usize,
     pub(super) to: usize,
@@ -84,7 +84,7 @@ pub(super) struct Part {
     pub(super) count: i64,
 }
 
-impl Part {
+impl PageSlice {
     pub(super) const fn whole(header: ResponseHeader, page: &RangePage) -> Self {
         let (to, more, count) = (page.len(), page.more, page.count);
         Self { header: Some(header), from: 0, to, more, count }
@@ -136,11 +136,15 @@ fn write_kv(kv: KvRef<'_>, out: &mut BytesMut) {
 }
 
 /// Encodes a `RangeResponse`; `length` is the encoded length of `part`.
-pub(super) fn range_reply(page: RangePage, part: Part, length: usize) -> Result<Payload, Status> {
+pub(super) fn range_response(
+    page: RangePage,
+    part: PageSlice,
+    length: usize,
+) -> Result<Payload, Status> {
     if length > MAX_MESSAGE {
         return Err(too_large(length));
     }
-    if length > WHOLE_UP_TO {
+    if length > MAX_BUFFERED_RESPONSE {
         let pieces = Pieces { page, length, rest: part, state: Sent::Nothing };
         return Ok(Payload::Pieces(Box::new(pieces)));
     }
@@ -151,7 +155,7 @@ pub(super) fn range_reply(page: RangePage, part: Part, length: usize) -> Result<
 struct Pieces {
     page: RangePage,
     length: usize,
-    rest: Part,
+    rest: PageSlice,
     state: Sent,
 }
 
@@ -294,4 +298,4 @@ fn put_varint(out: &mut BytesMut, mut number: u64) {
     out.put_u8(number as u8);
 }
 
-const _: () = assert!(WHOLE_UP_TO > PREFIX + PIECE);
+const _: () = assert!(MAX_BUFFERED_RESPONSE > PREFIX + PIECE);

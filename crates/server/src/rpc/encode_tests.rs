@@ -11,7 +11,7 @@ use state::{
     Timestamp, View,
 };
 
-use super::encode::{Part, range_reply, watch_response};
+use super::encode::{PageSlice, range_response, watch_response};
 use super::translate::key_value;
 use crate::grpc::{PREFIX, Payload, frame};
 use crate::wire::etcdserverpb as pb;
@@ -54,21 +54,21 @@ fn same_as_prost(view: &View, query: &RangeQuery) {
         more: page.more,
         count: page.count,
     };
-    let part = Part::whole(header(), &page);
+    let part = PageSlice::whole(header(), &page);
     let length = part.length(&page);
     assert_eq!(length, expected.encoded_len());
-    assert_eq!(collect(range_reply(page, part, length).unwrap()), frame(&expected));
+    assert_eq!(collect(range_response(page, part, length).unwrap()), frame(&expected));
 }
 
 #[test]
-fn a_large_reply_comes_in_pieces() {
+fn large_response_is_encoded_incrementally() {
     let puts = (0..500).map(|n| (format!("key{n:04}").into_bytes(), vec![b'x'; 2000])).collect();
     let view = view_of(puts);
     let query = RangeQuery { range: everything(), ..RangeQuery::default() };
     let page = view.range(&query).unwrap();
-    let part = Part::whole(header(), &page);
+    let part = PageSlice::whole(header(), &page);
     let length = part.length(&page);
-    let Payload::Pieces(pieces) = range_reply(page, part, length).unwrap() else {
+    let Payload::Pieces(pieces) = range_response(page, part, length).unwrap() else {
         panic!("a megabyte is not held in one piece");
     };
     let pieces: Vec<Bytes> = pieces.collect();
@@ -77,8 +77,8 @@ fn a_large_reply_comes_in_pieces() {
     same_as_prost(&view, &query);
 }
 
-fn any_bytes(most: usize) -> impl Strategy<Value = Bytes> {
-    prop::collection::vec(any::<u8>(), 0..most).prop_map(Bytes::from)
+fn any_bytes(max_length: usize) -> impl Strategy<Value = Bytes> {
+    prop::collection::vec(any::<u8>(), 0..max_length).prop_map(Bytes::from)
 }
 
 prop_compose! {

@@ -3,161 +3,157 @@
 use std::time::{Duration, Instant};
 
 use engine::EngineError;
-use engine::etcd::STORAGE_VERSION;
-use state::{AlarmAction, AlarmType, Cluster, ClusterVersion, Command, MemberId, Reply, Revision};
+use state::{AlarmAction, AlarmType, Command, MemberId, Reply, Revision};
 
 use tokio::time::timeout;
 
-use super::{Services, mismatched, range, status, translate};
+use super::version::version_of;
+pub use super::version::{ETCD_VERSION, VERSION};
+use super::{ServerState, authorize, cluster, range, status, translate, unexpected_reply};
 use crate::grpc::{Context, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::alarm_request::AlarmAction as Action;
 
-/// The etcd version reported to clients.
-pub const ETCD_VERSION: &str = "3.7.1";
-/// The matching cluster and storage version, unless a downgrade or an older member lowers it.
-pub const VERSION: ClusterVersion = STORAGE_VERSION;
 /// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
 pub(crate) const SMALLEST_SIZE: u64 = 4096;
-const HANDING_OVER: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) fn version_of(cluster: &Cluster) -> ClusterVersion {
-    let spoken = cluster.version().unwrap_or(VERSION).min(VERSION);
-    cluster.downgrade().map_or(spoken, |to| to.min(spoken))
+pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
+    let status = server.engine.status();
+    let downgrade = status.cluster.downgrade();
+    let storage_version = version_of(&status.cluster);
+    let mut errors = Vec::new();
+    if status.leader.0 == 0 {
+        errors.push("etcdserver: no leader".to_owned());
+    }
+    errors.extend(status.alarms.iter().map(alarm_text));
+    pb::StatusResponse {
+        header: Some(server.current_header()),
+        version: ETCD_VERSION.to_owned(),
+        db_size: signed(status.allocated_bytes.max(SMALLEST_SIZE)),
+        leader: status.leader.0,
+        raft_index: status.durable.0,
+        raft_term: status.epoch.0,
+        raft_applied_index: status.applied.0,
+        errors,
+        db_size_in_use: signed(status.in_use_bytes),
+        is_learner: server.engine.cluster().is_learner(),
+        storage_version: storage_version.to_string(),
+        db_size_quota: status.quota.map_or(-1, signed),
+        downgrade_info: Some(pb::DowngradeInfo {
+            enabled: downgrade.is_some(),
+            target_version: downgrade.map_or_else(String::new, |to| to.to_string()),
+        }),
+    }
 }
 
-impl Services {
-    pub(super) fn status(&self) -> pb::StatusResponse {
-        let status = self.engine.status();
-        let downgrade = status.cluster.downgrade();
-        let storage_version = version_of(&status.cluster);
-        let mut errors = Vec::new();
-        if status.leader.0 == 0 {
-            errors.push("etcdserver: no leader".to_owned());
-        }
-        errors.extend(status.alarms.iter().map(alarm_text));
-        pb::StatusResponse {
-            header: Some(self.header_now()),
-            version: ETCD_VERSION.to_owned(),
-            db_size: signed(status.allocated_bytes.max(SMALLEST_SIZE)),
-            leader: status.leader.0,
-            raft_index: status.durable.0,
-            raft_term: status.epoch.0,
-            raft_applied_index: status.applied.0,
-            errors,
-            db_size_in_use: signed(status.in_use_bytes),
-            is_learner: self.engine.cluster().is_learner(),
-            storage_version: storage_version.to_string(),
-            db_size_quota: status.quota.map_or(-1, signed),
-            downgrade_info: Some(pb::DowngradeInfo {
-                enabled: downgrade.is_some(),
-                target_version: downgrade.map_or_else(String::new, |to| to.to_string()),
-            }),
-        }
-    }
+pub(super) async fn alarm(
+    server: &ServerState,
+    context: &Context,
+    request: pb::AlarmRequest,
+) -> Result<pb::AlarmResponse, Status> {
+    let alarm = translate::alarm_type(request.alarm);
+    let action = match Action::try_from(request.action) {
+        Ok(Action::Activate) => AlarmAction::Activate,
+        Ok(Action::Deactivate) => AlarmAction::Deactivate,
+        Ok(Action::Get) | Err(_) => return list_alarms(server, alarm).await,
+    };
+    authorize::may_administer(server, context)?;
+    // Alarm type NONE changes nothing, but the response is still linearizable.
+    let Some(alarm) = alarm else {
+        server.engine.linearizable_view().await?;
+        return alarm_response(server, Vec::new());
+    };
+    let command = Command::Alarm { action, member: MemberId(request.member_id), alarm };
+    let outcome = server.commit(authorize::as_caller(server, context, command)?).await?;
+    let Reply::Alarm(alarms) = outcome.result? else { return Err(unexpected_reply()) };
+    alarm_response(server, alarms)
+}
 
-    pub(super) async fn alarm(
-        &self,
-        context: &Context,
-        request: pb::AlarmRequest,
-    ) -> Result<pb::AlarmResponse, Status> {
-        let alarm = translate::alarm_type(request.alarm);
-        let action = match Action::try_from(request.action) {
-            Ok(Action::Activate) => AlarmAction::Activate,
-            Ok(Action::Deactivate) => AlarmAction::Deactivate,
-            Ok(Action::Get) | Err(_) => return self.alarms(alarm).await,
-        };
-        self.may_administer(context)?;
-        // Alarm type NONE changes nothing, but the response is still linearizable.
-        let Some(alarm) = alarm else {
-            self.engine.linearizable_view().await?;
-            return self.alarm_reply(Vec::new());
-        };
-        let command = Command::Alarm { action, member: MemberId(request.member_id), alarm };
-        let outcome = self.commit(self.by(context, command)?).await?;
-        let Reply::Alarm(alarms) = outcome.result? else { return Err(mismatched()) };
-        self.alarm_reply(alarms)
-    }
+async fn list_alarms(
+    server: &ServerState,
+    only: Option<AlarmType>,
+) -> Result<pb::AlarmResponse, Status> {
+    server.engine.linearizable_view().await?;
+    let mut alarms = server.engine.status().alarms;
+    alarms.retain(|alarm| only.is_none_or(|only| alarm.alarm == only));
+    alarm_response(server, alarms)
+}
 
-    async fn alarms(&self, only: Option<AlarmType>) -> Result<pb::AlarmResponse, Status> {
-        self.engine.linearizable_view().await?;
-        let mut alarms = self.engine.status().alarms;
-        alarms.retain(|alarm| only.is_none_or(|only| alarm.alarm == only));
-        self.alarm_reply(alarms)
-    }
+#[allow(clippy::unnecessary_wraps)]
+fn alarm_response(
+    server: &ServerState,
+    alarms: Vec<state::Alarm>,
+) -> Result<pb::AlarmResponse, Status> {
+    let alarms = alarms.iter().map(translate::alarm_member).collect();
+    Ok(pb::AlarmResponse { header: Some(server.current_header()), alarms })
+}
 
-    #[allow(clippy::unnecessary_wraps)]
-    fn alarm_reply(&self, alarms: Vec<state::Alarm>) -> Result<pb::AlarmResponse, Status> {
-        let alarms = alarms.iter().map(translate::alarm_member).collect();
-        Ok(pb::AlarmResponse { header: Some(self.header_now()), alarms })
-    }
+/// A no-op with etcd's log lines and metric: space is reclaimed continuously.
+pub(super) fn defragment(server: &ServerState) -> pb::DefragmentResponse {
+    let started = Instant::now();
+    tracing::info!("starting defragment");
+    tracing::info!("finished defragment");
+    server.metrics.store.defragment.observe(started.elapsed());
+    pb::DefragmentResponse { header: None }
+}
 
-    /// A no-op with etcd's log lines and metric: space is reclaimed continuously.
-    pub(super) fn defragment(&self) -> pb::DefragmentResponse {
-        let began = Instant::now();
-        tracing::info!("starting defragment");
-        tracing::info!("finished defragment");
-        self.metrics.store.defragment.observe(began.elapsed());
-        pb::DefragmentResponse { header: None }
+/// Transfers leadership. A transfer to the current leader succeeds without effect.
+pub(super) async fn move_leader(
+    server: &ServerState,
+    request: pb::MoveLeaderRequest,
+) -> Result<pb::MoveLeaderResponse, Status> {
+    let engine = server.engine.status();
+    if engine.leader != engine.member {
+        return Err(status::NOT_LEADER);
     }
+    let target = MemberId(request.target_id);
+    let members = engine.cluster.members();
+    if members.is_empty() {
+        cluster::check_is_local(server, target.0).map_err(|_| status::BAD_TRANSFEREE)?;
+    } else if members.get(&target).is_none_or(|member| member.learner) {
+        return Err(status::BAD_TRANSFEREE);
+    }
+    if target != engine.member {
+        tracing::info!(to = %format_args!("{:x}", target.0), "leadership transfer starting");
+        let moved =
+            timeout(TRANSFER_TIMEOUT, server.engine.cluster().transfer_leadership(Some(target)))
+                .await;
+        let moved = moved.unwrap_or(Err(EngineError::Timeout));
+        moved.map_err(|reason| {
+            tracing::warn!(%reason, "leadership transfer failed");
+            status::TRANSFER_TIMED_OUT
+        })?;
+        tracing::info!("leadership transfer finished");
+    }
+    Ok(pb::MoveLeaderResponse { header: None })
+}
 
-    /// Transfers leadership. A transfer to the current leader succeeds without effect.
-    pub(super) async fn move_leader(
-        &self,
-        request: pb::MoveLeaderRequest,
-    ) -> Result<pb::MoveLeaderResponse, Status> {
-        let engine = self.engine.status();
-        if engine.leader != engine.member {
-            return Err(status::NOT_LEADER);
-        }
-        let target = MemberId(request.target_id);
-        let members = engine.cluster.members();
-        if members.is_empty() {
-            self.known(target.0).map_err(|_| status::BAD_TRANSFEREE)?;
-        } else if members.get(&target).is_none_or(|member| member.learner) {
-            return Err(status::BAD_TRANSFEREE);
-        }
-        if target != engine.member {
-            tracing::info!(to = %format_args!("{:x}", target.0), "leadership transfer starting");
-            let moved =
-                timeout(HANDING_OVER, self.engine.cluster().transfer_leadership(Some(target)))
-                    .await;
-            let moved = moved.unwrap_or(Err(EngineError::Timeout));
-            moved.map_err(|reason| {
-                tracing::warn!(%reason, "leadership transfer failed");
-                status::TRANSFER_TOO_LONG
-            })?;
-            tracing::info!("leadership transfer finished");
-        }
-        Ok(pb::MoveLeaderResponse { header: None })
-    }
+pub(super) async fn hash(server: &ServerState) -> Result<pb::HashResponse, Status> {
+    let started = Instant::now();
+    let view = server.engine.serializable_view()?;
+    let header = Some(server.header(view.revision()));
+    let hashed = range::run_blocking(move || view.hash(Revision(0))).await??;
+    server.metrics.store.hash.observe(started.elapsed());
+    Ok(pb::HashResponse { header, hash: hashed.hash })
+}
 
-    pub(super) async fn hash(&self) -> Result<pb::HashResponse, Status> {
-        let began = Instant::now();
-        let view = self.engine.serializable_view()?;
-        let header = Some(self.header(view.revision()));
-        let hashed = range::aside(move || view.hash(Revision(0))).await??;
-        self.metrics.store.hash.observe(began.elapsed());
-        Ok(pb::HashResponse { header, hash: hashed.hash })
-    }
-
-    pub(super) async fn hash_kv(
-        &self,
-        request: pb::HashKvRequest,
-    ) -> Result<pb::HashKvResponse, Status> {
-        let began = Instant::now();
-        let view = self.engine.serializable_view()?;
-        let header = Some(self.header(view.revision()));
-        let revision = Revision(request.revision);
-        let hashed = range::aside(move || view.hash(revision)).await??;
-        self.metrics.store.hash_revision.observe(began.elapsed());
-        Ok(pb::HashKvResponse {
-            header,
-            hash: hashed.hash,
-            compact_revision: hashed.compact_revision.0,
-            hash_revision: hashed.revision.0,
-        })
-    }
+pub(super) async fn hash_kv(
+    server: &ServerState,
+    request: pb::HashKvRequest,
+) -> Result<pb::HashKvResponse, Status> {
+    let started = Instant::now();
+    let view = server.engine.serializable_view()?;
+    let header = Some(server.header(view.revision()));
+    let revision = Revision(request.revision);
+    let hashed = range::run_blocking(move || view.hash(revision)).await??;
+    server.metrics.store.hash_revision.observe(started.elapsed());
+    Ok(pb::HashKvResponse {
+        header,
+        hash: hashed.hash,
+        compact_revision: hashed.compact_revision.0,
+        hash_revision: hashed.revision.0,
+    })
 }
 
 /// Formats an alarm as in etcd's `StatusResponse.errors`.

@@ -144,7 +144,7 @@ impl Method {
 
     /// The internal error for a method dispatched to the wrong handler.
     #[must_use]
-    pub fn misled(self) -> Status {
+    pub fn misrouted(self) -> Status {
         let MethodName { service, method, .. } = self.name();
         Status::new(Code::Internal, format!("meridian: {service}/{method} has lost its way"))
     }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_lead_to_methods() {
+    fn every_path_resolves_to_its_method() {
         for (number, method) in Method::ALL.iter().enumerate() {
             assert_eq!(*method as usize, number);
             let MethodName { service, method: name, .. } = method.name();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_paths_are_refused_in_the_words_of_grpc_go() {
+    fn unknown_paths_get_grpc_go_errors() {
         let text = |path| Method::of_path(path).unwrap_err().message.into_owned();
         assert_eq!(text("/a.B/C"), "unknown service a.B");
         assert_eq!(text("/etcdserverpb.KV/Get"), "unknown method Get for service etcdserverpb.KV");

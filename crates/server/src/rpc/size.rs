@@ -1,26 +1,13 @@
 //! The size of a request as etcd measures it. `--max-request-bytes` applies to the Raft proposal,
 //! which wraps the request in a tag and a header.
 
-use super::Services;
-use super::status::REQUEST_TOO_LARGE;
-use crate::grpc::Status;
-
 /// The low bits of etcd's request id, which hold a timestamp and a counter.
 const SUFFIX_BITS: u32 = 48;
 /// Tag and length of the header: field 100.
 const HEADER_FRAME: usize = 3;
 
-impl Services {
-    /// Applies `--max-request-bytes` to a request of `length` bytes.
-    pub(super) fn check_size(&self, length: usize) -> Result<(), Status> {
-        if proposal_size(length, self.identity.member_id) > self.limits.max_request_bytes {
-            return Err(REQUEST_TOO_LARGE);
-        }
-        Ok(())
-    }
-}
-
-fn proposal_size(length: usize, member: u64) -> usize {
+/// The size of the proposal for a request of `length` bytes.
+pub(super) fn proposal_size(length: usize, member: u64) -> usize {
     let id_tag_and_number = 1 + varint_size(u64::from(member as u16) << SUFFIX_BITS | (1 << 47));
     let tag_and_length = 1 + varint_size(length as u64);
     HEADER_FRAME + id_tag_and_number + tag_and_length + length

@@ -14,84 +14,84 @@ use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
 
 /// The fields that etcd logs for methods without statistics.
-const UNTOLD: Told = Told { count: -1, size: -1, content: String::new() };
+const NO_STATS: RequestStats = RequestStats { count: -1, size: -1, content: String::new() };
 
-struct Told {
+struct RequestStats {
     count: i64,
     size: i64,
     content: String,
 }
 
 /// Logs a request that took longer than `--warning-unary-request-duration`.
-pub(super) fn warn_of_slow_request(
+pub(super) fn log_slow_request(
     method: Method,
     peer: Option<SocketAddr>,
     took: Duration,
     message: &Bytes,
-    answer: &Result<Payload, Status>,
+    result: &Result<Payload, Status>,
 ) {
-    let reply = match answer {
+    let response = match result {
         Ok(Payload::Whole(bytes)) => bytes.slice(PREFIX.min(bytes.len())..),
         _ => Bytes::new(),
     };
-    let began = SystemTime::now().checked_sub(took).unwrap_or(SystemTime::UNIX_EPOCH);
-    let told = tell(method, message, &reply).unwrap_or(UNTOLD);
-    let (count, size) = match (answer, told.count) {
+    let started = SystemTime::now().checked_sub(took).unwrap_or(SystemTime::UNIX_EPOCH);
+    let stats = request_stats(method, message, &response).unwrap_or(NO_STATS);
+    let (count, size) = match (result, stats.count) {
         (Ok(Payload::Pieces(_)), _) | (_, -1) => (-1, -1),
-        _ => (count(method, &reply), reply.len() as i64),
+        _ => (count(method, &response), response.len() as i64),
     };
     let remote = peer.map_or_else(|| "No remote client info.".to_owned(), |peer| peer.to_string());
     let name = method.name();
     tracing::warn!(
-        "start time" = timestamp(began),
+        "start time" = timestamp(started),
         "time spent" = go_duration(took),
         remote,
         "response type" = format!("/{}/{}", name.service, name.method),
-        "request count" = told.count,
-        "request size" = told.size,
+        "request count" = stats.count,
+        "request size" = stats.size,
         "response count" = count,
         "response size" = size,
-        "request content" = told.content,
+        "request content" = stats.content,
         "request stats"
     );
 }
 
 /// Returns `None` for other methods and for invalid requests.
-fn tell(method: Method, message: &Bytes, reply: &Bytes) -> Option<Told> {
+fn request_stats(method: Method, message: &Bytes, response: &Bytes) -> Option<RequestStats> {
     let (message, size) = (message.clone(), message.len() as i64);
-    let told = |count, content| Some(Told { count, size, content });
+    let stats = |count, content| Some(RequestStats { count, size, content });
     match method {
         Method::Range => {
             let (query, _) = translate::range(pb::RangeRequest::decode(message).ok()?).ok()?;
-            told(0, request::of_range(&query))
+            stats(0, request::of_range(&query))
         }
         Method::Put => {
             let put = translate::put(pb::PutRequest::decode(message).ok()?).ok()?;
-            told(1, request::of_put(&put))
+            stats(1, request::of_put(&put))
         }
         Method::DeleteRange => {
             let delete = pb::DeleteRangeRequest::decode(message).ok()?;
-            told(0, request::of_delete(&translate::delete_range(delete).ok()?))
+            stats(0, request::of_delete(&translate::delete_range(delete).ok()?))
         }
         Method::Txn => {
-            let asked = pb::TxnRequest::decode(message).ok()?;
-            let succeeded = pb::TxnResponse::decode(reply.clone()).ok()?.succeeded;
-            let branch = if succeeded { &asked.success } else { &asked.failure };
+            let request = pb::TxnRequest::decode(message).ok()?;
+            let succeeded = pb::TxnResponse::decode(response.clone()).ok()?.succeeded;
+            let branch = if succeeded { &request.success } else { &request.failure };
             let size = branch.iter().map(|op| op.encoded_len() as i64).sum();
             let count = branch.len() as i64;
-            let (txn, _) = translate::txn(asked, usize::MAX).ok()?;
-            Some(Told { count, size, content: request::of_txn(&txn) })
+            let (txn, _) = translate::txn(request, usize::MAX).ok()?;
+            Some(RequestStats { count, size, content: request::of_txn(&txn) })
         }
         _ => None,
     }
 }
 
 /// The number of keys matched or deleted.
-fn count(method: Method, reply: &Bytes) -> i64 {
-    let reply = reply.clone();
+fn count(method: Method, response: &Bytes) -> i64 {
+    let response = response.clone();
     match method {
-        Method::Range => pb::RangeResponse::decode(reply).map_or(0, |reply| reply.count),
-        Method::DeleteRange => pb::DeleteRangeResponse::decode(reply).map_or(0, |r| r.deleted),
+        Method::Range => pb::RangeResponse::decode(response).map_or(0, |response| response.count),
+        Method::DeleteRange => pb::DeleteRangeResponse::decode(response).map_or(0, |r| r.deleted),
         _ => 0,
     }
 }

@@ -15,20 +15,20 @@ use state::{Checkpoint, State};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use super::Services;
-use super::pace::Pace;
+use super::throttle::Throttle;
+use super::{ServerState, cluster};
 use crate::config::go_duration;
 use crate::grpc::{Code, Messages, PREFIX, Status, frame, put_prefix};
 use crate::observe::metrics::Metrics;
 use crate::wire::etcdserverpb as pb;
 
 /// Database bytes per message, as in etcd.
-const BLOB: u64 = 32 << 10;
-const AHEAD: usize = 8;
+const BLOB_SIZE: u64 = 32 << 10;
+const QUEUED_MESSAGES: usize = 8;
 /// Limited because each snapshot pins a state in memory.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT: usize = 16;
 /// The throttle is consulted once per this many blobs.
-const BLOBS_TOGETHER: u64 = 16;
+const BLOBS_PER_PAUSE: u64 = 16;
 /// Lowers the priority of the snapshot thread.
 const NICE: i32 = 5;
 /// A transfer is logged as slow if it is below this rate (bytes per second) and exceeds
@@ -38,32 +38,35 @@ const SLOW_AFTER: Duration = Duration::from_secs(30);
 
 /// Limits the number of concurrent snapshots.
 #[derive(Clone, Debug)]
-pub(super) struct Snapshots(Arc<Semaphore>);
+pub(super) struct SnapshotLimit(Arc<Semaphore>);
 
-impl Default for Snapshots {
+impl Default for SnapshotLimit {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(AT_ONCE)))
+        Self(Arc::new(Semaphore::new(MAX_CONCURRENT)))
     }
 }
 
-impl Services {
-    pub(super) async fn snapshot(&self, _: &pb::SnapshotRequest) -> Result<Messages, Status> {
-        let began = Instant::now();
-        let turn = Arc::clone(&self.snapshots.0).try_acquire_owned().map_err(|_| busy())?;
-        let image = self.engine.inspect(State::checkpoint).await?;
-        let (messages, sent) = mpsc::channel(AHEAD);
-        let member = member(self.member());
-        let (metrics, runtime) = (Arc::clone(&self.metrics), Handle::current());
-        let job = Job { image, member, messages, metrics, runtime, began, _turn: turn };
-        let started = thread::Builder::new().name("snapshot".to_owned()).spawn(|| job.run());
-        started.map_err(|error| failed(&error))?;
-        let next =
-            |mut sent: mpsc::Receiver<_>| async { sent.recv().await.map(|next| (next, sent)) };
-        Ok(Box::pin(stream::unfold(sent, next)))
-    }
+pub(super) async fn snapshot(
+    server: &ServerState,
+    limit: &SnapshotLimit,
+    _: &pb::SnapshotRequest,
+) -> Result<Messages, Status> {
+    let started = Instant::now();
+    let permit = Arc::clone(&limit.0).try_acquire_owned().map_err(|_| busy())?;
+    let checkpoint = server.engine.inspect(State::checkpoint).await?;
+    let (messages, receiver) = mpsc::channel(QUEUED_MESSAGES);
+    let member = exported_member(cluster::local_member(server));
+    let (metrics, runtime) = (Arc::clone(&server.metrics), Handle::current());
+    let job = Job { checkpoint, member, messages, metrics, runtime, started, _permit: permit };
+    let spawned = thread::Builder::new().name("snapshot".to_owned()).spawn(|| job.run());
+    spawned.map_err(|error| failed(&error))?;
+    let next = |mut receiver: mpsc::Receiver<_>| async {
+        receiver.recv().await.map(|next| (next, receiver))
+    };
+    Ok(Box::pin(stream::unfold(receiver, next)))
 }
 
-fn member(member: pb::Member) -> Member {
+fn exported_member(member: pb::Member) -> Member {
     let pb::Member { id, name, peer_ur_ls: peer_urls, client_ur_ls: client_urls, is_learner } =
         member;
     Member { id, name, peer_urls, client_urls, learner: is_learner }
@@ -72,7 +75,7 @@ fn member(member: pb::Member) -> Member {
 fn busy() -> Status {
     Status::new(
         Code::ResourceExhausted,
-        format!("meridian: {AT_ONCE} snapshots are on their way already"),
+        format!("meridian: {MAX_CONCURRENT} snapshots are on their way already"),
     )
 }
 
@@ -84,30 +87,30 @@ type Sender = mpsc::Sender<Result<Bytes, Status>>;
 
 /// The input of one snapshot thread.
 struct Job {
-    image: Checkpoint,
+    checkpoint: Checkpoint,
     member: Member,
     messages: Sender,
     metrics: Arc<Metrics>,
     runtime: Handle,
-    began: Instant,
-    _turn: OwnedSemaphorePermit,
+    started: Instant,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Job {
     fn run(self) {
         // Best effort: the snapshot also works at normal priority.
         rustix::process::nice(NICE).ok();
-        let Self { image, member, messages, metrics, runtime, began, _turn } = self;
-        let made = Export::new(image, member).and_then(|export| {
+        let Self { checkpoint, member, messages, metrics, runtime, started, _permit } = self;
+        let result = Export::new(checkpoint, member).and_then(|export| {
             // Dropping the sender ends the warning task.
-            let (_over, over) = oneshot::channel();
-            runtime.spawn(warn_while_slow(export.bytes(), began, over));
-            send(&export, messages.clone(), Pace::beside(Arc::clone(&metrics)), began)
+            let (_running, finished) = oneshot::channel();
+            runtime.spawn(warn_while_slow(export.bytes(), started, finished));
+            send(&export, messages.clone(), Throttle::new(Arc::clone(&metrics)), started)
         });
-        if let Err(error) = made {
+        if let Err(error) = result {
             if error.kind() == io::ErrorKind::BrokenPipe {
                 tracing::info!(
-                    took = go_duration(began.elapsed()),
+                    took = go_duration(started.elapsed()),
                     "the client of a snapshot went away"
                 );
             } else {
@@ -115,11 +118,11 @@ impl Job {
                 messages.blocking_send(Err(failed(&error))).ok();
             }
         }
-        metrics.store.snapshot.observe(began.elapsed());
+        metrics.store.snapshot.observe(started.elapsed());
     }
 }
 
-fn send(export: &Export, messages: Sender, pace: Pace, began: Instant) -> io::Result<()> {
+fn send(export: &Export, messages: Sender, throttle: Throttle, started: Instant) -> io::Result<()> {
     let (total, size) = (export.bytes(), human_size(export.bytes()));
     let version = export.version().to_string();
     tracing::info!(
@@ -128,19 +131,20 @@ fn send(export: &Export, messages: Sender, pace: Pace, began: Instant) -> io::Re
         "storage-version" = version,
         "sending database snapshot to client"
     );
-    let blobs = export.write(Blobs::new(total, version.clone(), messages, pace))?;
-    let (sum, messages) = blobs.finish();
+    let blobs = export.write(BlobWriter::new(total, version.clone(), messages, throttle))?;
+    let (checksum, messages) = blobs.finish();
     tracing::info!(
         "total-bytes" = total,
-        "checksum-size" = sum.len(),
+        "checksum-size" = checksum.len(),
         "sending database sha256 checksum to client"
     );
-    let last = pb::SnapshotResponse { blob: sum, version: version.clone(), ..Default::default() };
-    pass(&messages, frame(&last))?;
+    let last =
+        pb::SnapshotResponse { blob: checksum, version: version.clone(), ..Default::default() };
+    send_message(&messages, frame(&last))?;
     tracing::info!(
         "total-bytes" = total,
         size,
-        took = go_duration(began.elapsed()),
+        took = go_duration(started.elapsed()),
         "storage-version" = version,
         "successfully sent database snapshot to client"
     );
@@ -148,11 +152,11 @@ fn send(export: &Export, messages: Sender, pace: Pace, began: Instant) -> io::Re
 }
 
 /// Warns periodically about a slow transfer until it finishes.
-async fn warn_while_slow(total: u64, began: Instant, mut over: oneshot::Receiver<()>) {
-    let patience = Duration::from_secs_f64(total as f64 / SLOW_RATE).max(SLOW_AFTER);
-    while tokio::time::timeout(patience, &mut over).await.is_err() {
+async fn warn_while_slow(total: u64, started: Instant, mut finished: oneshot::Receiver<()>) {
+    let interval = Duration::from_secs_f64(total as f64 / SLOW_RATE).max(SLOW_AFTER);
+    while tokio::time::timeout(interval, &mut finished).await.is_err() {
         tracing::warn!(
-            taking = go_duration(began.elapsed()),
+            taking = go_duration(started.elapsed()),
             bytes = total,
             size = human_size(total),
             "snapshotting taking too long to transfer"
@@ -161,65 +165,74 @@ async fn warn_while_slow(total: u64, began: Instant, mut over: oneshot::Receiver
 }
 
 /// Blocks until the queue has room. Returns `BrokenPipe` if the client has disconnected.
-fn pass(messages: &Sender, message: Bytes) -> io::Result<()> {
+fn send_message(messages: &Sender, message: Bytes) -> io::Result<()> {
     messages.blocking_send(Ok(message)).map_err(|_| io::ErrorKind::BrokenPipe.into())
 }
 
 /// Splits the database into `SnapshotResponse` messages and computes its checksum.
-struct Blobs {
+struct BlobWriter {
     messages: Sender,
-    pace: Pace,
-    sum: Context,
+    throttle: Throttle,
+    checksum: Context,
     version: String,
     /// Bytes not yet sent, including those of the current message.
     left: u64,
     /// The message being filled, and the start and end offsets of its blob.
-    open: BytesMut,
-    blob: usize,
+    message: BytesMut,
+    blob_start: usize,
     end: usize,
 }
 
-impl Blobs {
-    fn new(total: u64, version: String, messages: Sender, pace: Pace) -> Self {
-        let (sum, open) = (Context::new(&SHA256), BytesMut::new());
-        let mut blobs = Self { messages, pace, sum, version, left: total, open, blob: 0, end: 0 };
+impl BlobWriter {
+    fn new(total: u64, version: String, messages: Sender, throttle: Throttle) -> Self {
+        let (checksum, message) = (Context::new(&SHA256), BytesMut::new());
+        let mut blobs = Self {
+            messages,
+            throttle,
+            checksum,
+            version,
+            left: total,
+            message,
+            blob_start: 0,
+            end: 0,
+        };
         blobs.begin();
         blobs
     }
 
     /// Starts the next message. Its length follows from the bytes left.
     fn begin(&mut self) {
-        let blob = self.left.min(BLOB);
+        let blob = self.left.min(BLOB_SIZE);
         let remaining = self.left - blob;
-        let said = self.version.len() as u64;
-        let behind = key_len(4) + encoded_len_varint(said) + self.version.len();
-        let mut length = key_len(3) + encoded_len_varint(blob) + blob as usize + behind;
+        let version_length = self.version.len() as u64;
+        let suffix_length = key_len(4) + encoded_len_varint(version_length) + self.version.len();
+        let mut length = key_len(3) + encoded_len_varint(blob) + blob as usize + suffix_length;
         if remaining > 0 {
             length += key_len(2) + encoded_len_varint(remaining);
         }
-        let mut open = BytesMut::with_capacity(PREFIX + length);
-        put_prefix(&mut open, length);
+        let mut message = BytesMut::with_capacity(PREFIX + length);
+        put_prefix(&mut message, length);
         if remaining > 0 {
-            encode_key(2, WireType::Varint, &mut open);
-            encode_varint(remaining, &mut open);
+            encode_key(2, WireType::Varint, &mut message);
+            encode_varint(remaining, &mut message);
         }
-        encode_key(3, WireType::LengthDelimited, &mut open);
-        encode_varint(blob, &mut open);
-        self.blob = open.len();
-        self.end = open.len() + blob as usize;
-        self.open = open;
+        encode_key(3, WireType::LengthDelimited, &mut message);
+        encode_varint(blob, &mut message);
+        self.blob_start = message.len();
+        self.end = message.len() + blob as usize;
+        self.message = message;
     }
 
     /// Sends the current message, whose blob is complete.
     fn close(&mut self) -> io::Result<()> {
-        self.sum.update(&self.open[self.blob..self.end]);
-        self.left -= (self.end - self.blob) as u64;
-        encode_key(4, WireType::LengthDelimited, &mut self.open);
-        encode_varint(self.version.len() as u64, &mut self.open);
-        self.open.put_slice(self.version.as_bytes());
-        pass(&self.messages, self.open.split().freeze())?;
-        if (self.left / BLOB).is_multiple_of(BLOBS_TOGETHER) {
-            self.pace.rest();
+        self.checksum.update(&self.message[self.blob_start..self.end]);
+        self.left -= (self.end - self.blob_start) as u64;
+        encode_key(4, WireType::LengthDelimited, &mut self.message);
+        encode_varint(self.version.len() as u64, &mut self.message);
+        self.message.put_slice(self.version.as_bytes());
+        send_message(&self.messages, self.message.split().freeze())?;
+        if (self.left / BLOB_SIZE).is_multiple_of(BLOBS_PER_PAUSE) {
+            self.throttle.pause();
         }
         self.begin();
         Ok(())
@@ -228,18 +241,18 @@ impl Blobs {
     /// Returns the checksum and the channel to send it on.
     fn finish(self) -> (Bytes, Sender) {
         assert_eq!(self.left, 0, "a database is as long as was said before");
-        (Bytes::copy_from_slice(self.sum.finish().as_ref()), self.messages)
+        (Bytes::copy_from_slice(self.checksum.finish().as_ref()), self.messages)
     }
 }
 
-impl Write for Blobs {
+impl Write for BlobWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.left == 0 {
             return Err(io::Error::other("a database is longer than was said before"));
         }
-        let taken = bytes.len().min(self.end - self.open.len());
-        self.open.put_slice(&bytes[..taken]);
-        if self.open.len() == self.end {
+        let taken = bytes.len().min(self.end - self.message.len());
+        self.message.put_slice(&bytes[..taken]);
+        if self.message.len() == self.end {
             self.close()?;
         }
         Ok(taken)

@@ -45,9 +45,9 @@ pub(crate) const NOT_FOR_LEARNERS: Status =
 pub(crate) const NOT_LEADER: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: not leader");
 /// etcd has no API error for this, hence Unknown.
-pub(crate) const TRANSFER_TOO_LONG: Status =
+pub(crate) const TRANSFER_TIMED_OUT: Status =
     Status::fixed(Code::Unknown, "etcdserver: request timed out, leader transfer took too long");
-pub(crate) const ONE_MEMBER: Status = Status::fixed(
+pub(crate) const SINGLE_MEMBER_JOURNAL: Status = Status::fixed(
     Code::FailedPrecondition,
     "meridian: a journal in a file has one member; replicas share a journal such as \
      --journal postgres://... or cosmos://...",
@@ -57,19 +57,19 @@ pub(crate) const BAD_TRANSFEREE: Status =
 pub(crate) const BAD_VERSION: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
 /// The target is not the previous minor version.
-pub(crate) const NOT_A_DOWNGRADE: Status =
+pub(crate) const INVALID_DOWNGRADE_TARGET: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: invalid downgrade target version");
 pub(crate) const UNKNOWN_ACTION: Status =
     Status::fixed(Code::Unknown, "etcdserver: unknown method");
-pub(crate) const STREAM_SORTS: Status =
+pub(crate) const STREAM_SORT_UNSUPPORTED: Status =
     Status::fixed(Code::Unimplemented, "RangeStream does not support custom sort orders");
-pub(crate) const STREAM_FILTERS: Status =
+pub(crate) const STREAM_FILTER_UNSUPPORTED: Status =
     Status::fixed(Code::Unimplemented, "RangeStream does not support revision filters");
 
 impl From<Refusal> for Status {
     fn from(refusal: Refusal) -> Self {
         use Code::{DataLoss, FailedPrecondition, InvalidArgument, NotFound, OutOfRange};
-        let (code, words) = match refusal {
+        let (code, message) = match refusal {
             Refusal::EmptyKey => (InvalidArgument, "etcdserver: key is not provided"),
             Refusal::KeyNotFound => (InvalidArgument, "etcdserver: key not found"),
             Refusal::ValueProvided => (InvalidArgument, "etcdserver: value is provided"),
@@ -121,14 +121,14 @@ impl From<Refusal> for Status {
             Refusal::Corrupt => (DataLoss, "etcdserver: corrupt cluster"),
             refused => return auth(refused),
         };
-        Self::fixed(code, words)
+        Self::fixed(code, message)
     }
 }
 
 /// Maps authentication and authorization errors.
 fn auth(refusal: Refusal) -> Status {
     use Code::{FailedPrecondition, InvalidArgument};
-    let (code, words) = match refusal {
+    let (code, message) = match refusal {
         Refusal::UserEmpty => (InvalidArgument, "etcdserver: user name is empty"),
         Refusal::UserAlreadyExists => (FailedPrecondition, "etcdserver: user name already exists"),
         Refusal::UserNotFound => (FailedPrecondition, "etcdserver: user name not found"),
@@ -189,12 +189,12 @@ fn auth(refusal: Refusal) -> Status {
         | Refusal::NoSpace
         | Refusal::Corrupt => return refusal.into(),
     };
-    Status::fixed(code, words)
+    Status::fixed(code, message)
 }
 
 impl From<EngineError> for Status {
-    fn from(fault: EngineError) -> Self {
-        match fault {
+    fn from(error: EngineError) -> Self {
+        match error {
             EngineError::Stopped => STOPPED,
             // etcd returns a client-side error here, which gRPC reports as Unknown.
             EngineError::TooManyRequests => {

@@ -9,78 +9,82 @@ use futures::{StreamExt, stream};
 use state::{Auth, AuthRevision, Identity, KeyRange, Refusal, Revision};
 use tokio::sync::watch::Receiver;
 
-use super::authorize::Shown;
-use super::{Services, decode, encode, status};
+use super::authorize::StreamCredentials;
+use super::{ServerState, authorize, decode, encode, status};
 use crate::grpc::{Code, Context, Messages, Requests, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 
 /// One client's watch stream.
-struct Call {
-    services: Services,
+struct WatchCall {
+    server: Arc<ServerState>,
     stream: Stream,
     /// None once the client has half-closed.
     requests: Option<Requests>,
-    rights: Rights,
+    permissions: Permissions,
 }
 
 /// The authorization state of a watch stream.
-struct Rights {
-    shown: Shown,
+struct Permissions {
+    credentials: StreamCredentials,
     /// The user who last created a watcher. As in etcd, watchers outlive the token; the user's
     /// permissions are checked again whenever they change.
     user: Option<Arc<str>>,
     changes: Receiver<Arc<Auth>>,
-    judged: (bool, AuthRevision),
+    checked: (bool, AuthRevision),
 }
 
-impl Services {
-    pub(super) fn watch(&self, context: &Context, requests: Requests) -> Messages {
-        let stream = self.engine.watch();
-        let changes = self.engine.auth_changes();
-        let judged = in_force(&changes.borrow());
-        let rights = Rights { shown: self.shown(context), user: None, changes, judged };
-        let call = Call { services: self.clone(), stream, requests: Some(requests), rights };
-        Box::pin(stream::unfold(Some(call), |call| async move {
-            let mut call = call?;
-            match call.next().await {
-                Ok(message) => Some((Ok(message), Some(call))),
-                Err(status) => Some((Err(status), None)),
-            }
-        }))
-    }
+pub(super) fn watch(server: &Arc<ServerState>, context: &Context, requests: Requests) -> Messages {
+    let stream = server.engine.watch();
+    let changes = server.engine.auth_changes();
+    let checked = auth_version(&changes.borrow());
+    let permissions = Permissions {
+        credentials: authorize::credentials(server, context),
+        user: None,
+        changes,
+        checked,
+    };
+    let call =
+        WatchCall { server: Arc::clone(server), stream, requests: Some(requests), permissions };
+    Box::pin(stream::unfold(Some(call), |call| async move {
+        let mut call = call?;
+        match call.next().await {
+            Ok(message) => Some((Ok(message), Some(call))),
+            Err(status) => Some((Err(status), None)),
+        }
+    }))
 }
 
-impl Call {
+impl WatchCall {
     /// The next response. An error ends the stream.
     async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
             let has_room = self.stream.has_room();
             tokio::select! {
                 // A watcher without events must also learn that it was revoked.
-                changed = self.rights.changes.changed() => {
+                changed = self.permissions.changes.changed() => {
                     changed.map_err(|_| status::STOPPED)?;
-                    self.judge_again();
+                    self.reauthorize();
                 }
                 response = self.stream.next() => {
                     let response = response.ok_or(status::STOPPED)?;
                     // Permission changes are published before later events.
-                    if self.rights.changes.has_changed().unwrap_or(false)
-                        && self.judge_again().contains(&response.watch_id)
+                    if self.permissions.changes.has_changed().unwrap_or(false)
+                        && self.reauthorize().contains(&response.watch_id)
                         && !response.events.is_empty()
                     {
                         continue;
                     }
-                    let header = self.services.header(response.revision);
+                    let header = self.server.header(response.revision);
                     return encode::watch_response(&header, &response);
                 }
-                request = next_of(&mut self.requests), if has_room => self.take(request)?,
+                request = next_request(&mut self.requests), if has_room => self.handle_request(request)?,
             }
         }
     }
 
-    fn take(&mut self, request: Option<Result<Bytes, Status>>) -> Result<(), Status> {
+    fn handle_request(&mut self, request: Option<Result<Bytes, Status>>) -> Result<(), Status> {
         let Some(request) = request else {
             self.requests = None;
             return Ok(());
@@ -116,41 +120,43 @@ impl Call {
     }
 }
 
-impl Call {
+impl WatchCall {
     /// Checks read permission on the range exactly as requested.
     fn may_watch(&mut self, mut range: KeyRange) -> Result<(), Refusal> {
-        let auth = self.services.engine.auth();
+        let auth = self.server.engine.auth();
         if !auth.is_enabled() {
             return Ok(());
         }
         if range.key.is_empty() {
             range.key = Bytes::from_static(b"\0");
         }
-        let who = self.services.who_showed(&auth, &self.rights.shown)?;
-        auth.may_read(who.as_ref(), &range)?;
-        self.rights.user = who.and_then(|who| who.name().cloned());
+        let caller =
+            authorize::stream_identity(&self.server, &auth, &self.permissions.credentials)?;
+        auth.may_read(caller.as_ref(), &range)?;
+        self.permissions.user = caller.and_then(|caller| caller.name().cloned());
         Ok(())
     }
 
     /// Cancels the watchers that are no longer permitted, and returns their ids.
-    fn judge_again(&mut self) -> Vec<i64> {
-        let auth = Arc::clone(&self.rights.changes.borrow_and_update());
-        let now = in_force(&auth);
+    fn reauthorize(&mut self) -> Vec<i64> {
+        let auth = Arc::clone(&self.permissions.changes.borrow_and_update());
+        let now = auth_version(&auth);
         // Issuing and expiring tokens does not affect permissions.
-        if now == std::mem::replace(&mut self.rights.judged, now) || !auth.is_enabled() {
+        if now == std::mem::replace(&mut self.permissions.checked, now) || !auth.is_enabled() {
             return Vec::new();
         }
-        let who = match &self.rights.user {
+        let caller = match &self.permissions.user {
             Some(name) => {
                 let (name, auth_revision) = (name.clone(), auth.revision());
                 Ok(Some(Identity::User { name, auth_revision }))
             }
-            None => self.services.who_showed(&auth, &self.rights.shown),
+            None => authorize::stream_identity(&self.server, &auth, &self.permissions.credentials),
         };
         let mut revoked = Vec::new();
         for (id, range) in self.stream.ranges() {
-            let judged = who.as_ref().map_err(|refusal| *refusal);
-            if let Err(refusal) = judged.and_then(|who| auth.may_read(who.as_ref(), &range)) {
+            let checked = caller.as_ref().map_err(|refusal| *refusal);
+            if let Err(refusal) = checked.and_then(|caller| auth.may_read(caller.as_ref(), &range))
+            {
                 self.stream.revoke(id, reason(refusal));
                 revoked.push(id);
             }
@@ -164,12 +170,12 @@ fn reason(refusal: Refusal) -> String {
     Status::from(refusal).to_string()
 }
 
-fn in_force(auth: &Auth) -> (bool, AuthRevision) {
+fn auth_version(auth: &Auth) -> (bool, AuthRevision) {
     (auth.is_enabled(), auth.revision())
 }
 
 /// The next request. Never completes after the client has half-closed.
-async fn next_of(requests: &mut Option<Requests>) -> Option<Result<Bytes, Status>> {
+async fn next_request(requests: &mut Option<Requests>) -> Option<Result<Bytes, Status>> {
     match requests {
         Some(requests) => requests.next().await,
         None => std::future::pending().await,

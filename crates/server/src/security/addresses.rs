@@ -19,11 +19,11 @@ pub(crate) async fn check(
     let leaf = Certificate::parse(leaf)?;
     let names = leaf.names();
     let from = from.ip().to_canonical();
-    if names.names_no_host() || names.are_valid_for(&from.to_string()) {
+    if names.has_no_host() || names.are_valid_for(&from.to_string()) {
         return Ok(());
     }
     for name in names.dns() {
-        if stands_for(name, from).await {
+        if resolves_to(name, from).await {
             return Ok(());
         }
     }
@@ -33,7 +33,7 @@ pub(crate) async fn check(
     ))
 }
 
-async fn stands_for(name: &str, from: IpAddr) -> bool {
+async fn resolves_to(name: &str, from: IpAddr) -> bool {
     match tokio::net::lookup_host((name, 0)).await {
         Ok(mut found) => found.any(|address| address.ip().to_canonical() == from),
         Err(_) => false,

@@ -11,13 +11,13 @@ use tls::{Names, ServerVerifier};
 
 use super::files::Source;
 use super::material::{self, Authority, Identity};
-use super::revoked::Revoked;
+use super::revoked::RevocationList;
 use super::sources::Sources;
 use super::verifier::ClientVerifier;
 use crate::config::{Tls, TlsVersions};
 
 /// The inputs shared by the server and client configurations.
-pub(super) struct Parts<'a> {
+pub(super) struct ConfigBuilder<'a> {
     pub(super) tls: &'a Tls,
     pub(super) sources: &'a Sources,
     pub(super) provider: &'a Arc<CryptoProvider>,
@@ -43,19 +43,19 @@ fn versions(tls: &Tls) -> Vec<&'static SupportedProtocolVersion> {
     }
 }
 
-impl Parts<'_> {
+impl ConfigBuilder<'_> {
     /// Builds a server configuration with an empty session cache, so that a client that is now
     /// rejected cannot resume an older session.
-    pub(super) fn configuration(
+    pub(super) fn server_config(
         &self,
         authorities: &[Authority],
-        revoked: &Arc<Result<Revoked, String>>,
+        revoked: &Arc<Result<RevocationList, String>>,
     ) -> Result<Arc<ServerConfig>, String> {
         let builder = ServerConfig::builder_with_provider(Arc::clone(self.provider))
             .with_protocol_versions(&versions(self.tls))
             .map_err(|error| format!("--cipher-suites, --tls-max-version: {error}"))?;
-        let demands = self.tls.demands_certificate();
-        let builder = if demands {
+        let requires_certificate = self.tls.demands_certificate();
+        let builder = if requires_certificate {
             builder.with_client_cert_verifier(Arc::new(self.verifier(authorities, revoked)))
         } else {
             builder.with_no_client_auth()
@@ -63,7 +63,7 @@ impl Parts<'_> {
         let key = SingleCertAndKey::from(Arc::clone(&self.identity.key));
         let mut config = builder.with_cert_resolver(Arc::new(key));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        if demands {
+        if requires_certificate {
             // Resumption skips verification and would accept a certificate that has since expired
             // or been revoked.
             config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -74,7 +74,10 @@ impl Parts<'_> {
 
     /// Builds the configuration for outgoing connections. With auto TLS the server is not verified,
     /// as in etcd.
-    pub(super) fn calling(&self, authorities: &[Authority]) -> Result<Arc<ClientConfig>, String> {
+    pub(super) fn client_config(
+        &self,
+        authorities: &[Authority],
+    ) -> Result<Arc<ClientConfig>, String> {
         let builder = ClientConfig::builder_with_provider(Arc::clone(self.provider))
             .with_protocol_versions(&versions(self.tls))
             .map_err(|error| format!("--cipher-suites, --tls-max-version: {error}"))?;
@@ -93,7 +96,7 @@ impl Parts<'_> {
     fn verifier(
         &self,
         authorities: &[Authority],
-        revoked: &Arc<Result<Revoked, String>>,
+        revoked: &Arc<Result<RevocationList, String>>,
     ) -> ClientVerifier {
         let named = self.sources.authorities.as_ref().map_or(String::new(), Source::to_string);
         // Like Go, do not advertise the names of the system's CAs.

@@ -13,7 +13,8 @@ use tls::Seconds;
 use super::configuration;
 use super::files::{Contents, Source, Stamp};
 use super::material::{self, Authority, Identity};
-use super::revoked::Revoked;
+use super::reason::Diagnosis;
+use super::revoked::RevocationList;
 use super::self_signed;
 use super::sources::{self, Sources};
 use crate::config::{Side, Tls};
@@ -23,7 +24,7 @@ use crate::config::{Side, Tls};
 pub struct Credentials {
     tls: Tls,
     provider: Arc<CryptoProvider>,
-    pub(super) sources: Sources,
+    sources: Sources,
     loaded: Mutex<Loaded>,
 }
 
@@ -32,13 +33,13 @@ struct Loaded {
     stamps: [Stamp; 4],
     /// Reload even if the stamps are equal: a file is too recent for its stamp to be reliable, or a
     /// read failed, perhaps temporarily.
-    unsettled: bool,
+    must_reload: bool,
     read: [Contents; 4],
     identity: Identity,
     authorities: Vec<Authority>,
-    revoked: Arc<Result<Revoked, String>>,
+    revoked: Arc<Result<RevocationList, String>>,
     /// The next time a CA becomes valid or expires.
-    until: Seconds,
+    next_ca_change: Seconds,
     config: Arc<ServerConfig>,
 }
 
@@ -69,12 +70,12 @@ impl Credentials {
     /// starts and rejects every client until it is fixed.
     pub fn open(tls: &Tls) -> Result<Self, CredentialsError> {
         if let Some(wanted) = &tls.self_signed {
-            self_signed::provide(tls, wanted).map_err(CredentialsError)?;
+            self_signed::ensure_exists(tls, wanted).map_err(CredentialsError)?;
         }
         let provider = Arc::new(configuration::provider(tls));
-        sources::calling(tls).map_err(CredentialsError)?;
+        sources::client_identity(tls).map_err(CredentialsError)?;
         let sources = Sources::of(tls).map_err(CredentialsError)?;
-        let loaded = Loaded::first(tls, &sources, &provider).map_err(CredentialsError)?;
+        let loaded = Loaded::load(tls, &sources, &provider).map_err(CredentialsError)?;
         Ok(Self { tls: tls.clone(), provider, sources, loaded: Mutex::new(loaded) })
     }
 
@@ -84,7 +85,8 @@ impl Credentials {
     pub fn current(&self) -> Arc<ServerConfig> {
         let mut loaded = self.loaded.lock();
         let stamps = self.sources.stamps();
-        if loaded.unsettled || stamps != loaded.stamps || material::now() >= loaded.until {
+        if loaded.must_reload || stamps != loaded.stamps || material::now() >= loaded.next_ca_change
+        {
             self.refresh(&mut loaded);
         }
         Arc::clone(&loaded.config)
@@ -96,15 +98,15 @@ impl Credentials {
     /// The client certificate, its key or the CAs are unusable.
     pub(crate) fn dialing(&self) -> Result<Arc<ClientConfig>, String> {
         drop(self.current());
-        let own = sources::calling(&self.tls)?;
+        let own = sources::client_identity(&self.tls)?;
         let loaded = self.loaded.lock();
         let identity = own.as_ref().unwrap_or(&loaded.identity);
         let (tls, sources, provider) = (&self.tls, &self.sources, &self.provider);
-        let parts = configuration::Parts { tls, sources, provider, identity };
+        let builder = configuration::ConfigBuilder { tls, sources, provider, identity };
         if tls.trusted_ca_file.is_some() || tls.self_signed.is_some() {
-            return parts.calling(&loaded.authorities);
+            return builder.client_config(&loaded.authorities);
         }
-        parts.calling(&sources::system_authorities("--peer-trusted-ca-file")?)
+        builder.client_config(&sources::system_authorities("--peer-trusted-ca-file")?)
     }
 
     /// Returns true if a client certificate must match the connection's remote address.
@@ -113,34 +115,42 @@ impl Credentials {
         self.tls.side == comparing && self.tls.demands_certificate()
     }
 
+    /// Explains a handshake error from [`tokio_rustls`] or [`rustls`], for etcd's log line
+    /// `rejected connection on client endpoint`.
+    #[must_use]
+    pub fn reason(&self, error: &(dyn std::error::Error + 'static)) -> String {
+        Diagnosis { sources: &self.sources }.reason(error)
+    }
+
     fn refresh(&self, loaded: &mut Loaded) {
         let (stamps, read) = self.sources.read();
-        loaded.unsettled = is_unsettled(&stamps, &read);
+        loaded.must_reload = needs_reload(&stamps, &read);
         loaded.stamps = stamps;
-        let mut changed = material::now() >= loaded.until;
+        let mut changed = material::now() >= loaded.next_ca_change;
         if changed {
-            self.sources.warn_of_dates(&loaded.authorities);
+            self.sources.warn_if_outside_validity(&loaded.authorities);
         }
-        for renewed in [
-            self.renew_identity(loaded, &read),
-            self.renew_authorities(loaded, &read),
-            self.renew_revoked(loaded, &read),
+        for reloaded in [
+            self.reload_identity(loaded, &read),
+            self.reload_authorities(loaded, &read),
+            self.reload_revocations(loaded, &read),
         ] {
-            changed |= renewed;
+            changed |= reloaded;
         }
         loaded.read = read;
         if changed {
             let (tls, sources, provider) = (&self.tls, &self.sources, &self.provider);
-            let parts = configuration::Parts { tls, sources, provider, identity: &loaded.identity };
-            match parts.configuration(&loaded.authorities, &loaded.revoked) {
+            let builder =
+                configuration::ConfigBuilder { tls, sources, provider, identity: &loaded.identity };
+            match builder.server_config(&loaded.authorities, &loaded.revoked) {
                 Ok(config) => loaded.config = config,
                 Err(reason) => tracing::error!(reason, "keeping the last TLS configuration"),
             }
-            loaded.until = material::next_change(&loaded.authorities, material::now());
+            loaded.next_ca_change = material::next_change(&loaded.authorities, material::now());
         }
     }
 
-    fn renew_identity(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
+    fn reload_identity(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
         if read[..2] == loaded.read[..2] {
             return false;
         }
@@ -157,7 +167,7 @@ impl Credentials {
         }
     }
 
-    fn renew_authorities(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
+    fn reload_authorities(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
         if read[2] == loaded.read[2] {
             return false;
         }
@@ -175,7 +185,7 @@ impl Credentials {
         }
     }
 
-    fn renew_revoked(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
+    fn reload_revocations(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
         if read[3] == loaded.read[3] {
             return false;
         }
@@ -184,21 +194,30 @@ impl Credentials {
     }
 }
 
-fn is_unsettled(stamps: &[Stamp; 4], read: &[Contents; 4]) -> bool {
-    stamps.iter().any(Stamp::is_young) || read.iter().any(Result::is_err)
+fn needs_reload(stamps: &[Stamp; 4], read: &[Contents; 4]) -> bool {
+    stamps.iter().any(Stamp::is_recent) || read.iter().any(Result::is_err)
 }
 
 impl Loaded {
-    fn first(tls: &Tls, sources: &Sources, provider: &Arc<CryptoProvider>) -> Result<Self, String> {
+    fn load(tls: &Tls, sources: &Sources, provider: &Arc<CryptoProvider>) -> Result<Self, String> {
         let (stamps, read) = sources.read();
         let identity = sources.identity(&read)?;
         identity.log(&sources.cert, "read the server's certificate and key");
         let authorities = sources.authorities(tls, &read)?;
         let revoked = Arc::new(sources.revoked(&read));
-        let until = material::next_change(&authorities, material::now());
-        let parts = configuration::Parts { tls, sources, provider, identity: &identity };
-        let config = parts.configuration(&authorities, &revoked)?;
-        let unsettled = is_unsettled(&stamps, &read);
-        Ok(Self { stamps, unsettled, read, identity, authorities, revoked, until, config })
+        let next_ca_change = material::next_change(&authorities, material::now());
+        let builder = configuration::ConfigBuilder { tls, sources, provider, identity: &identity };
+        let config = builder.server_config(&authorities, &revoked)?;
+        let must_reload = needs_reload(&stamps, &read);
+        Ok(Self {
+            stamps,
+            must_reload,
+            read,
+            identity,
+            authorities,
+            revoked,
+            next_ca_change,
+            config,
+        })
     }
 }

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// Large enough for a long revocation list.
-const MOST_BYTES: u64 = 64 << 20;
+const MAX_BYTES: u64 = 64 << 20;
 /// A file modified more recently than this can change again and keep its timestamp.
-const YOUNG: Duration = Duration::from_secs(2);
+const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 
 /// A file, and the flag that names it.
 #[derive(Clone, Debug)]
@@ -27,7 +27,13 @@ pub(super) type Contents = Result<Vec<u8>, String>;
 pub(super) enum Stamp {
     /// `stat` failed.
     Absent,
-    Present { device: u64, inode: u64, size: u64, written: (i64, i64), changed: (i64, i64) },
+    Present {
+        device: u64,
+        inode: u64,
+        size: u64,
+        mtime: (i64, i64),
+        ctime: (i64, i64),
+    },
 }
 
 impl Source {
@@ -36,36 +42,36 @@ impl Source {
     }
 
     pub(super) fn stamp(&self) -> Stamp {
-        fs::metadata(&self.path).map_or(Stamp::Absent, |about| Stamp::Present {
-            device: about.dev(),
-            inode: about.ino(),
-            size: about.len(),
-            written: (about.mtime(), about.mtime_nsec()),
-            changed: (about.ctime(), about.ctime_nsec()),
+        fs::metadata(&self.path).map_or(Stamp::Absent, |metadata| Stamp::Present {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            size: metadata.len(),
+            mtime: (metadata.mtime(), metadata.mtime_nsec()),
+            ctime: (metadata.ctime(), metadata.ctime_nsec()),
         })
     }
 
     /// Reads the whole file. The error names the flag and the path.
     pub(super) fn read(&self) -> Contents {
-        let failed = |why: &dyn std::fmt::Display| self.fault(&why.to_string());
-        let about = fs::metadata(&self.path).map_err(|error| failed(&error))?;
-        if about.is_dir() {
+        let failed = |why: &dyn std::fmt::Display| self.error(&why.to_string());
+        let metadata = fs::metadata(&self.path).map_err(|error| failed(&error))?;
+        if metadata.is_dir() {
             return Err(failed(&"is a directory, not a file"));
         }
-        if !about.is_file() {
+        if !metadata.is_file() {
             return Err(failed(&"is not a regular file"));
         }
         let mut bytes = Vec::new();
         let file = File::open(&self.path).map_err(|error| failed(&error))?;
-        file.take(MOST_BYTES + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))?;
-        if bytes.len() as u64 > MOST_BYTES {
-            return Err(failed(&format!("is larger than {MOST_BYTES} bytes")));
+        file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))?;
+        if bytes.len() as u64 > MAX_BYTES {
+            return Err(failed(&format!("is larger than {MAX_BYTES} bytes")));
         }
         Ok(bytes)
     }
 
     /// Prefixes an error message with the flag and the path.
-    pub(super) fn fault(&self, why: &str) -> String {
+    pub(super) fn error(&self, why: &str) -> String {
         format!("{self}: {why}")
     }
 }
@@ -78,10 +84,10 @@ impl std::fmt::Display for Source {
 
 impl Stamp {
     /// Returns true if the timestamp granularity could hide another change.
-    pub(super) fn is_young(&self) -> bool {
-        let Self::Present { changed: (seconds, _), .. } = *self else { return false };
+    pub(super) fn is_recent(&self) -> bool {
+        let Self::Present { ctime: (seconds, _), .. } = *self else { return false };
         let since = u64::try_from(seconds).map(Duration::from_secs).unwrap_or_default();
         let age = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH + since);
-        age.is_ok_and(|age| age < YOUNG)
+        age.is_ok_and(|age| age < TIMESTAMP_GRANULARITY)
     }
 }

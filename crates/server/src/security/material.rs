@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
-use tls::{Certificate, Certificates, Roots, Seconds, moment};
+use tls::{Certificate, Certificates, Roots, Seconds, format_time};
 
 use super::files::Source;
 
@@ -24,7 +24,7 @@ pub(super) struct Identity {
 impl Identity {
     /// Logs the certificate, and warns if clients are likely to reject it.
     pub(super) fn log(&self, source: &Source, what: &str) {
-        let (from, to) = (moment(self.not_before), moment(self.not_after));
+        let (from, to) = (format_time(self.not_before), format_time(self.not_after));
         tracing::info!(file = %source, subject = self.subject, not_after = to, "{what}");
         let now = self::now();
         if now > self.not_after {
@@ -61,10 +61,10 @@ pub(super) fn identity(
     (key, key_pem): (&Source, &[u8]),
 ) -> Result<Identity, String> {
     let chain = certificates(cert, cert_pem, tls::certificates)?;
-    let leaf = chain.first().ok_or_else(|| cert.fault("holds no certificate"))?.clone();
+    let leaf = chain.first().ok_or_else(|| cert.error("holds no certificate"))?.clone();
     let leaf = Certificate::parse(&leaf)
-        .map_err(|error| cert.fault(&format!("its certificate cannot be read: {error}")))?;
-    let signing = tls::private_key(&decoded(key, key_pem)?).map_err(|why| key.fault(&why))?;
+        .map_err(|error| cert.error(&format!("its certificate cannot be read: {error}")))?;
+    let signing = tls::private_key(&decoded(key, key_pem)?).map_err(|why| key.error(&why))?;
     if signing.public_key().is_some_and(|public| public.as_ref() != leaf.public_key()) {
         return Err(format!("{key} is not the key of the certificate in {cert}"));
     }
@@ -84,7 +84,7 @@ fn certificates(
     bytes: &[u8],
     read: fn(&[u8]) -> Result<Certificates, String>,
 ) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found = read(&decoded(source, bytes)?).map_err(|why| source.fault(&why))?;
+    let found = read(&decoded(source, bytes)?).map_err(|why| source.error(&why))?;
     for what in found.passed_over {
         tracing::warn!(file = %source, what, "a part of the file has no effect");
     }
@@ -93,7 +93,7 @@ fn certificates(
 
 /// Editors save PEM with a byte order mark or in UTF-16.
 fn decoded(source: &Source, bytes: &[u8]) -> Result<Vec<u8>, String> {
-    text::decode(bytes.to_vec()).map_err(|cause| source.fault(&cause.to_string()))
+    text::decode(bytes.to_vec()).map_err(|cause| source.error(&cause.to_string()))
 }
 
 /// Parses a CA file. `lenient` skips invalid certificates, for the system bundle.
@@ -108,12 +108,12 @@ pub(super) fn authorities(
             Ok(authority) => all.push(authority),
             Err(_) if lenient => {}
             Err(why) => {
-                return Err(source.fault(&format!("certificate {} cannot be used: {why}", at + 1)));
+                return Err(source.error(&format!("certificate {} cannot be used: {why}", at + 1)));
             }
         }
     }
     if all.is_empty() {
-        return Err(source.fault("none of its certificates can be used"));
+        return Err(source.error("none of its certificates can be used"));
     }
     Ok(all)
 }
@@ -135,20 +135,20 @@ pub(super) fn roots(all: &[Authority]) -> Roots {
 }
 
 /// The next time a CA becomes valid or expires.
-pub(super) fn next_change(all: &[Authority], moment: Seconds) -> Seconds {
+pub(super) fn next_change(all: &[Authority], time: Seconds) -> Seconds {
     let edges = all.iter().flat_map(|ca| [ca.not_before, ca.not_after.saturating_add(1)]);
-    edges.filter(|edge| *edge > moment).min().unwrap_or(i64::MAX)
+    edges.filter(|edge| *edge > time).min().unwrap_or(i64::MAX)
 }
 
 /// Warns of CAs that are expired or not yet valid.
-pub(super) fn warn_of_dates(source: &Source, all: &[Authority], now: Seconds) {
+pub(super) fn warn_if_outside_validity(source: &Source, all: &[Authority], now: Seconds) {
     for ca in all {
         if !(ca.not_before..=ca.not_after).contains(&now) {
             tracing::warn!(
                 file = %source,
                 subject = ca.subject,
-                not_before = moment(ca.not_before),
-                not_after = moment(ca.not_after),
+                not_before = format_time(ca.not_before),
+                not_after = format_time(ca.not_after),
                 "a CA of clients is expired or not yet valid; clients of it are refused"
             );
         }
@@ -166,10 +166,10 @@ mod tests {
     }
 
     #[test]
-    fn a_ca_is_in_force_from_its_first_second_to_its_last() {
+    fn ca_validity_includes_both_ends() {
         let all = [authority(10, 20), authority(15, 30)];
-        for (moment, next) in [(9, 10), (10, 15), (15, 21), (20, 21), (21, 31), (31, i64::MAX)] {
-            assert_eq!(next_change(&all, moment), next, "after {moment}");
+        for (time, next) in [(9, 10), (10, 15), (15, 21), (20, 21), (21, 31), (31, i64::MAX)] {
+            assert_eq!(next_change(&all, time), next, "after {time}");
         }
     }
 }

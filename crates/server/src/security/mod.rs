@@ -5,7 +5,7 @@
 
 mod addresses;
 mod caller;
-mod calling;
+mod client_config;
 mod configuration;
 mod credentials;
 mod files;
@@ -23,7 +23,7 @@ mod verifier;
 
 pub(crate) use addresses::check as check_address;
 pub use caller::Caller;
-pub(crate) use calling::from_environment as calling_from_environment;
+pub(crate) use client_config::from_environment as calling_from_environment;
 pub use credentials::{Credentials, CredentialsError};
 pub use passwords::{Password, Passwords};
 pub use tokens::Tokens;

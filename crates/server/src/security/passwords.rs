@@ -9,14 +9,14 @@ use std::thread;
 use bcrypt::Version;
 
 use super::queue::{FairQueue, Full, Limits, ThreadPermit};
-use crate::grpc::{Code, Status};
+use crate::wire::grpc::{Code, Status};
 
 /// bcrypt's input limit.
-const MOST_BYTES: usize = 72;
+const MAX_BYTES: usize = 72;
 /// etcd's error for a longer password.
 const TOO_LONG: Status = Status::fixed(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
 /// One address can queue about ten seconds of CPU time at the default cost.
-const LIMITS: Limits = Limits { of_one_caller: 128, of_all: 1024 };
+const LIMITS: Limits = Limits { per_address: 128, total: 1024 };
 /// The priority of these threads; when all cores are busy, they get a quarter of one.
 const NICE: i32 = 5;
 
@@ -65,7 +65,7 @@ impl Passwords {
     /// # Errors
     /// The password exceeds 72 bytes, as in etcd, or the queue is full.
     pub async fn hash(&self, caller: Option<IpAddr>, password: Password) -> Result<String, Status> {
-        if password.0.len() > MOST_BYTES {
+        if password.0.len() > MAX_BYTES {
             return Err(TOO_LONG);
         }
         let cost = self.cost;
@@ -104,16 +104,16 @@ impl Passwords {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
         let permit = self.queue.take(caller).await.map_err(busy)?;
-        let (reply, answer) = tokio::sync::oneshot::channel();
+        let (sender, receiver) = tokio::sync::oneshot::channel();
         let run = move || {
             let _permit: ThreadPermit = permit;
             // Best effort: hashing also works at normal priority.
             rustix::process::nice(NICE).ok();
-            reply.send(work()).ok();
+            sender.send(work()).ok();
         };
         let started = thread::Builder::new().name("bcrypt".to_owned()).spawn(run);
         started.map_err(|error| failed(&error.to_string()))?;
-        answer.await.map_err(|_| failed("the thread ended"))
+        receiver.await.map_err(|_| failed("the thread ended"))
     }
 }
 
@@ -122,14 +122,14 @@ fn failed(why: &str) -> Status {
 }
 
 fn busy(full: Full) -> Status {
-    let whose = match full {
-        Full::OfThisCaller => "from this address",
-        Full::OfAll => "from all clients",
+    let scope = match full {
+        Full::PerAddress => "from this address",
+        Full::Total => "from all clients",
     };
     Status::new(
         Code::ResourceExhausted,
         format!(
-            "etcdserver: too many requests: too many passwords {whose} are waiting to be checked; \
+            "etcdserver: too many requests: too many passwords {scope} are waiting to be checked; \
              try again later, authenticate once and keep the token, or lower --bcrypt-cost"
         ),
     )

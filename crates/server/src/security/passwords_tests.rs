@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use super::passwords::{Password, Passwords};
 use super::queue::Limits;
-use crate::grpc::{Code, Status};
+use crate::wire::grpc::{Code, Status};
 
-const ROOMY: Limits = Limits { of_one_caller: 10, of_all: 20 };
+const LIMITS: Limits = Limits { per_address: 10, total: 20 };
 
 fn password(text: &str) -> Password {
     Password::from(text.to_owned())
 }
 
 fn cheap() -> Passwords {
-    Passwords::on_threads(4, 2, ROOMY)
+    Passwords::on_threads(4, 2, LIMITS)
 }
 
 /// Passwords and their hashes from Go's bcrypt.
@@ -30,7 +30,7 @@ const FROM_GO: [(&str, &str); 5] = [
 ];
 
 #[tokio::test]
-async fn hashes_of_go_are_verified() {
+async fn go_hashes_are_verified() {
     for (text, hash) in FROM_GO {
         assert_eq!(cheap().check(None, password(text), hash).await, Ok(true), "{text:?}");
         let wrong = password(&format!("a{text}"));
@@ -42,8 +42,8 @@ async fn hashes_of_go_are_verified() {
 }
 
 #[tokio::test]
-async fn hashes_look_like_go_s_and_are_salted() {
-    let passwords = Passwords::on_threads(5, 1, ROOMY);
+async fn hashes_have_go_format_and_are_salted() {
+    let passwords = Passwords::on_threads(5, 1, LIMITS);
     for text in ["", "secret", "nul\0inside", &"é".repeat(36)] {
         let hash = passwords.hash(None, password(text)).await.unwrap();
         assert!(hash.starts_with("$2a$05$") && hash.len() == 60, "{hash}");
@@ -59,7 +59,7 @@ async fn hashes_look_like_go_s_and_are_salted() {
 }
 
 #[tokio::test]
-async fn what_is_no_hash_is_of_no_password() {
+async fn malformed_hash_matches_no_password() {
     for hash in
         ["", "secret", "$2a$", "$2a$99$aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"]
     {
@@ -71,7 +71,7 @@ async fn what_is_no_hash_is_of_no_password() {
 
 #[tokio::test]
 async fn one_caller_is_bounded_and_others_are_served() {
-    let passwords = Passwords::on_threads(8, 1, Limits { of_one_caller: 4, of_all: 8 });
+    let passwords = Passwords::on_threads(8, 1, Limits { per_address: 4, total: 8 });
     let flood: Vec<_> = (0..50)
         .map(|_| {
             let passwords = passwords.clone();
@@ -94,10 +94,10 @@ async fn one_caller_is_bounded_and_others_are_served() {
 }
 
 #[tokio::test]
-async fn who_gives_up_does_not_free_a_thread_that_works() {
-    let passwords = Passwords::on_threads(10, 1, ROOMY);
-    let hasty = passwords.hash(None, password("secret"));
-    assert!(tokio::time::timeout(Duration::from_millis(1), hasty).await.is_err());
+async fn canceling_keeps_the_permit_until_the_thread_ends() {
+    let passwords = Passwords::on_threads(10, 1, LIMITS);
+    let canceled = passwords.hash(None, password("secret"));
+    assert!(tokio::time::timeout(Duration::from_millis(1), canceled).await.is_err());
     assert_eq!(passwords.waiting(), 1, "its thread is at work");
     assert!(passwords.hash(None, password("secret")).await.is_ok());
     while passwords.waiting() > 0 {
@@ -106,7 +106,7 @@ async fn who_gives_up_does_not_free_a_thread_that_works() {
 }
 
 #[tokio::test]
-async fn passwords_are_never_shown() {
+async fn debug_output_hides_passwords() {
     let secret = password("hunter2");
     assert_eq!(format!("{secret:?}"), "Password(…)");
     assert!(!format!("{:?}", Some(&secret)).contains("hunter"));

@@ -12,15 +12,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Maximum number of queued and running jobs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
-    pub(super) of_one_caller: usize,
-    pub(super) of_all: usize,
+    pub(super) per_address: usize,
+    pub(super) total: usize,
 }
 
 /// The limit that a rejected job exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Full {
-    OfThisCaller,
-    OfAll,
+    PerAddress,
+    Total,
 }
 
 /// Hands out thread permits fairly among client addresses.
@@ -73,23 +73,23 @@ impl FairQueue {
         self: &Arc<Self>,
         address: Option<IpAddr>,
     ) -> Result<ThreadPermit, Full> {
-        let (waiting, front) = self.enter(address.map(counted_by))?;
-        let front = own(front).await;
-        let thread = own(Arc::clone(&self.threads)).await;
+        let (waiting, front) = self.enter(address.map(queue_key))?;
+        let front = acquire(front).await;
+        let thread = acquire(Arc::clone(&self.threads)).await;
         Ok(ThreadPermit { _thread: thread, _front: front, _waiting: waiting })
     }
 
     fn enter(self: &Arc<Self>, caller: Option<IpAddr>) -> Result<(Waiting, Arc<Semaphore>), Full> {
         let mut queues = self.queues.lock();
-        if queues.waiting >= self.limits.of_all {
-            return Err(Full::OfAll);
+        if queues.waiting >= self.limits.total {
+            return Err(Full::Total);
         }
         let one = queues
             .by_caller
             .entry(caller)
             .or_insert_with(|| Queue { front: Arc::new(Semaphore::new(self.count)), waiting: 0 });
-        if one.waiting >= self.limits.of_one_caller {
-            return Err(Full::OfThisCaller);
+        if one.waiting >= self.limits.per_address {
+            return Err(Full::PerAddress);
         }
         one.waiting += 1;
         let front = Arc::clone(&one.front);
@@ -118,7 +118,7 @@ impl Drop for Waiting {
 }
 
 /// Cannot fail: these semaphores are never closed.
-async fn own(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
+async fn acquire(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
     match semaphore.acquire_owned().await {
         Ok(permit) => permit,
         Err(_) => std::future::pending().await,
@@ -126,7 +126,7 @@ async fn own(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
 }
 
 /// The queue key: an IPv4 address, or the /64 of an IPv6 address, since one host can own all of it.
-fn counted_by(address: IpAddr) -> IpAddr {
+fn queue_key(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
             let network = address.to_bits() >> 64 << 64;
@@ -144,9 +144,9 @@ mod tests {
 
     use parking_lot::Mutex;
 
-    use super::{FairQueue, Full, Limits, counted_by};
+    use super::{FairQueue, Full, Limits, queue_key};
 
-    const LIMITS: Limits = Limits { of_one_caller: 10, of_all: 15 };
+    const LIMITS: Limits = Limits { per_address: 10, total: 15 };
 
     fn address(text: &str) -> Option<IpAddr> {
         Some(text.parse().unwrap())
@@ -157,14 +157,14 @@ mod tests {
         let queue = FairQueue::new(1, LIMITS);
         let order = Arc::new(Mutex::new(Vec::new()));
         let mut tasks = Vec::new();
-        for (who, at) in ["10.0.0.1"; 10].iter().chain(["10.0.0.2"; 2].iter()).zip(0..) {
+        for (client, at) in ["10.0.0.1"; 10].iter().chain(["10.0.0.2"; 2].iter()).zip(0..) {
             let (queue, order) = (Arc::clone(&queue), Arc::clone(&order));
             tasks.push(tokio::spawn(async move {
                 // All tasks queue in this order before the first finishes.
                 tokio::time::sleep(Duration::from_millis(at)).await;
-                let permit = queue.take(address(who)).await.unwrap();
+                let permit = queue.take(address(client)).await.unwrap();
                 tokio::time::sleep(Duration::from_secs(1)).await;
-                order.lock().push(*who);
+                order.lock().push(*client);
                 drop(permit);
             }));
         }
@@ -172,7 +172,7 @@ mod tests {
             task.await.unwrap();
         }
         let order = order.lock();
-        let last = order.iter().rposition(|who| *who == "10.0.0.2").unwrap();
+        let last = order.iter().rposition(|client| *client == "10.0.0.2").unwrap();
         assert!(last <= 4, "the second caller's two waited for {order:?}");
         assert_eq!(queue.waiting(), (0, 0));
     }
@@ -204,21 +204,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn queues_are_limited_and_left_when_a_caller_gives_up() {
+    async fn queues_are_limited_and_canceling_frees_a_slot() {
         let queue = FairQueue::new(1, LIMITS);
         let held = queue.take(address("10.0.0.1")).await.unwrap();
         let mut waiting = Vec::new();
-        let wait = |who: &'static str| {
+        let wait = |client: &'static str| {
             let queue = Arc::clone(&queue);
-            tokio::spawn(async move { queue.take(address(who)).await })
+            tokio::spawn(async move { queue.take(address(client)).await })
         };
         waiting.extend((0..9).map(|_| wait("10.0.0.1")));
         tokio::time::sleep(Duration::from_millis(1)).await;
-        assert_eq!(queue.take(address("10.0.0.1")).await.unwrap_err(), Full::OfThisCaller);
+        assert_eq!(queue.take(address("10.0.0.1")).await.unwrap_err(), Full::PerAddress);
         waiting.extend((0..5).map(|_| wait("10.0.0.2")));
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert_eq!(queue.waiting(), (15, 2));
-        assert_eq!(queue.take(address("10.0.0.3")).await.unwrap_err(), Full::OfAll);
+        assert_eq!(queue.take(address("10.0.0.3")).await.unwrap_err(), Full::Total);
         for task in waiting {
             task.abort();
             assert!(task.await.is_err());
@@ -239,7 +239,7 @@ mod tests {
             ("2001:db8:1:2:3::4", "2001:db8:1:2:ffff::", true),
             ("2001:db8:1:2::", "2001:db8:1:3::", false),
         ] {
-            let [one, other] = [one, other].map(|text| counted_by(text.parse().unwrap()));
+            let [one, other] = [one, other].map(|text| queue_key(text.parse().unwrap()));
             assert_eq!(one == other, same, "{one} {other}");
         }
     }

@@ -5,20 +5,22 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
-use super::credentials::Credentials;
+use super::sources::Sources;
 use super::verifier;
 
-impl Credentials {
-    /// Explains a handshake error from [`tokio_rustls`] or [`rustls`], for etcd's log line
-    /// `rejected connection on client endpoint`.
-    #[must_use]
-    pub fn reason(&self, error: &(dyn StdError + 'static)) -> String {
+/// Words handshake errors with the flags and paths of one listener's files.
+pub(super) struct Diagnosis<'a> {
+    pub(super) sources: &'a Sources,
+}
+
+impl Diagnosis<'_> {
+    pub(super) fn reason(&self, error: &(dyn StdError + 'static)) -> String {
         if let Some(error) = error.downcast_ref::<Error>() {
-            return self.of_tls(error);
+            return self.tls_error(error);
         }
         let Some(error) = error.downcast_ref::<io::Error>() else { return error.to_string() };
         if let Some(inner) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
-            return self.of_tls(inner);
+            return self.tls_error(inner);
         }
         match error.kind() {
             io::ErrorKind::UnexpectedEof => {
@@ -32,14 +34,14 @@ impl Credentials {
         }
     }
 
-    fn of_tls(&self, error: &Error) -> String {
+    fn tls_error(&self, error: &Error) -> String {
         match error {
             Error::NoCertificatesPresented => format!(
                 "the client sent no certificate, or has none of a CA that is asked for; see {}",
                 self.authorities()
             ),
-            Error::InvalidCertificate(error) => self.of_certificate(error),
-            Error::AlertReceived(alert) => self.of_alert(*alert),
+            Error::InvalidCertificate(error) => self.certificate_error(error),
+            Error::AlertReceived(alert) => self.received_alert(*alert),
             Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
                 "the client does not speak TLS: plaintext on a TLS port; let it use https://"
                     .to_owned()
@@ -47,7 +49,7 @@ impl Credentials {
             Error::InvalidMessage(InvalidMessage::UnknownProtocolVersion) => {
                 "the client speaks no TLS, or one before 1.0".to_owned()
             }
-            Error::PeerIncompatible(error) => self.of_offer(error),
+            Error::PeerIncompatible(error) => self.incompatibility(error),
             Error::NoApplicationProtocol => {
                 "the client offers protocols (ALPN) of which none is h2 or http/1.1".to_owned()
             }
@@ -55,8 +57,8 @@ impl Credentials {
         }
     }
 
-    fn of_certificate(&self, error: &CertificateError) -> String {
-        if let Some(why) = verifier::refused() {
+    fn certificate_error(&self, error: &CertificateError) -> String {
+        if let Some(why) = verifier::rejection() {
             return why;
         }
         let authorities = self.authorities();
@@ -76,7 +78,7 @@ impl Credentials {
     }
 
     /// Explains an alert that the client sent.
-    fn of_alert(&self, alert: AlertDescription) -> String {
+    fn received_alert(&self, alert: AlertDescription) -> String {
         let cert = &self.sources.cert;
         match alert {
             AlertDescription::UnknownCA => format!(
@@ -102,7 +104,7 @@ impl Credentials {
     }
 
     /// Explains a ClientHello that has nothing in common with the server's configuration.
-    fn of_offer(&self, error: &PeerIncompatible) -> String {
+    fn incompatibility(&self, error: &PeerIncompatible) -> String {
         match error {
             PeerIncompatible::NoCipherSuitesInCommon => {
                 "the client offers no cipher suite that is served, or none that fits the server's \

@@ -8,9 +8,9 @@ use x509_parser::revocation_list::CertificateRevocationList;
 
 /// The revoked serial numbers, without leading zeros.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Revoked(HashSet<Vec<u8>>);
+pub(super) struct RevocationList(HashSet<Vec<u8>>);
 
-impl Revoked {
+impl RevocationList {
     pub(super) fn none() -> Self {
         Self(HashSet::new())
     }
@@ -27,12 +27,14 @@ impl Revoked {
         if !rest.is_empty() {
             return Err(format!("has {} bytes behind the revocation list", rest.len()));
         }
-        let serials = list.iter_revoked_certificates().map(|one| bare(one.raw_serial()).to_vec());
+        let serials = list
+            .iter_revoked_certificates()
+            .map(|one| trim_leading_zeros(one.raw_serial()).to_vec());
         Ok(Self(serials.collect()))
     }
 
     pub(super) fn has(&self, serial: &[u8]) -> bool {
-        self.0.contains(bare(serial))
+        self.0.contains(trim_leading_zeros(serial))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -41,7 +43,7 @@ impl Revoked {
 }
 
 /// A serial number without leading zeros.
-fn bare(serial: &[u8]) -> &[u8] {
+fn trim_leading_zeros(serial: &[u8]) -> &[u8] {
     let zeros = serial.iter().take_while(|byte| **byte == 0).count();
     serial.get(zeros..).unwrap_or_default()
 }

@@ -17,7 +17,7 @@ use crate::config::{SelfSigned, Side, Tls};
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Generates the certificate and key unless both files exist.
-pub(super) fn provide(tls: &Tls, wanted: &SelfSigned) -> Result<(), String> {
+pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), String> {
     if tls.cert_file.exists() && tls.key_file.exists() {
         return Ok(());
     }
@@ -25,13 +25,13 @@ pub(super) fn provide(tls: &Tls, wanted: &SelfSigned) -> Result<(), String> {
         Side::Clients => "--auto-tls",
         Side::Peers { .. } => "--peer-auto-tls",
     };
-    let (cert, key) = make(wanted).map_err(|e| format!("{flag} cannot make a key: {e}"))?;
+    let (cert, key) = generate(options).map_err(|e| format!("{flag} cannot make a key: {e}"))?;
     let failed = |path: &Path, error: io::Error| {
         format!("{flag} cannot write {}: {error}; see --data-dir", path.display())
     };
     if let Some(folder) = tls.cert_file.parent() {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        made.map_err(|error| failed(folder, error))?;
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        created.map_err(|error| failed(folder, error))?;
     }
     // Remove the certificate first and write it last, so that both files exist only if they match.
     if tls.cert_file.exists() {
@@ -46,23 +46,23 @@ pub(super) fn provide(tls: &Tls, wanted: &SelfSigned) -> Result<(), String> {
 
 /// Writes a file atomically.
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let unfinished = path.with_extension("unfinished");
+    let temporary = path.with_extension("unfinished");
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(mode);
-    let mut file = options.open(&unfinished)?;
+    let mut file = options.open(&temporary)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&unfinished, path)
+    fs::rename(&temporary, path)
 }
 
 /// Returns the certificate and key in PEM.
-fn make(wanted: &SelfSigned) -> Result<(String, String), rcgen::Error> {
+fn generate(options: &SelfSigned) -> Result<(String, String), rcgen::Error> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512)?;
     let mut params = CertificateParams::default();
     let mut name = DistinguishedName::new();
     name.push(DnType::OrganizationName, "etcd");
     params.distinguished_name = name;
-    params.subject_alt_names = wanted
+    params.subject_alt_names = options
         .hosts
         .iter()
         .map(|host| match host.parse() {
@@ -71,7 +71,7 @@ fn make(wanted: &SelfSigned) -> Result<(String, String), rcgen::Error> {
         })
         .collect::<Result<_, _>>()?;
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let years = u32::try_from(wanted.years).unwrap_or(u32::MAX);
+    let years = u32::try_from(options.years).unwrap_or(u32::MAX);
     params.not_before = date_time_ymd(1970, 1, 1) + since;
     // The configuration limits `years`, so the date cannot overflow.
     params.not_after = params.not_before + YEAR.saturating_mul(years);

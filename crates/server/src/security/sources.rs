@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::files::{Contents, Source, Stamp};
 use super::material::{self, Authority, Identity};
-use super::revoked::Revoked;
+use super::revoked::RevocationList;
 use crate::config::{Side, Tls};
 
 /// Maximum reads of files that keep changing while they are read.
@@ -29,7 +29,7 @@ pub(super) struct Sources {
 
 /// Loads the separate certificate for outgoing connections, if configured. It is unused on the
 /// client side, but etcd refuses to start with an invalid one.
-pub(super) fn calling(tls: &Tls) -> Result<Option<Identity>, String> {
+pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, String> {
     let Some((cert, key)) = &tls.calling else { return Ok(None) };
     let (cert_flag, key_flag) = match tls.side {
         Side::Clients => ("--client-cert-file", "--client-key-file"),
@@ -136,24 +136,24 @@ impl Sources {
     ) -> Result<Vec<Authority>, String> {
         let Some(source) = &self.authorities else { return Ok(Vec::new()) };
         let all = material::authorities(source, read[2].as_ref()?, tls.trusted_ca_file.is_none())?;
-        self.warn_of_dates(&all);
+        self.warn_if_outside_validity(&all);
         Ok(all)
     }
 
     /// Warns of CAs that are expired or not yet valid.
-    pub(super) fn warn_of_dates(&self, all: &[Authority]) {
+    pub(super) fn warn_if_outside_validity(&self, all: &[Authority]) {
         if let Some(source) = &self.authorities {
-            material::warn_of_dates(source, all, material::now());
+            material::warn_if_outside_validity(source, all, material::now());
         }
     }
 
     /// Parses the revocation list and logs the result, since it decides which clients are rejected.
-    pub(super) fn revoked(&self, read: &[Contents; 4]) -> Result<Revoked, String> {
-        let Some(source) = &self.revoked else { return Ok(Revoked::none()) };
+    pub(super) fn revoked(&self, read: &[Contents; 4]) -> Result<RevocationList, String> {
+        let Some(source) = &self.revoked else { return Ok(RevocationList::none()) };
         let list = read[3]
             .as_ref()
             .map_err(Clone::clone)
-            .and_then(|bytes| Revoked::read(bytes).map_err(|why| source.fault(&why)));
+            .and_then(|bytes| RevocationList::read(bytes).map_err(|why| source.error(&why)));
         match &list {
             Ok(list) => {
                 tracing::info!(file = %source, count = list.len(), "read the revocation list");

@@ -6,30 +6,30 @@ use std::sync::Arc;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DistinguishedName, Error};
-use tls::{Cause, Certificate, Purpose, Refusal, Roots};
+use tls::{Cause, Certificate, Purpose, Roots, VerifyError};
 
 use super::files::Source;
-use super::revoked::Revoked;
+use super::revoked::RevocationList;
 use crate::config::{AllowedClients, Side};
 
 /// Maximum bytes of CA names sent to a client; the TLS message is limited to 64 KiB.
-const MOST_HINTS: usize = 60 << 10;
+const MAX_HINT_BYTES: usize = 60 << 10;
 
 tokio::task_local! {
     /// The reason this task's client was rejected. The rustls errors that produce the right alert
     /// cannot carry it.
-    static REFUSED: RefCell<Option<String>>;
+    static REJECTION: RefCell<Option<String>>;
 }
 
 /// Runs a handshake in a scope where [`Credentials::reason`](super::Credentials::reason) can name
 /// the rejected certificate.
 pub async fn with_reason<T>(handshake: impl Future<Output = T>) -> T {
-    REFUSED.scope(RefCell::default(), handshake).await
+    REJECTION.scope(RefCell::default(), handshake).await
 }
 
 /// Takes the reason this task's client certificate was rejected, if it was.
-pub(super) fn refused() -> Option<String> {
-    REFUSED.try_with(RefCell::take).ok().flatten()
+pub(super) fn rejection() -> Option<String> {
+    REJECTION.try_with(RefCell::take).ok().flatten()
 }
 
 /// Checks the certificates of clients.
@@ -42,7 +42,7 @@ pub(super) struct ClientVerifier {
     side: Side,
     allowed: AllowedClients,
     /// The revocation list; while it cannot be used, every client is refused.
-    revoked: Option<(Source, Arc<Result<Revoked, String>>)>,
+    revoked: Option<(Source, Arc<Result<RevocationList, String>>)>,
 }
 
 impl ClientVerifier {
@@ -51,29 +51,29 @@ impl ClientVerifier {
     pub(super) fn new(
         (roots, authorities, sends_names): (Arc<Roots>, String, bool),
         (side, allowed): (Side, AllowedClients),
-        revoked: Option<(Source, Arc<Result<Revoked, String>>)>,
+        revoked: Option<(Source, Arc<Result<RevocationList, String>>)>,
     ) -> Self {
         let mut hints: Vec<_> =
             roots.subjects().map(|name| DistinguishedName::from(name.to_vec())).collect();
         let length: usize = hints.iter().map(|name| name.as_ref().len() + 2).sum();
-        if !sends_names || length > MOST_HINTS {
+        if !sends_names || length > MAX_HINT_BYTES {
             hints.clear();
         }
         Self { roots, hints, authorities, side, allowed, revoked }
     }
 
-    fn check(&self, shown: &[&CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
-        let leaf = self.roots.verify(shown, Purpose::Client, tls::seconds(now))?;
-        let checked = self.check_allowed(&leaf).and_then(|()| self.check_revoked(shown));
-        checked.map_err(|why| Refusal::new(Cause::Unfit, Some(&leaf), &why))
+    fn check(&self, presented: &[&CertificateDer<'_>], now: UnixTime) -> Result<(), VerifyError> {
+        let leaf = self.roots.verify(presented, Purpose::Client, tls::seconds(now))?;
+        let checked = self.check_allowed(&leaf).and_then(|()| self.check_revoked(presented));
+        checked.map_err(|why| VerifyError::new(Cause::NotPermitted, Some(&leaf), &why))
     }
 
     fn check_allowed(&self, leaf: &Certificate<'_>) -> Result<(), String> {
         match &self.allowed {
             AllowedClients::Any => Ok(()),
-            AllowedClients::CommonNames(wanted) => {
+            AllowedClients::CommonNames(allowed) => {
                 let name = leaf.subject().common_name().unwrap_or_default();
-                if wanted.contains(&name) {
+                if allowed.contains(&name) {
                     return Ok(());
                 }
                 let flag = match self.side {
@@ -82,9 +82,9 @@ impl ClientVerifier {
                 };
                 Err(format!("its common name {name:?} is not in {flag}"))
             }
-            AllowedClients::Hostnames(wanted) => {
+            AllowedClients::Hostnames(allowed) => {
                 let names = leaf.names();
-                if wanted.iter().any(|host| names.are_valid_for(host)) {
+                if allowed.iter().any(|host| names.are_valid_for(host)) {
                     return Ok(());
                 }
                 let flag = match self.side {
@@ -96,12 +96,12 @@ impl ClientVerifier {
         }
     }
 
-    fn check_revoked(&self, shown: &[&CertificateDer<'_>]) -> Result<(), String> {
+    fn check_revoked(&self, presented: &[&CertificateDer<'_>]) -> Result<(), String> {
         let Some((source, list)) = &self.revoked else { return Ok(()) };
         let list = list.as_ref().as_ref().map_err(|why| {
             format!("no client is let in while the revocation list cannot be used: {why}")
         })?;
-        for (at, der) in shown.iter().enumerate() {
+        for (at, der) in presented.iter().enumerate() {
             let certificate = Certificate::parse(der)?;
             if !list.has(certificate.serial()) {
                 continue;
@@ -118,7 +118,7 @@ impl ClientVerifier {
         Ok(())
     }
 
-    fn explain(&self, refusal: &Refusal) -> String {
+    fn explain(&self, refusal: &VerifyError) -> String {
         match refusal.cause {
             Cause::UnknownAuthority => format!("the client's {refusal}; see {}", self.authorities),
             _ => format!("the client's {refusal}"),
@@ -137,13 +137,13 @@ impl ClientCertVerifier for ClientVerifier {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let shown: Vec<_> = std::iter::once(leaf).chain(others).collect();
-        match self.check(&shown, now) {
+        let presented: Vec<_> = std::iter::once(leaf).chain(others).collect();
+        match self.check(&presented, now) {
             Ok(()) => Ok(ClientCertVerified::assertion()),
             Err(refusal) => {
                 let why = self.explain(&refusal);
                 // Outside [`with_reason`] the details are lost and only the alert remains.
-                REFUSED.try_with(|refused| refused.replace(Some(why))).ok();
+                REJECTION.try_with(|rejection| rejection.replace(Some(why))).ok();
                 Err(refusal.alert())
             }
         }

@@ -7,19 +7,19 @@ use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
-use super::handshake::{self, Handshakes, Permit};
+use super::handshake::{self, HandshakeLimit, Permit};
 use super::pages::ListenerPages;
-use super::refusals::{Refusals, Refused};
-use super::socket::{Socket, Stream, Wire};
+use super::rejections::{Rejection, RejectionLog};
+use super::socket::{RawStream, Socket, Stream};
 use super::{Encryption, Traffic};
-use crate::grpc::{self, Broken, Peer, Rewound, serve_connection};
+use crate::grpc::{self, ConnectionError, Peer, PrefixedStream, serve_connection};
 use crate::http::{Access, Pages};
 use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Caller;
 
 /// Backoff after a failed accept, usually for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 pub(super) struct Shared {
     pub(super) services: Services,
@@ -28,8 +28,8 @@ pub(super) struct Shared {
     pub(super) access: Arc<Access>,
     pub(super) gateway: bool,
     pub(super) stopping: watch::Receiver<bool>,
-    pub(super) handshakes: Arc<Handshakes>,
-    pub(super) refusals: Refusals,
+    pub(super) handshakes: Arc<HandshakeLimit>,
+    pub(super) rejections: RejectionLog,
     /// One permit per connection. When none is free, new connections wait in the listen backlog.
     pub(super) connections: Arc<Semaphore>,
 }
@@ -43,7 +43,7 @@ pub(super) struct Acceptor {
 
 /// An accepted connection with its permits.
 struct Accepted {
-    wire: Wire,
+    raw: RawStream,
     address: Option<SocketAddr>,
     /// Present where a TLS handshake may follow.
     handshake: Option<Permit>,
@@ -77,62 +77,74 @@ impl Acceptor {
             let Ok(permit) = permit else { return std::future::pending().await };
             let may_have_tls = !matches!(self.encryption, Encryption::Plaintext);
             if may_have_tls {
-                self.shared.handshakes.room().await;
+                self.shared.handshakes.wait_for_capacity().await;
             }
             match socket.accept().await {
-                Ok((wire, address)) => {
+                Ok((raw, address)) => {
                     let handshake = may_have_tls.then(|| self.shared.handshakes.begin());
-                    return Accepted { wire, address, handshake, permit };
+                    return Accepted { raw, address, handshake, permit };
                 }
                 Err(error) => {
-                    if self.shared.refusals.admit(&error.to_string(), Instant::now()).is_some() {
+                    if self
+                        .shared
+                        .rejections
+                        .should_log(&error.to_string(), Instant::now())
+                        .is_some()
+                    {
                         tracing::warn!(%error, "cannot accept a connection, trying again");
                     }
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 
     async fn connection(self: Arc<Self>, accepted: Accepted) {
-        let Accepted { wire, address, handshake, permit } = accepted;
+        let Accepted { raw, address, handshake, permit } = accepted;
         let mut stopping = self.shared.stopping.clone();
         let open = tokio::select! {
-            open = self.open(wire, handshake) => open,
+            open = self.open(raw, handshake) => open,
             _ = stopping.wait_for(|stop| *stop) => return,
         };
         let ended = match open {
             Ok((stream, caller)) => {
                 let shutdown = async move { drop(stopping.wait_for(|stop| *stop).await) };
-                self.answer(stream, Peer { address, caller }, shutdown).await
+                self.serve_stream(stream, Peer { address, caller }, shutdown).await
             }
-            Err(refused) => Err(refused),
+            Err(rejection) => Err(rejection),
         };
-        if let Err(refused) = ended {
-            self.shared.refusals.log(self.traffic, address, &refused);
+        if let Err(rejection) = ended {
+            self.shared.rejections.log(self.traffic, address, &rejection);
         }
         drop(permit);
     }
 
     /// Performs the TLS handshake, if the listener has TLS.
-    async fn open(&self, wire: Wire, permit: Option<Permit>) -> Result<(Stream, Caller), Refused> {
+    async fn open(
+        &self,
+        raw: RawStream,
+        permit: Option<Permit>,
+    ) -> Result<(Stream, Caller), Rejection> {
         let either = matches!(self.encryption, Encryption::Either(_));
         match (&self.encryption, permit) {
             (Encryption::Tls(credentials) | Encryption::Either(credentials), Some(permit)) => {
-                handshake::accept(wire, credentials, either, permit).await
+                handshake::accept(raw, credentials, either, permit).await
             }
-            _ => Ok((Stream::Plain(Rewound::new(bytes::Bytes::new(), wire)), Caller::default())),
+            _ => Ok((
+                Stream::Plain(PrefixedStream::new(bytes::Bytes::new(), raw)),
+                Caller::default(),
+            )),
         }
     }
 
-    async fn answer(
+    async fn serve_stream(
         &self,
         stream: Stream,
         peer: Peer,
         shutdown: impl Future<Output = ()>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejection> {
         if self.traffic == Traffic::Peers {
-            return self.answer_peer(stream, peer, shutdown).await;
+            return self.serve_peer(stream, peer, shutdown).await;
         }
         let services = self.shared.services.clone();
         let secure = matches!(stream, Stream::Tls(_));
@@ -149,56 +161,60 @@ impl Acceptor {
         settings.pings_apart = settings.pings_apart.filter(|_| !secure || !settings.http1);
         let address = peer.address;
         let ended = serve_connection(stream, peer, services, pages, settings, shutdown).await;
-        ended.or_else(|broken| self.broken_off(address, &broken))
+        ended.or_else(|error| self.connection_failed(address, &error))
     }
 
-    async fn answer_peer(
+    async fn serve_peer(
         &self,
         stream: Stream,
         peer: Peer,
         shutdown: impl Future<Output = ()>,
-    ) -> Result<(), Refused> {
-        let Some(attendant) = self.shared.peers.clone() else { return Ok(()) };
+    ) -> Result<(), Rejection> {
+        let Some(service) = self.shared.peers.clone() else { return Ok(()) };
         let pages = Pages::new(self.shared.services.clone()).of_peer(peer.clone(), false);
         let pages = ListenerPages::new(self.traffic, pages);
         let address = peer.address;
         let settings = PeerService::settings();
-        let ended = serve_connection(stream, peer, attendant, pages, settings, shutdown).await;
-        ended.or_else(|broken| self.broken_off(address, &broken))
+        let ended = serve_connection(stream, peer, service, pages, settings, shutdown).await;
+        ended.or_else(|error| self.connection_failed(address, &error))
     }
 
-    fn broken_off(&self, address: Option<SocketAddr>, broken: &Broken) -> Result<(), Refused> {
-        match self.warning(broken) {
-            Some(refused) => Err(refused),
+    fn connection_failed(
+        &self,
+        address: Option<SocketAddr>,
+        error: &ConnectionError,
+    ) -> Result<(), Rejection> {
+        match self.warning(error) {
+            Some(rejection) => Err(rejection),
             None => {
-                tracing::debug!(?address, error = %broken, "connection broke off");
+                tracing::debug!(?address, error = %error, "connection broke off");
                 Ok(())
             }
         }
     }
 
     /// The warning for an error that points to a misconfiguration; `None` for other errors.
-    fn warning(&self, broken: &Broken) -> Option<Refused> {
-        match broken {
-            Broken::Tls if self.traffic == Traffic::Peers => Some(Refused::new(
+    fn warning(&self, error: &ConnectionError) -> Option<Rejection> {
+        match error {
+            ConnectionError::Tls if self.traffic == Traffic::Peers => Some(Rejection::new(
                 "TLS on a plaintext port",
                 "the member is to be advertised as http:// (see --initial-advertise-peer-urls), or to \
                  listen on https:// (see --listen-peer-urls)",
             )),
-            Broken::Tls => Some(Refused::new(
+            ConnectionError::Tls => Some(Rejection::new(
                 "TLS on a plaintext port",
                 "the client is to use http:// for this endpoint, or the server to listen on \
                  https:// (see --listen-client-urls)",
             )),
-            Broken::Version if self.traffic == Traffic::Grpc => Some(Refused::new(
+            ConnectionError::Version if self.traffic == Traffic::Grpc => Some(Rejection::new(
                 "HTTP/1 on a port for gRPC alone",
                 "pages are served at --listen-client-http-urls",
             )),
-            Broken::Version => Some(Refused::new(
+            ConnectionError::Version => Some(Rejection::new(
                 "HTTP/2 on a plaintext port for pages alone",
                 "gRPC is served at --listen-client-urls",
             )),
-            Broken::Silent | Broken::Other(_) => None,
+            ConnectionError::Timeout | ConnectionError::Other(_) => None,
         }
     }
 }

@@ -53,12 +53,12 @@ fn not_grpc(request: &Request<Incoming>) -> Response<Bytes> {
     let (code, status) = if kind.starts_with("application/grpc") && request.method() != Method::POST
     {
         let method = request.method();
-        let words =
+        let message =
             format!("Received a HEADERS frame with :method \"{method}\" which should be POST");
-        (StatusCode::METHOD_NOT_ALLOWED, Status::new(Code::Internal, words))
+        (StatusCode::METHOD_NOT_ALLOWED, Status::new(Code::Internal, message))
     } else {
-        let words = format!("invalid gRPC request content-type {kind:?}");
-        (StatusCode::UNSUPPORTED_MEDIA_TYPE, Status::new(Code::InvalidArgument, words))
+        let message = format!("invalid gRPC request content-type {kind:?}");
+        (StatusCode::UNSUPPORTED_MEDIA_TYPE, Status::new(Code::InvalidArgument, message))
     };
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = code;

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_rustls::server::TlsStream;
 
-use crate::grpc::Rewound;
+use crate::grpc::{ByteStream, PrefixedStream};
 
 /// TCP probes a silent connection after this time, as on etcd's listeners, and closes it after nine unanswered probes.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
@@ -40,10 +40,6 @@ pub trait Arrivals: fmt::Debug + Send + Sync {
     /// Accepts the next connection.
     fn next(&self) -> BoxFuture<'_, io::Result<Arrival>>;
 }
-
-/// Any bidirectional byte stream, such as a socket or a simulated connection.
-pub trait ByteStream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> ByteStream for T {}
 
 /// A unix listener. Dropping it removes the socket file, unless that was replaced.
 #[derive(Debug)]
@@ -79,19 +75,19 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
 
 impl Socket {
     /// Accepts a connection. The address is `None` on a unix socket.
-    pub(super) async fn accept(&self) -> io::Result<(Wire, Option<SocketAddr>)> {
+    pub(super) async fn accept(&self) -> io::Result<(RawStream, Option<SocketAddr>)> {
         match self {
             Self::Tcp(listener) => {
                 let (stream, peer) = listener.accept().await?;
                 if let Err(error) = prepare(&stream) {
                     tracing::debug!(%peer, %error, "cannot set options of a connection");
                 }
-                Ok((Wire::Tcp(stream), Some(peer)))
+                Ok((RawStream::Tcp(stream), Some(peer)))
             }
-            Self::Unix(socket) => Ok((Wire::Unix(socket.listener.accept().await?.0), None)),
+            Self::Unix(socket) => Ok((RawStream::Unix(socket.listener.accept().await?.0), None)),
             Self::Other(arrivals) => {
                 let (stream, peer) = arrivals.next().await?;
-                Ok((Wire::Other { stream, peer }, peer))
+                Ok((RawStream::Other { stream, peer }, peer))
             }
         }
     }
@@ -105,13 +101,13 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
 
 /// An accepted socket.
 #[derive(Debug)]
-pub(super) enum Wire {
+pub(super) enum RawStream {
     Tcp(TcpStream),
     Unix(UnixStream),
     Other { stream: Box<dyn ByteStream>, peer: Option<SocketAddr> },
 }
 
-impl Wire {
+impl RawStream {
     /// The remote address; `None` on a unix socket.
     pub(super) fn peer(&self) -> Option<SocketAddr> {
         match self {
@@ -133,12 +129,12 @@ impl Wire {
 /// A connection after its handshake, if it has one.
 #[derive(Debug)]
 pub(super) enum Stream {
-    Plain(Rewound<Wire>),
+    Plain(PrefixedStream<RawStream>),
     Tls(Box<NotifyingStream>),
 }
 
 impl Stream {
-    pub(super) fn tls(stream: TlsStream<Rewound<Wire>>) -> Self {
+    pub(super) fn tls(stream: TlsStream<PrefixedStream<RawStream>>) -> Self {
         Self::Tls(Box::new(NotifyingStream(stream)))
     }
 }
@@ -146,20 +142,20 @@ impl Stream {
 /// A TLS stream that sends `close_notify` on drop, so that the client can tell a shutdown from a
 /// truncation attack.
 #[derive(Debug)]
-pub(super) struct NotifyingStream(TlsStream<Rewound<Wire>>);
+pub(super) struct NotifyingStream(TlsStream<PrefixedStream<RawStream>>);
 
 impl Drop for NotifyingStream {
     fn drop(&mut self) {
-        let (wire, session) = self.0.get_mut();
+        let (raw, session) = self.0.get_mut();
         session.send_close_notify();
-        let mut now = NonBlocking(wire.inner());
+        let mut now = NonBlocking(raw.inner());
         // Best effort: `drop` cannot wait.
         while session.wants_write() && session.write_tls(&mut now).is_ok_and(|count| count > 0) {}
     }
 }
 
 /// Adapts a socket's non-blocking write to [`Write`].
-struct NonBlocking<'a>(&'a Wire);
+struct NonBlocking<'a>(&'a RawStream);
 
 impl Write for NonBlocking<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -227,9 +223,9 @@ macro_rules! either {
 }
 
 either!(
-    Wire: Wire::Tcp(tcp) => tcp,
-    Wire::Unix(unix) => unix,
-    Wire::Other { stream, .. } => stream,
+    RawStream: RawStream::Tcp(tcp) => tcp,
+    RawStream::Unix(unix) => unix,
+    RawStream::Other { stream, .. } => stream,
 );
 either!(Stream: Stream::Plain(plain) => plain, Stream::Tls(tls) => &mut tls.0);
 
@@ -243,7 +239,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let socket = Socket::Tcp(listener);
         let (accepted, dialed) = tokio::join!(socket.accept(), TcpStream::connect(address));
-        let (Wire::Tcp(accepted), peer) = accepted.unwrap() else { panic!("TCP") };
+        let (RawStream::Tcp(accepted), peer) = accepted.unwrap() else { panic!("TCP") };
         assert_eq!(peer.unwrap(), dialed.unwrap().local_addr().unwrap());
         let options = SockRef::from(&accepted);
         assert!(accepted.nodelay().unwrap() && options.keepalive().unwrap());

@@ -1,6 +1,9 @@
 //! Wire formats: gRPC's status and framing, and the protobuf messages generated from `proto/` at
 //! build time. The journal and checkpoints never store these types.
 
+pub mod grpc;
+mod secret;
+
 /// Traces, for an OpenTelemetry collector.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod otlp {
@@ -18,8 +21,6 @@ pub mod profile {
 pub mod peer {
     include!(concat!(env!("OUT_DIR"), "/meridian.peer.v1.rs"));
 }
-
-mod secret;
 
 /// User options and permissions.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]

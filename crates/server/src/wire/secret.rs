@@ -5,11 +5,11 @@ use std::fmt;
 use super::etcdserverpb as pb;
 
 macro_rules! hide {
-    ($($message:ident $($shown:ident)?),* $(,)?) => {
+    ($($message:ident $($label:ident)?),* $(,)?) => {
         $(impl fmt::Debug for pb::$message {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.debug_struct(stringify!($message))
-                    $(.field(stringify!($shown), &self.$shown))?
+                    $(.field(stringify!($label), &self.$label))?
                     .finish_non_exhaustive()
             }
         })*

@@ -12,7 +12,7 @@ use std::path::Path;
 use crate::{is_test, root, sources};
 
 /// The crates that still have a cycle. No crate may be added, and one without a cycle must be removed.
-const CYCLIC: [&str; 2] = ["server", "tls"];
+const CYCLIC: [&str; 1] = ["server"];
 
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {

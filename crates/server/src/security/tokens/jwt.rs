@@ -13,14 +13,14 @@ use super::fingerprint;
 use super::keys::Key;
 use super::shards::Shards;
 use crate::config::JwtOptions;
-use crate::grpc::{Code, Status};
+use crate::wire::grpc::{Code, Status};
 
 /// Cache capacity per shard.
-const MOST_REMEMBERED: usize = 256;
+const CACHE_CAPACITY: usize = 256;
 /// Longer tokens are verified each time.
-const LONGEST_REMEMBERED: usize = 4096;
+const MAX_CACHED_LENGTH: usize = 4096;
 /// Larger values overflow Go's `int64` seconds.
-const LAST_SECOND: f64 = 9.0e18;
+const MAX_SECONDS: f64 = 9.0e18;
 
 pub(super) struct Jwt {
     key: Key,
@@ -34,7 +34,7 @@ pub(super) struct Jwt {
 struct Verified {
     identity: Identity,
     /// Expiry in Unix seconds, exclusive.
-    until: u64,
+    expires: u64,
 }
 
 impl Jwt {
@@ -46,9 +46,9 @@ impl Jwt {
 
     pub(super) fn issue(&self, user: &str, at: AuthRevision) -> Result<String, Status> {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let until = since.saturating_add(self.ttl).as_secs();
+        let expires = since.saturating_add(self.ttl).as_secs();
         let header = json!({ "alg": self.method, "typ": "JWT" });
-        let claims = json!({ "exp": until, "revision": at.0, "username": user });
+        let claims = json!({ "exp": expires, "revision": at.0, "username": user });
         let mut token = BASE64.encode(header.to_string());
         token.push('.');
         BASE64.encode_string(claims.to_string(), &mut token);
@@ -69,7 +69,7 @@ impl Jwt {
         let shard = self.verified.of(token);
         let known = shard.read().get(token).cloned();
         match known {
-            Some(known) if now < known.until => return Some(known.identity),
+            Some(known) if now < known.expires => return Some(known.identity),
             Some(_) => {
                 shard.write().remove(token);
                 return None;
@@ -83,8 +83,8 @@ impl Jwt {
                 return None;
             }
         };
-        if token.len() <= LONGEST_REMEMBERED {
-            remember(&mut shard.write(), token, verified.clone(), now);
+        if token.len() <= MAX_CACHED_LENGTH {
+            cache(&mut shard.write(), token, verified.clone(), now);
         }
         Some(verified.identity)
     }
@@ -103,9 +103,9 @@ impl Jwt {
             return Err("its signature is not of our key");
         }
         let claims = object(claims).ok_or("its claims cannot be read")?;
-        let until = date(&claims, "exp").ok_or("its exp is no date")?.unwrap_or(u64::MAX);
+        let expires = date(&claims, "exp").ok_or("its exp is no date")?.unwrap_or(u64::MAX);
         let from = date(&claims, "nbf").ok_or("its nbf is no date")?.unwrap_or(0);
-        if now >= until {
+        if now >= expires {
             return Err("it has expired");
         }
         if now < from {
@@ -113,21 +113,21 @@ impl Jwt {
         }
         let name = claims.get("username").and_then(Value::as_str).ok_or("it has no username")?;
         let auth_revision = AuthRevision(revision(&claims).ok_or("it has no revision")?);
-        Ok(Verified { identity: Identity::User { name: name.into(), auth_revision }, until })
+        Ok(Verified { identity: Identity::User { name: name.into(), auth_revision }, expires })
     }
 
     #[cfg(test)]
-    pub(super) fn remembered(&self) -> usize {
+    pub(super) fn cached(&self) -> usize {
         self.verified.all().iter().map(|shard| shard.read().len()).sum()
     }
 }
 
 /// Caches a token. A full shard evicts its expired tokens, or else an arbitrary one.
-fn remember(shard: &mut HashMap<Box<str>, Verified>, token: &str, verified: Verified, now: u64) {
-    if shard.len() >= MOST_REMEMBERED {
-        shard.retain(|_, known| now < known.until);
+fn cache(shard: &mut HashMap<Box<str>, Verified>, token: &str, verified: Verified, now: u64) {
+    if shard.len() >= CACHE_CAPACITY {
+        shard.retain(|_, known| now < known.expires);
     }
-    if shard.len() >= MOST_REMEMBERED
+    if shard.len() >= CACHE_CAPACITY
         && let Some(any) = shard.keys().next().cloned()
     {
         shard.remove(&any);
@@ -151,15 +151,15 @@ fn date(claims: &Map<String, Value>, name: &str) -> Option<Option<u64>> {
     if seconds == 0.0 {
         return Some(None);
     }
-    whole(seconds).map(Some)
+    truncate(seconds).map(Some)
 }
 
 /// Parsed as a float, as in Go.
 fn revision(claims: &Map<String, Value>) -> Option<u64> {
-    whole(claims.get("revision")?.as_f64()?)
+    truncate(claims.get("revision")?.as_f64()?)
 }
 
 /// Truncates to an integer; negative numbers become zero.
-fn whole(number: f64) -> Option<u64> {
-    (number < LAST_SECOND).then_some(number.max(0.0) as u64)
+fn truncate(number: f64) -> Option<u64> {
+    (number < MAX_SECONDS).then_some(number.max(0.0) as u64)
 }

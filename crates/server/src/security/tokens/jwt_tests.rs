@@ -104,7 +104,7 @@ impl Files {
         Jwt::open(&self.options).unwrap()
     }
 
-    fn refused(&self) -> String {
+    fn error(&self) -> String {
         Jwt::open(&self.options).err().expect("a refusal")
     }
 }
@@ -132,7 +132,7 @@ fn user(name: &str, revision: u64) -> Option<Identity> {
 const ES256: SignMethod = SignMethod::Es256;
 
 #[test]
-fn every_method_signs_what_it_and_its_public_key_verify() {
+fn every_method_signs_and_verifies() {
     for method in SignMethod::ALL {
         let pair = pair(*method);
         let files = Files::of(*method, &pair);
@@ -140,9 +140,9 @@ fn every_method_signs_what_it_and_its_public_key_verify() {
         let token = jwt.issue("alice", AuthRevision(7)).unwrap();
         let header = format!(r#"{{"alg":"{}","typ":"JWT"}}"#, method.name());
         assert_eq!(claims(&token, 0), header);
-        let said = claims(&token, 1);
-        assert!(said.starts_with(r#"{"exp":"#), "{said}");
-        assert!(said.ends_with(r#","revision":7,"username":"alice"}"#), "{said}");
+        let payload = claims(&token, 1);
+        assert!(payload.starts_with(r#"{"exp":"#), "{payload}");
+        assert!(payload.ends_with(r#","revision":7,"username":"alice"}"#), "{payload}");
         for _ in 0..2 {
             assert_eq!(jwt.identify(&token), user("alice", 7));
         }
@@ -151,8 +151,8 @@ fn every_method_signs_what_it_and_its_public_key_verify() {
         }
         let verifier = Files::new(*method).public(&pem("PUBLIC KEY", &pair.public)).open();
         assert_eq!(verifier.identify(&token), user("alice", 7));
-        let refused = verifier.issue("alice", AuthRevision(7)).unwrap_err();
-        assert_eq!(refused.message, "auth: token signing attempted with verify-only key");
+        let error = verifier.issue("alice", AuthRevision(7)).unwrap_err();
+        assert_eq!(error.message, "auth: token signing attempted with verify-only key");
         let both = Files::of(*method, &pair).public(&pem("PUBLIC KEY", &pair.public));
         assert!(both.open().identify(&token).is_some());
     }
@@ -186,7 +186,7 @@ fn tokens_that_go_signed_are_verified() {
 }
 
 #[test]
-fn a_token_of_another_key_or_method_is_nobody_s() {
+fn token_of_another_key_or_method_is_rejected() {
     for method in SignMethod::ALL {
         let own = pair(*method);
         let jwt = Files::of(*method, &own).open();
@@ -226,30 +226,30 @@ fn no_byte_of_a_token_can_be_changed() {
 }
 
 #[test]
-fn the_method_is_not_the_token_s_to_choose() {
+fn token_cannot_choose_the_algorithm() {
     let public = pem("PUBLIC KEY", &RSA.public);
     let verifier = Files::new(SignMethod::Rs256).public(&public).open();
-    let said = r#"{"exp":9999999999,"revision":7,"username":"root"}"#;
+    let payload = r#"{"exp":9999999999,"revision":7,"username":"root"}"#;
     for secret in [public.as_bytes(), public.trim().as_bytes(), &RSA.public] {
         let secret = String::from_utf8_lossy(secret);
         let forger = Files::new(SignMethod::Hs256).private(&secret);
         for named in ["HS256", "RS256"] {
-            let token = forge(&forger, &json!({ "alg": named, "typ": "JWT" }), said);
+            let token = forge(&forger, &json!({ "alg": named, "typ": "JWT" }), payload);
             assert_eq!(verifier.identify(&token), None, "{named}");
         }
     }
     for named in ["none", "None", "NONE", "nOnE", "", "RS256"] {
         let header = BASE64.encode(json!({ "alg": named }).to_string());
-        let unsigned = format!("{header}.{}.", BASE64.encode(said));
+        let unsigned = format!("{header}.{}.", BASE64.encode(payload));
         assert_eq!(verifier.identify(&unsigned), None, "{named}");
     }
     let own = Files::of(ES256, &pair(ES256));
     let jwt = own.open();
     for header in [json!({}), json!({ "alg": null }), json!({ "alg": ["ES256"] }), json!([])] {
-        assert_eq!(jwt.identify(&forge(&own, &header, said)), None, "{header}");
+        assert_eq!(jwt.identify(&forge(&own, &header, payload)), None, "{header}");
     }
     let more = json!({ "alg": "ES256", "kid": 5, "jku": "http://example.com" });
-    assert!(jwt.identify(&forge(&own, &more, said)).is_some());
+    assert!(jwt.identify(&forge(&own, &more, payload)).is_some());
 }
 
 const NOW: u64 = 1_000_000;
@@ -258,8 +258,8 @@ const NOW: u64 = 1_000_000;
 fn claims_are_read_as_go_reads_them() {
     let files = Files::of(ES256, &pair(ES256));
     let jwt = files.open();
-    let who = |said: &str| {
-        let token = forge(&files, &json!({ "alg": "ES256" }), said);
+    let identify = |payload: &str| {
+        let token = forge(&files, &json!({ "alg": "ES256" }), payload);
         jwt.identify_at(&token, NOW)
     };
     for (dates, good) in [
@@ -285,10 +285,10 @@ fn claims_are_read_as_go_reads_them() {
         (r#""nbf":"1","#, false),
         (r#""iat":9999999999,"aud":5,"iss":[],"#, true),
     ] {
-        let said = format!(r#"{{{dates}"revision":7,"username":"alice"}}"#);
-        assert_eq!(who(&said), good.then(|| user("alice", 7)).flatten(), "{dates}");
+        let payload = format!(r#"{{{dates}"revision":7,"username":"alice"}}"#);
+        assert_eq!(identify(&payload), good.then(|| user("alice", 7)).flatten(), "{dates}");
     }
-    for said in [
+    for payload in [
         r#"{"revision":7}"#,
         r#"{"revision":7,"username":5}"#,
         r#"{"username":"alice"}"#,
@@ -298,52 +298,52 @@ fn claims_are_read_as_go_reads_them() {
         "",
         r#"{"revision":7,"username":"alice"} "#.trim_end_matches(['}', ' ']),
     ] {
-        assert_eq!(who(said), None, "{said}");
+        assert_eq!(identify(payload), None, "{payload}");
     }
     let cut = r#"{"revision":7.9,"username":""}"#;
-    assert_eq!(who(cut), user("", 7));
-    assert_eq!(who(r#"{"revision":-3,"username":"a"}"#), user("a", 0));
+    assert_eq!(identify(cut), user("", 7));
+    assert_eq!(identify(r#"{"revision":-3,"username":"a"}"#), user("a", 0));
 }
 
 #[test]
-fn what_is_remembered_ends_with_the_token_and_is_bounded() {
+fn cache_respects_expiry_and_is_bounded() {
     let files = Files::of(SignMethod::Hs256, &pair(SignMethod::Hs256));
     let jwt = files.open();
     let token = |user: &str, exp: u64| {
-        let said = json!({ "exp": exp, "revision": 1, "username": user }).to_string();
-        forge(&files, &json!({ "alg": "HS256" }), &said)
+        let payload = json!({ "exp": exp, "revision": 1, "username": user }).to_string();
+        forge(&files, &json!({ "alg": "HS256" }), &payload)
     };
     let short = token("alice", NOW + 2);
     assert!(jwt.identify_at(&short, NOW).is_some());
-    assert_eq!(jwt.remembered(), 1);
+    assert_eq!(jwt.cached(), 1);
     assert!(jwt.identify_at(&short, NOW + 1).is_some());
     assert_eq!(jwt.identify_at(&short, NOW + 2), None);
-    assert_eq!(jwt.remembered(), 0);
+    assert_eq!(jwt.cached(), 0);
     let long = token(&"a".repeat(5000), NOW + 2);
     assert!(jwt.identify_at(&long, NOW).is_some());
-    assert_eq!(jwt.remembered(), 0);
+    assert_eq!(jwt.cached(), 0);
     assert_eq!(jwt.identify_at(&format!("{short}x"), NOW), None);
-    assert_eq!(jwt.remembered(), 0, "what is not good is not remembered");
+    assert_eq!(jwt.cached(), 0, "what is not good is not remembered");
     // Enough tokens to fill every shard.
     for user in 0..8000 {
         assert!(jwt.identify_at(&token(&user.to_string(), NOW + 5), NOW).is_some());
     }
-    assert_eq!(jwt.remembered(), 4096);
+    assert_eq!(jwt.cached(), 4096);
     let late = token("bob", NOW + 50);
     assert!(jwt.identify_at(&late, NOW + 6).is_some());
-    assert!(jwt.remembered() <= 4096 - 255);
+    assert!(jwt.cached() <= 4096 - 255);
 }
 
 proptest! {
     #[test]
-    fn no_text_is_a_token(text in "[a-zA-Z0-9_.=-]{0,80}|\\PC*") {
+    fn arbitrary_text_is_rejected(text in "[a-zA-Z0-9_.=-]{0,80}|\\PC*") {
         let files = Files::of(SignMethod::Hs256, &pair(SignMethod::Hs256));
         prop_assert_eq!(files.open().identify(&text), None);
     }
 }
 
 #[test]
-fn a_token_without_a_life_is_never_good() {
+fn token_with_zero_ttl_is_invalid() {
     let mut files = Files::of(ES256, &pair(ES256));
     files.options.ttl = Duration::ZERO;
     let jwt = files.open();
@@ -359,7 +359,7 @@ fn keys_that_cannot_be_used_are_refused_at_start() {
     let small = pem("PUBLIC KEY", &STANDARD.decode(RSA_1024).unwrap());
     let mut absent = rsa();
     absent.options.private_key = Some(absent.folder.path().join("absent"));
-    for (files, words, more) in [
+    for (files, expected, more) in [
         (rsa(), "auth: missing key data", "pub-key to verify only"),
         (rsa().private("").public(""), "auth: missing key data", ""),
         (Files::new(SignMethod::Hs512), "auth: missing key data", "secret"),
@@ -381,8 +381,8 @@ fn keys_that_cannot_be_used_are_refused_at_start() {
             "",
         ),
     ] {
-        let why = files.refused();
-        assert!(why.starts_with(words) && why.contains(more), "{why}");
+        let why = files.error();
+        assert!(why.starts_with(expected) && why.contains(more), "{why}");
         assert!(!why.contains("MII"), "{why}");
     }
 }
@@ -393,7 +393,7 @@ const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQCflW7QsOF3pkCzrDcI
     Ux/c1ghCInZr08b6+fY3BpB1I3l1pNDnpFmmLcyTD+MPfQIDAQAB";
 
 #[test]
-fn keys_are_taken_in_every_form_that_go_takes() {
+fn all_go_key_formats_are_accepted() {
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
     let signer = Files::new(ES256).private(&key.serialize_pem()).open();

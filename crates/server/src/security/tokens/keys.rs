@@ -74,12 +74,12 @@ fn family(method: SignMethod) -> Family {
     }
 }
 
-struct Text {
+struct KeyFile {
     source: Source,
     bytes: Vec<u8>,
 }
 
-impl Text {
+impl KeyFile {
     /// An empty file counts as none.
     fn read(name: &'static str, path: Option<&Path>) -> Result<Option<Self>, String> {
         let Some(path) = path else { return Ok(None) };
@@ -92,13 +92,13 @@ impl Text {
 
     fn der(&self) -> Result<Vec<u8>, String> {
         let bytes = text::decode(self.bytes.clone())
-            .map_err(|cause| self.fault(NOT_PEM, &cause.to_string()))?;
+            .map_err(|cause| self.error(NOT_PEM, &cause.to_string()))?;
         let mut blocks = Pem::parse(&bytes).blocks.into_iter();
         // `openssl ecparam -genkey` writes a parameter block before the key.
         let key = blocks.find(|block| block.label != "EC PARAMETERS");
-        let key = key.ok_or_else(|| self.fault(NOT_PEM, "it holds none"))?;
+        let key = key.ok_or_else(|| self.error(NOT_PEM, "it holds none"))?;
         if key.is_encrypted || key.label.starts_with("ENCRYPTED ") {
-            return Err(self.fault(
+            return Err(self.error(
                 NOT_PEM,
                 "it is encrypted, and there is nobody to ask for the password: decrypt it with \
                  'openssl pkey -in FILE -out NEW', and protect the file by its mode",
@@ -107,16 +107,16 @@ impl Text {
         Ok(key.contents)
     }
 
-    fn fault(&self, words: &str, more: &str) -> String {
-        format!("{words} (--auth-token {}: {more})", self.source)
+    fn error(&self, summary: &str, detail: &str) -> String {
+        format!("{summary} (--auth-token {}: {detail})", self.source)
     }
 }
 
 impl Key {
     /// Reads the files that the options name.
     pub(super) fn open(options: &JwtOptions) -> Result<Self, String> {
-        let public = Text::read("pub-key", options.public_key.as_deref())?;
-        let private = Text::read("priv-key", options.private_key.as_deref())?;
+        let public = KeyFile::read("pub-key", options.public_key.as_deref())?;
+        let private = KeyFile::read("priv-key", options.private_key.as_deref())?;
         let family = family(options.method);
         if let Family::Hmac(algorithm) = family {
             let secret = private.ok_or_else(|| {
@@ -165,7 +165,7 @@ impl Key {
     pub(super) fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         match self {
             Self::Secret(key) => hmac::verify(key, message, signature).is_ok(),
-            Self::Pair(_, Public::Rsa(public)) => public.has_signed(message, signature),
+            Self::Pair(_, Public::Rsa(public)) => public.verifies(message, signature),
             Self::Pair(_, Public::Other(public)) => public.verify_sig(message, signature).is_ok(),
         }
     }
@@ -182,7 +182,7 @@ impl Family {
     }
 
     /// Describes the required key, for error messages.
-    fn wanted(&self) -> String {
+    fn requirement(&self) -> String {
         match self {
             Self::Rsa(_) => "RSA of 1024 bits or more".to_owned(),
             Self::Ec(_, algorithm) => {
@@ -198,12 +198,12 @@ impl Family {
         }
     }
 
-    fn refuse(&self, text: &Text, half: &str) -> String {
-        let words = format!("key is not a valid {} {half} key", self.name());
-        text.fault(&words, &format!("sign-method asks for {}", self.wanted()))
+    fn invalid_key(&self, text: &KeyFile, visibility: &str) -> String {
+        let summary = format!("key is not a valid {} {visibility} key", self.name());
+        text.error(&summary, &format!("sign-method asks for {}", self.requirement()))
     }
 
-    fn private(&self, text: &Text) -> Result<Private, String> {
+    fn private(&self, text: &KeyFile) -> Result<Private, String> {
         let der = text.der()?;
         let key = match self {
             Self::Rsa(scheme) => tls::signing_key(&der)
@@ -216,18 +216,18 @@ impl Family {
                 Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der).ok().map(Private::Ed)
             }
         };
-        key.ok_or_else(|| self.refuse(text, "private"))
+        key.ok_or_else(|| self.invalid_key(text, "private"))
     }
 
     /// As in Go, a certificate is accepted as a public key, except for Ed25519.
-    fn public(&self, text: &Text) -> Result<Public, String> {
+    fn public(&self, text: &KeyFile) -> Result<Public, String> {
         let der = text.der()?;
         let certificate = Certificate::parse(&der).ok();
         let der = match &certificate {
             Some(certificate) if !matches!(self, Self::Ed) => certificate.public_key(),
             _ => &der,
         };
-        self.parse(der).ok_or_else(|| self.refuse(text, "public"))
+        self.parse(der).ok_or_else(|| self.invalid_key(text, "public"))
     }
 
     fn public_of(&self, private: &Private) -> Result<Public, String> {

@@ -15,7 +15,7 @@ use aws_lc_rs::digest as sha;
 use state::{Auth, AuthRevision, Identity, TokenDigest};
 
 use crate::config::AuthToken;
-use crate::grpc::{Code, Status};
+use crate::wire::grpc::{Code, Status};
 use jwt::Jwt;
 use simple::Simple;
 
@@ -43,7 +43,7 @@ impl Tokens {
 
     /// Returns true if a token is valid only after its digest is committed to the state machine.
     #[must_use]
-    pub const fn are_kept(&self) -> bool {
+    pub const fn are_stored(&self) -> bool {
         matches!(self.0, Kind::Simple(_))
     }
 
@@ -81,11 +81,11 @@ impl Tokens {
     /// every second. A token seen for the first time, as after a restart, gets a full TTL.
     #[must_use]
     pub fn expired(&self, auth: &Auth) -> Vec<TokenDigest> {
-        let kept = auth.tokens().map(|(digest, _)| *digest);
+        let stored = auth.tokens().map(|(digest, _)| *digest);
         match &self.0 {
-            Kind::Simple(simple) => simple.expired(kept),
+            Kind::Simple(simple) => simple.expired(stored),
             // Left over from an earlier configuration with simple tokens.
-            Kind::Off | Kind::Jwt(_) => kept.take(simple::MOST_EXPIRED).collect(),
+            Kind::Off | Kind::Jwt(_) => stored.take(simple::MAX_EXPIRED).collect(),
         }
     }
 }
@@ -131,7 +131,7 @@ mod tests {
     use crate::config::{AuthToken, JwtOptions, SignMethod};
 
     #[test]
-    fn digests_are_sha_256_and_fingerprints_etcd_s() {
+    fn digest_and_fingerprint_match_etcd() {
         // The standard's test vector for "abc".
         let start = [0xba, 0x78, 0x16, 0xbf, 0x8f, 0x01];
         assert!(digest("abc").0.starts_with(&start));
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_a_kind_is_shown_and_off_gives_nothing() {
+    fn debug_hides_secrets_and_disabled_tokens_fail() {
         let folder = tempfile::tempdir().unwrap();
         let secret = folder.path().join("secret");
         std::fs::write(&secret, "hunter2").unwrap();
@@ -150,10 +150,10 @@ mod tests {
             ttl: Duration::from_secs(1),
         });
         let simple = AuthToken::Simple { ttl: Duration::from_secs(1) };
-        for (settings, kept) in [(AuthToken::Off, false), (simple, true), (jwt, false)] {
+        for (settings, stored) in [(AuthToken::Off, false), (simple, true), (jwt, false)] {
             let tokens = Tokens::open(&settings).unwrap();
             assert!(!format!("{tokens:?}").contains("hunter"));
-            assert_eq!(tokens.are_kept(), kept);
+            assert_eq!(tokens.are_stored(), stored);
             let issued = tokens.issue("alice", AuthRevision(3), 5);
             assert_eq!(issued.is_err(), settings == AuthToken::Off);
             let known = issued.ok().and_then(|token| tokens.identify(&token, &Auth::default()));

@@ -12,27 +12,27 @@ use tokio::time::Instant;
 
 use super::digest;
 use super::shards::Shards;
-use crate::grpc::{Code, Status};
+use crate::wire::grpc::{Code, Status};
 
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const LENGTH: usize = 16;
 /// Digits of `u64::MAX`.
-const MOST_DIGITS: usize = 20;
+const MAX_DIGITS: usize = 20;
 /// Maximum number of live tokens.
-const MOST_ALIVE: usize = 100_000;
+const MAX_LIVE: usize = 100_000;
 /// Maximum tokens returned by one call of [`Simple::expired`].
-pub(super) const MOST_EXPIRED: usize = 1024;
+pub(super) const MAX_EXPIRED: usize = 1024;
 
 /// The last use of a token.
 #[derive(Debug)]
 struct Usage {
     digest: TokenDigest,
-    /// In milliseconds since [`Simple::began`].
+    /// In milliseconds since [`Simple::started`].
     last: AtomicU64,
 }
 
 #[derive(Default)]
-struct Alive {
+struct LiveTokens {
     /// Each with the last round of [`Simple::expired`] that saw it in the state machine.
     tokens: HashMap<TokenDigest, (Arc<Usage>, u64)>,
     round: u64,
@@ -40,10 +40,10 @@ struct Alive {
 
 pub(super) struct Simple {
     ttl: Duration,
-    began: Instant,
-    most_alive: usize,
+    started: Instant,
+    max_live: usize,
     /// All known tokens, by digest.
-    alive: Mutex<Alive>,
+    live: Mutex<LiveTokens>,
     /// A cache by token text, which avoids computing the digest.
     shards: Shards<Arc<Usage>>,
 }
@@ -52,21 +52,21 @@ impl Simple {
     pub(super) fn new(ttl: Duration) -> Self {
         Self {
             ttl,
-            began: Instant::now(),
-            most_alive: MOST_ALIVE,
-            alive: Mutex::default(),
+            started: Instant::now(),
+            max_live: MAX_LIVE,
+            live: Mutex::default(),
             shards: Shards::new(),
         }
     }
 
     pub(super) fn issue(&self, index: u64) -> Result<String, Status> {
-        if self.alive.lock().tokens.len() >= self.most_alive {
+        if self.live.lock().tokens.len() >= self.max_live {
             return Err(Status::new(
                 Code::ResourceExhausted,
                 format!(
                     "etcdserver: too many requests: {} tokens are in use; authenticate once and \
                      keep the token, or lower --auth-token-ttl",
-                    self.most_alive
+                    self.max_live
                 ),
             ));
         }
@@ -89,7 +89,7 @@ impl Simple {
         }
         let digest = digest(token);
         let user = user_of(&digest)?;
-        let usage = self.alive.lock().usage(digest, now);
+        let usage = self.live.lock().usage(digest, now);
         if !self.touch(&usage, now) {
             return None;
         }
@@ -97,34 +97,37 @@ impl Simple {
         Some(user)
     }
 
-    pub(super) fn expired(&self, kept: impl IntoIterator<Item = TokenDigest>) -> Vec<TokenDigest> {
+    pub(super) fn expired(
+        &self,
+        stored: impl IntoIterator<Item = TokenDigest>,
+    ) -> Vec<TokenDigest> {
         let now = self.now();
         let mut expired = Vec::new();
-        let mut alive = self.alive.lock();
-        alive.round += 1;
-        let round = alive.round;
-        for digest in kept {
+        let mut live = self.live.lock();
+        live.round += 1;
+        let round = live.round;
+        for digest in stored {
             let (usage, seen) =
-                alive.tokens.entry(digest).or_insert_with(|| (fresh(digest, now), round));
+                live.tokens.entry(digest).or_insert_with(|| (fresh(digest, now), round));
             *seen = round;
-            if self.is_over(usage, now) && expired.len() < MOST_EXPIRED {
+            if self.is_expired(usage, now) && expired.len() < MAX_EXPIRED {
                 expired.push(digest);
             }
         }
         // Keep entries for one more round: a token being identified may be newer than the caller's
         // state.
-        let before = alive.tokens.len();
-        alive.tokens.retain(|_, (_, seen)| *seen + 1 >= round);
-        let gone = before - alive.tokens.len();
-        drop(alive);
-        if gone > 0 {
-            self.forget();
+        let before = live.tokens.len();
+        live.tokens.retain(|_, (_, seen)| *seen + 1 >= round);
+        let removed = before - live.tokens.len();
+        drop(live);
+        if removed > 0 {
+            self.evict_removed();
         }
         expired
     }
 
     /// Evicts removed tokens from the cache, which holds the last reference to their usage.
-    fn forget(&self) {
+    fn evict_removed(&self) {
         for shard in self.shards.all() {
             shard.write().retain(|_, usage| Arc::strong_count(usage) > 1);
         }
@@ -132,7 +135,7 @@ impl Simple {
 
     /// Records a use. Returns false if the token has expired.
     fn touch(&self, usage: &Usage, now: u64) -> bool {
-        if self.is_over(usage, now) {
+        if self.is_expired(usage, now) {
             return false;
         }
         if usage.last.load(Relaxed) != now {
@@ -141,17 +144,17 @@ impl Simple {
         true
     }
 
-    fn is_over(&self, usage: &Usage, now: u64) -> bool {
+    fn is_expired(&self, usage: &Usage, now: u64) -> bool {
         let idle = Duration::from_millis(now.saturating_sub(usage.last.load(Relaxed)));
         idle > self.ttl
     }
 
     fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-impl Alive {
+impl LiveTokens {
     fn usage(&mut self, digest: TokenDigest, now: u64) -> Arc<Usage> {
         let round = self.round;
         let (usage, _) = self.tokens.entry(digest).or_insert_with(|| (fresh(digest, now), round));
@@ -165,15 +168,15 @@ fn fresh(digest: TokenDigest, now: u64) -> Arc<Usage> {
 
 /// Sixteen uniformly random letters.
 fn letters() -> Result<String, Status> {
-    let mut drawn = String::with_capacity(LENGTH);
+    let mut generated = String::with_capacity(LENGTH);
     let mut bytes = [0; LENGTH * 2];
-    while drawn.len() < LENGTH {
+    while generated.len() < LENGTH {
         aws_lc_rs::rand::fill(&mut bytes)
             .map_err(|_| Status::fixed(Code::Internal, "no randomness to draw a token from"))?;
         let letters = bytes.iter().filter_map(|byte| LETTERS.get(usize::from(byte % 64)));
-        drawn.extend(letters.take(LENGTH - drawn.len()).map(|letter| char::from(*letter)));
+        generated.extend(letters.take(LENGTH - generated.len()).map(|letter| char::from(*letter)));
     }
-    Ok(drawn)
+    Ok(generated)
 }
 
 /// A syntax check that avoids hashing arbitrary input.
@@ -181,7 +184,7 @@ fn is_well_formed(token: &str) -> bool {
     let Some((letters, number)) = token.split_once('.') else { return false };
     letters.len() == LENGTH
         && letters.bytes().all(|byte| byte.is_ascii_alphabetic())
-        && (1..=MOST_DIGITS).contains(&number.len())
+        && (1..=MAX_DIGITS).contains(&number.len())
         && number.bytes().all(|byte| byte.is_ascii_digit())
 }
 
@@ -197,7 +200,7 @@ mod tests {
     use tokio::time::advance;
 
     use super::super::digest;
-    use super::{MOST_EXPIRED, Simple, is_well_formed};
+    use super::{MAX_EXPIRED, Simple, is_well_formed};
 
     /// The tokens of a state machine.
     #[derive(Default)]
@@ -210,15 +213,15 @@ mod tests {
             token
         }
 
-        fn who(&self, tokens: &Simple, token: &str) -> Option<String> {
+        fn user_of(&self, tokens: &Simple, token: &str) -> Option<String> {
             let user = tokens.identify(token, |digest| self.0.lock().get(digest).cloned());
             user.map(|user| user.to_string())
         }
 
         /// Removes expired tokens and returns their number.
         fn sweep(&self, tokens: &Simple) -> usize {
-            let kept: Vec<_> = self.0.lock().keys().copied().collect();
-            let expired = tokens.expired(kept);
+            let stored: Vec<_> = self.0.lock().keys().copied().collect();
+            let expired = tokens.expired(stored);
             for digest in &expired {
                 self.0.lock().remove(digest);
             }
@@ -234,22 +237,22 @@ mod tests {
         let used = machine.issue(&tokens, "alice");
         let idle = machine.issue(&tokens, "bob");
         for _ in 0..5 {
-            assert_eq!(machine.who(&tokens, &used).as_deref(), Some("alice"));
+            assert_eq!(machine.user_of(&tokens, &used).as_deref(), Some("alice"));
             machine.sweep(&tokens);
             advance(SECOND).await;
         }
-        assert_eq!(machine.who(&tokens, &idle), None);
+        assert_eq!(machine.user_of(&tokens, &idle), None);
         assert_eq!(machine.0.lock().len(), 1);
         advance(2 * SECOND).await;
-        assert_eq!(machine.who(&tokens, &used).as_deref(), Some("alice"), "at its last moment");
+        assert_eq!(machine.user_of(&tokens, &used).as_deref(), Some("alice"), "at its last moment");
         advance(3 * SECOND + Duration::from_millis(1)).await;
-        assert_eq!(machine.who(&tokens, &used), None, "even before it was swept");
+        assert_eq!(machine.user_of(&tokens, &used), None, "even before it was swept");
         assert_eq!(machine.sweep(&tokens), 1);
         assert_eq!(machine.sweep(&tokens), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn after_a_restart_each_has_its_full_time_again() {
+    async fn restart_resets_the_ttl() {
         let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
         let token = machine.issue(&tokens, "alice");
         machine.sweep(&tokens);
@@ -257,74 +260,74 @@ mod tests {
         let after = Simple::new(3 * SECOND);
         assert_eq!(machine.sweep(&after), 0);
         advance(2 * SECOND).await;
-        assert_eq!(machine.who(&after, &token).as_deref(), Some("alice"));
+        assert_eq!(machine.user_of(&after, &token).as_deref(), Some("alice"));
         let unswept = Simple::new(3 * SECOND);
         advance(9 * SECOND).await;
-        assert_eq!(machine.who(&unswept, &token).as_deref(), Some("alice"));
+        assert_eq!(machine.user_of(&unswept, &token).as_deref(), Some("alice"));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_the_machine_drops_is_gone_at_once() {
+    async fn removed_token_is_invalid_at_once() {
         let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
         let token = machine.issue(&tokens, "alice");
-        assert!(machine.who(&tokens, &token).is_some());
+        assert!(machine.user_of(&tokens, &token).is_some());
         let dropped = machine.0.lock().pop_first().unwrap();
-        assert_eq!(machine.who(&tokens, &token), None);
+        assert_eq!(machine.user_of(&tokens, &token), None);
         machine.sweep(&tokens);
         machine.sweep(&tokens);
         let texts = || tokens.shards.all().iter().map(|shard| shard.read().len()).sum::<usize>();
-        assert_eq!((tokens.alive.lock().tokens.len(), texts()), (0, 0));
+        assert_eq!((tokens.live.lock().tokens.len(), texts()), (0, 0));
         machine.0.lock().insert(dropped.0, "carol".into());
-        assert_eq!(machine.who(&tokens, &token).as_deref(), Some("carol"));
+        assert_eq!(machine.user_of(&tokens, &token).as_deref(), Some("carol"));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nothing_grows_without_bound() {
+    async fn token_tables_are_bounded() {
         let (mut tokens, machine) = (Simple::new(SECOND), Machine::default());
-        for _ in 0..MOST_EXPIRED + 5 {
+        for _ in 0..MAX_EXPIRED + 5 {
             machine.issue(&tokens, "alice");
         }
         for other in 0..100 {
-            assert_eq!(machine.who(&tokens, &format!("aaaaaaaaaaaaaaaa.{other}")), None);
+            assert_eq!(machine.user_of(&tokens, &format!("aaaaaaaaaaaaaaaa.{other}")), None);
         }
-        assert_eq!(tokens.alive.lock().tokens.len(), 0, "strangers are not remembered");
+        assert_eq!(tokens.live.lock().tokens.len(), 0, "strangers are not remembered");
         machine.sweep(&tokens);
-        tokens.most_alive = MOST_EXPIRED + 5;
+        tokens.max_live = MAX_EXPIRED + 5;
         let refused = tokens.issue(1).unwrap_err();
         assert!(refused.message.contains("--auth-token-ttl"), "{refused}");
         advance(2 * SECOND).await;
-        assert_eq!(machine.sweep(&tokens), MOST_EXPIRED);
+        assert_eq!(machine.sweep(&tokens), MAX_EXPIRED);
         assert_eq!(machine.sweep(&tokens), 5);
         assert_eq!(machine.sweep(&tokens), 0);
         assert!(tokens.issue(1).is_ok());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_identified_while_the_sweeper_looks_at_an_older_machine_stays_known() {
+    async fn sweep_of_an_older_state_keeps_a_new_token() {
         let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
         let token = machine.issue(&tokens, "alice");
         for _ in 0..9 {
-            assert!(machine.who(&tokens, &token).is_some());
+            assert!(machine.user_of(&tokens, &token).is_some());
             assert!(tokens.expired([]).is_empty());
-            assert_eq!(tokens.alive.lock().tokens.len(), 1, "its last use is remembered");
+            assert_eq!(tokens.live.lock().tokens.len(), 1, "its last use is remembered");
             advance(SECOND).await;
             assert_eq!(machine.sweep(&tokens), 0);
         }
     }
 
     #[test]
-    fn tokens_look_like_etcd_s_and_are_never_drawn_twice() {
+    fn tokens_have_etcd_format_and_are_unique() {
         let tokens = Simple::new(SECOND);
-        let drawn: Vec<_> = (0..2000).map(|_| tokens.issue(u64::MAX).unwrap()).collect();
-        assert!(drawn.iter().all(|token| is_well_formed(token)));
-        let letters: BTreeSet<_> = drawn.iter().flat_map(|t| t[..16].chars()).collect();
+        let generated: Vec<_> = (0..2000).map(|_| tokens.issue(u64::MAX).unwrap()).collect();
+        assert!(generated.iter().all(|token| is_well_formed(token)));
+        let letters: BTreeSet<_> = generated.iter().flat_map(|t| t[..16].chars()).collect();
         assert_eq!(letters.len(), 52);
-        assert_eq!(drawn.iter().collect::<BTreeSet<_>>().len(), 2000);
+        assert_eq!(generated.iter().collect::<BTreeSet<_>>().len(), 2000);
     }
 
     proptest! {
         #[test]
-        fn no_text_is_a_token_of_nobody_s(text in "[a-zA-Z]{15,17}[.]?[0-9a.+-]{0,22}|\\PC*") {
+        fn arbitrary_text_is_rejected(text in "[a-zA-Z]{15,17}[.]?[0-9a.+-]{0,22}|\\PC*") {
             let tokens = Simple::new(SECOND);
             prop_assert_eq!(tokens.identify(&text, |_| None), None);
         }

@@ -10,7 +10,7 @@ use crate::certificate::{Certificate, Seconds};
 
 /// A failed certificate verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct VerifyError {
     /// Selects the TLS alert.
     pub cause: Cause,
     /// The subject, where the certificate could be read.
@@ -29,10 +29,10 @@ pub enum Cause {
     /// No chain leads to a certificate that is trusted.
     UnknownAuthority,
     /// The certificate is not valid for this purpose or name.
-    Unfit,
+    NotPermitted,
 }
 
-impl Refusal {
+impl VerifyError {
     /// `certificate` is `None` if it could not be parsed.
     #[must_use]
     pub fn new(cause: Cause, certificate: Option<&Certificate<'_>>, why: &str) -> Self {
@@ -44,32 +44,32 @@ impl Refusal {
     #[must_use]
     pub fn alert(&self) -> Error {
         Error::InvalidCertificate(match self.cause {
-            Cause::Malformed | Cause::Unfit => CertificateError::BadEncoding,
+            Cause::Malformed | Cause::NotPermitted => CertificateError::BadEncoding,
             Cause::Expired => CertificateError::Expired,
             Cause::UnknownAuthority => CertificateError::UnknownIssuer,
         })
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for VerifyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.subject.iter().map(|subject| format!("({subject}) "));
         write!(f, "certificate {}is refused: {}", subject.collect::<String>(), self.why)
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for VerifyError {}
 
 /// Keeps the reason for the local side. The peer gets a generic alert.
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Self {
+impl From<VerifyError> for Error {
+    fn from(refusal: VerifyError) -> Self {
         Self::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(refusal))))
     }
 }
 
 /// Extracts the verification error from a failed connection, if this side rejected the certificate.
 #[must_use]
-pub fn refusal(error: &io::Error) -> Option<&Refusal> {
+pub fn refusal(error: &io::Error) -> Option<&VerifyError> {
     match error.get_ref()?.downcast_ref::<Error>()? {
         Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
         _ => None,
@@ -78,7 +78,7 @@ pub fn refusal(error: &io::Error) -> Option<&Refusal> {
 
 /// Formats Unix seconds as RFC 3339.
 #[must_use]
-pub fn moment(seconds: Seconds) -> String {
+pub fn format_time(seconds: Seconds) -> String {
     let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
     // Years begin in March here, so that a leap day is the last of its year.
     let days = days + 719_468;
@@ -95,10 +95,10 @@ pub fn moment(seconds: Seconds) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::moment;
+    use super::format_time;
 
     #[test]
-    fn moments_are_written_as_dates() {
+    fn times_are_formatted_as_rfc_3339() {
         for (seconds, expected) in [
             (0, "1970-01-01T00:00:00Z"),
             (951_825_599, "2000-02-29T11:59:59Z"),
@@ -107,7 +107,7 @@ mod tests {
             (253_402_300_799, "9999-12-31T23:59:59Z"),
             (1_709_251_200, "2024-03-01T00:00:00Z"),
         ] {
-            assert_eq!(moment(seconds), expected);
+            assert_eq!(format_time(seconds), expected);
         }
     }
 }

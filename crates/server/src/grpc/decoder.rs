@@ -1,44 +1,16 @@
 //! Splits a request body into gRPC messages.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use super::compression::decompressed;
-use super::status::{Code, Status};
-
-/// Length of the prefix: one byte for the compressed flag and four for the message length.
-pub const PREFIX: usize = 5;
-
-/// Encodes a message with its prefix.
-#[must_use]
-pub fn frame(message: &impl prost::Message) -> Bytes {
-    let length = message.encoded_len();
-    frame_with(length, |out| message.encode_raw(out))
-}
-
-/// Frames the message that `write` encodes.
-///
-/// # Panics
-/// If `write` does not write exactly `length` bytes, which would corrupt the stream.
-pub fn frame_with(length: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
-    let mut out = BytesMut::with_capacity(PREFIX + length);
-    put_prefix(&mut out, length);
-    write(&mut out);
-    assert_eq!(out.len(), PREFIX + length, "a message is as long as its prefix says");
-    out.freeze()
-}
-
-/// Writes the prefix of an uncompressed message. Panics at 4 GiB or more.
-pub(crate) fn put_prefix(out: &mut BytesMut, length: usize) {
-    out.put_u8(0);
-    out.put_u32(u32::try_from(length).expect("checked by whoever built the message"));
-}
+use crate::wire::grpc::{Code, PREFIX, Status};
 
 /// An incremental decoder of gRPC frames. Buffers at most one message and the rest of the last
 /// chunk.
 #[derive(Debug)]
 pub struct Decoder {
     chunk: Bytes,
-    gathered: BytesMut,
+    buffer: BytesMut,
     limit: usize,
     gzip: bool,
 }
@@ -47,18 +19,18 @@ impl Decoder {
     /// Refuses messages over `limit` bytes. With `gzip` they may be compressed.
     #[must_use]
     pub fn new(limit: usize, gzip: bool) -> Self {
-        Self { chunk: Bytes::new(), gathered: BytesMut::new(), limit, gzip }
+        Self { chunk: Bytes::new(), buffer: BytesMut::new(), limit, gzip }
     }
 
     /// Adds input. Call it only after [`Decoder::message`] returned `None`.
     pub fn push(&mut self, bytes: Bytes) {
-        if self.gathered.is_empty() && self.chunk.is_empty() {
+        if self.buffer.is_empty() && self.chunk.is_empty() {
             self.chunk = bytes;
             return;
         }
         // The message spans chunks. Its length has been checked if the prefix is complete.
-        self.gathered.extend_from_slice(&self.chunk);
-        self.gathered.extend_from_slice(&bytes);
+        self.buffer.extend_from_slice(&self.chunk);
+        self.buffer.extend_from_slice(&bytes);
         self.chunk = Bytes::new();
     }
 
@@ -68,7 +40,7 @@ impl Decoder {
     /// grpc-go's errors for a message that is too large, corrupt, or compressed without an
     /// encoding.
     pub fn message(&mut self) -> Result<Option<Bytes>, Status> {
-        let head: &[u8] = if self.gathered.is_empty() { &self.chunk } else { &self.gathered };
+        let head: &[u8] = if self.buffer.is_empty() { &self.chunk } else { &self.buffer };
         if head.len() < PREFIX {
             return Ok(None);
         }
@@ -76,11 +48,11 @@ impl Decoder {
         let complete = head.len() - PREFIX >= length;
         let is_compressed = self.is_compressed(head[0], length)?;
         if !complete {
-            self.gathered.reserve((PREFIX + length).saturating_sub(self.gathered.len()));
+            self.buffer.reserve((PREFIX + length).saturating_sub(self.buffer.len()));
             return Ok(None);
         }
-        if !self.gathered.is_empty() {
-            self.chunk = std::mem::take(&mut self.gathered).freeze();
+        if !self.buffer.is_empty() {
+            self.chunk = std::mem::take(&mut self.buffer).freeze();
         }
         self.chunk.advance(PREFIX);
         let message = self.chunk.split_to(length);
@@ -93,7 +65,7 @@ impl Decoder {
     /// Returns true if no partial message is buffered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.chunk.is_empty() && self.gathered.is_empty()
+        self.chunk.is_empty() && self.buffer.is_empty()
     }
 
     fn is_compressed(&self, flag: u8, length: usize) -> Result<bool, Status> {
@@ -122,6 +94,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::wire::grpc::frame_with;
 
     fn framed(body: &[u8]) -> Bytes {
         frame_with(body.len(), |out| out.extend_from_slice(body))
@@ -139,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn one_piece_is_not_copied() {
+    fn message_in_one_chunk_is_not_copied() {
         let whole = framed(b"hello");
         let mut decoder = Decoder::new(100, false);
         decoder.push(whole.clone());
@@ -149,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn too_large_is_refused_by_its_prefix_alone() {
+    fn oversized_message_is_rejected_by_its_prefix() {
         let mut decoder = Decoder::new(2_097_152, false);
         decoder.push(Bytes::from_static(&[0, 0, 0x20, 0, 1]));
         let status = decoder.message().unwrap_err();
@@ -158,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn compressed_without_having_said_so_is_refused() {
+    fn compressed_flag_requires_an_encoding() {
         let mut decoder = Decoder::new(100, false);
         decoder.push(Bytes::from_static(&[1, 0, 0, 0, 0]));
         assert_eq!(decoder.message().unwrap_err().code, Code::Internal);
@@ -166,7 +139,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_cut_gives_the_same_messages(
+        fn chunk_boundaries_do_not_matter(
             bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..40), 0..6),
             cuts in prop::collection::vec(1..17usize, 1..40),
         ) {

@@ -9,7 +9,7 @@ const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 macro_rules! codes {
-    ($($number:literal $name:ident $shown:literal),* $(,)?) => {
+    ($($number:literal $name:ident $label:literal),* $(,)?) => {
         /// A gRPC status code.
         #[allow(missing_docs)]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ macro_rules! codes {
             /// grpc-go's name for the code, also used as a metric label.
             #[must_use]
             pub const fn name(self) -> &'static str {
-                match self { $(Self::$name => $shown),* }
+                match self { $(Self::$name => $label),* }
             }
 
             const fn digits(self) -> &'static str {
@@ -89,7 +89,7 @@ impl Status {
         headers.insert(GRPC_MESSAGE, message);
     }
 
-    pub(super) fn trailers(&self) -> HeaderMap {
+    pub(crate) fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(2);
         self.write_to(&mut trailers);
         trailers
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_stand_in_the_order_of_their_numbers() {
+    fn codes_are_indexed_by_number() {
         for (number, code) in Code::ALL.iter().enumerate() {
             assert_eq!(*code as usize, number);
             assert_eq!(code.digits(), number.to_string());

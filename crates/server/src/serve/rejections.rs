@@ -11,14 +11,14 @@ use parking_lot::Mutex;
 use super::Traffic;
 
 /// Maximum lines per error in each [`WINDOW`].
-const LINES: u32 = 5;
-const SPAN: Duration = Duration::from_secs(10);
+const MAX_LINES: u32 = 5;
+const WINDOW: Duration = Duration::from_secs(10);
 /// Maximum errors tracked separately. Further ones share one limit.
-const REASONS: usize = 64;
+const MAX_ERRORS: usize = 64;
 
 /// The reason a connection was rejected.
 #[derive(Debug)]
-pub(super) struct Refused {
+pub(super) struct Rejection {
     /// The SNI name that the client sent.
     pub(super) server_name: String,
     /// Also the key of the rate limit.
@@ -29,7 +29,7 @@ pub(super) struct Refused {
     pub(super) quiet: bool,
 }
 
-impl Refused {
+impl Rejection {
     pub(super) fn new(error: &'static str, reason: &'static str) -> Self {
         let (error, reason) = (Cow::Borrowed(error), Cow::Borrowed(reason));
         Self { server_name: String::new(), error, reason, quiet: false }
@@ -38,7 +38,7 @@ impl Refused {
 
 /// The rate limiter of the log lines, shared by all listeners.
 #[derive(Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct RejectionLog {
     logged: Mutex<HashMap<String, Lines>>,
 }
 
@@ -46,17 +46,17 @@ pub(super) struct Refusals {
 struct Lines {
     since: Instant,
     lines: u32,
-    left_out: u64,
+    suppressed: u64,
 }
 
-impl Refusals {
+impl RejectionLog {
     /// Writes etcd's log line unless the rate limit suppresses it.
-    pub(super) fn log(&self, traffic: Traffic, address: Option<SocketAddr>, refused: &Refused) {
+    pub(super) fn log(&self, traffic: Traffic, address: Option<SocketAddr>, rejection: &Rejection) {
         let endpoint = if traffic == Traffic::Peers { "peer" } else { "client" };
         let peer = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
-        let (name, error) = (&*refused.server_name, &*refused.error);
-        let reason = &*refused.reason;
-        if refused.quiet {
+        let (name, error) = (&*rejection.server_name, &*rejection.error);
+        let reason = &*rejection.reason;
+        if rejection.quiet {
             tracing::debug!(
                 "remote-addr" = peer,
                 "server-name" = name,
@@ -66,7 +66,7 @@ impl Refusals {
             );
             return;
         }
-        match self.admit(&refused.error, Instant::now()) {
+        match self.should_log(&rejection.error, Instant::now()) {
             Some(0) => tracing::warn!(
                 "remote-addr" = peer,
                 "server-name" = name,
@@ -74,12 +74,12 @@ impl Refusals {
                 reason,
                 "rejected connection on {endpoint} endpoint"
             ),
-            Some(left_out) => tracing::warn!(
+            Some(suppressed) => tracing::warn!(
                 "remote-addr" = peer,
                 "server-name" = name,
                 error,
                 reason,
-                "left-out" = left_out,
+                "left-out" = suppressed,
                 "rejected connection on {endpoint} endpoint"
             ),
             None => {}
@@ -87,21 +87,21 @@ impl Refusals {
     }
 
     /// If a line may be logged now, returns the number suppressed since the last one.
-    pub(super) fn admit(&self, error: &str, now: Instant) -> Option<u64> {
+    pub(super) fn should_log(&self, error: &str, now: Instant) -> Option<u64> {
         let mut logged = self.logged.lock();
-        let known = logged.len() < REASONS || logged.contains_key(error);
+        let known = logged.len() < MAX_ERRORS || logged.contains_key(error);
         let key = if known { error } else { "" };
         let entry =
-            logged.entry(key.to_owned()).or_insert(Lines { since: now, lines: 0, left_out: 0 });
-        if now.saturating_duration_since(entry.since) >= SPAN {
+            logged.entry(key.to_owned()).or_insert(Lines { since: now, lines: 0, suppressed: 0 });
+        if now.saturating_duration_since(entry.since) >= WINDOW {
             (entry.since, entry.lines) = (now, 0);
         }
-        if entry.lines == LINES {
-            entry.left_out += 1;
+        if entry.lines == MAX_LINES {
+            entry.suppressed += 1;
             return None;
         }
         entry.lines += 1;
-        Some(std::mem::take(&mut entry.left_out))
+        Some(std::mem::take(&mut entry.suppressed))
     }
 }
 
@@ -110,24 +110,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_has_a_few_lines_and_then_a_number() {
-        let refusals = Refusals::default();
+    fn lines_are_limited_per_error_and_the_rest_counted() {
+        let rejections = RejectionLog::default();
         let start = Instant::now();
         let (one, other) = ("one", "other");
-        let lines = (0..1000).filter_map(|_| refusals.admit(one, start)).collect::<Vec<_>>();
-        assert_eq!(lines, [0; LINES as usize]);
-        assert_eq!(refusals.admit(other, start), Some(0), "another reason has its own");
-        assert_eq!(refusals.admit(one, start + SPAN), Some(1000 - u64::from(LINES)));
-        assert_eq!(refusals.admit(one, start + SPAN), Some(0));
+        let lines = (0..1000).filter_map(|_| rejections.should_log(one, start)).collect::<Vec<_>>();
+        assert_eq!(lines, [0; MAX_LINES as usize]);
+        assert_eq!(rejections.should_log(other, start), Some(0), "another reason has its own");
+        assert_eq!(rejections.should_log(one, start + WINDOW), Some(1000 - u64::from(MAX_LINES)));
+        assert_eq!(rejections.should_log(one, start + WINDOW), Some(0));
     }
 
     #[test]
-    fn ever_new_reasons_take_no_more_room_and_no_more_lines() {
-        let refusals = Refusals::default();
+    fn distinct_errors_are_bounded() {
+        let rejections = RejectionLog::default();
         let now = Instant::now();
-        let admitted =
-            (0..10_000).filter(|n| refusals.admit(&n.to_string(), now).is_some()).count();
-        assert_eq!(refusals.logged.lock().len(), REASONS + 1);
-        assert_eq!(admitted, REASONS + LINES as usize);
+        let logged =
+            (0..10_000).filter(|n| rejections.should_log(&n.to_string(), now).is_some()).count();
+        assert_eq!(rejections.logged.lock().len(), MAX_ERRORS + 1);
+        assert_eq!(logged, MAX_ERRORS + MAX_LINES as usize);
     }
 }

@@ -1,0 +1,261 @@
+//! The entry point of every client request: common checks, then dispatch to the method's handler.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::Engine;
+use http::HeaderMap;
+
+use super::server::{Authentication, Identity, Limits, ServerState};
+use super::snapshot::SnapshotLimit;
+use super::{
+    Method, auth, authorize, cluster, decode, downgrade, election, health, kv, leader, lease, lock,
+    maintenance, range, reply, slow, snapshot, status, watch,
+};
+use crate::grpc::{Context, Kind, Messages, Payload, Requests, Service, Status};
+use crate::observe::metrics::{Meter, Metrics, Settings};
+use crate::observe::spans::CallSpan;
+use crate::security::Caller;
+use crate::wire::etcdserverpb as pb;
+
+/// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
+/// clone; every connection holds one.
+#[derive(Clone)]
+pub struct Services {
+    server: Arc<ServerState>,
+    snapshots: SnapshotLimit,
+}
+
+impl Services {
+    /// Services with default authentication. Store metrics need `metrics.store` as the engine's
+    /// observer.
+    #[must_use]
+    pub fn new(engine: Engine, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
+        let authentication = Authentication::default();
+        let shared_journal = None;
+        Self::of(ServerState { engine, identity, limits, metrics, authentication, shared_journal })
+    }
+
+    /// Services without an audit log.
+    #[must_use]
+    pub fn of(server: ServerState) -> Self {
+        Self { server: Arc::new(server), snapshots: SnapshotLimit::default() }
+    }
+
+    /// Creates the metrics, with counters for every method.
+    #[must_use]
+    pub fn metrics(settings: Settings) -> Metrics {
+        Metrics::new(Method::ALL.iter().map(|method| method.name()), settings)
+    }
+
+    /// Removes expired tokens until the engine stops.
+    pub async fn sweep_tokens(self) {
+        authorize::sweep_tokens(&self).await;
+    }
+
+    /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
+    pub(crate) fn counts_on_certificate(&self, caller: &Caller) -> bool {
+        authorize::counts_on_certificate(self, caller)
+    }
+
+    /// As in etcd, a learner serves only serializable ranges, status and snapshots.
+    fn check_learner(&self, method: Method, message: &Bytes) -> Result<(), Status> {
+        if !self.engine.cluster().is_learner() {
+            return Ok(());
+        }
+        let serializable = || {
+            let request: Result<pb::RangeRequest, _> = decode(message.clone());
+            request.is_ok_and(|request| request.serializable)
+        };
+        match method {
+            Method::Status | Method::Snapshot => Ok(()),
+            Method::Range if serializable() => Ok(()),
+            _ => Err(status::NOT_FOR_LEARNERS),
+        }
+    }
+
+    /// The work of etcd's interceptor: counts the client version and checks `hasleader`.
+    fn intercept(&self, method: Method, context: &Context) -> Result<(), Status> {
+        let version = match context.metadata.get("client-api-version") {
+            Some(version) => std::str::from_utf8(version.as_bytes())
+                .map_err(|_| status::INVALID_CLIENT_VERSION)?,
+            None => "unknown",
+        };
+        self.metrics.client(version, method.name().kind);
+        if leader::is_required(context) && !self.has_leader() {
+            return Err(status::NO_LEADER);
+        }
+        Ok(())
+    }
+
+    async fn dispatch(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        match method {
+            Method::Range => range::range(self, context, message).await,
+            Method::Put => kv::put(self, context, message).await,
+            Method::DeleteRange => kv::delete_range(self, context, message).await,
+            Method::Txn => kv::txn(self, context, message).await,
+            other => Box::pin(self.dispatch_infrequent(other, context, message)).await,
+        }
+    }
+
+    /// Infrequent methods. Their future is boxed to keep that of the KV methods small.
+    async fn dispatch_infrequent(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        authorize::check_method(self, method, context)?;
+        match method {
+            Method::Compact => reply(&kv::compact(self, context, decode(message)?).await?),
+            Method::LeaseGrant => reply(&lease::grant_message(self, context, message).await?),
+            Method::LeaseRevoke => reply(&lease::revoke(self, context, decode(message)?).await?),
+            Method::LeaseTimeToLive => {
+                reply(&lease::time_to_live(self, context, decode(message)?).await?)
+            }
+            Method::LeaseLeases => reply(&lease::list(self, context).await?),
+            Method::MemberList => reply(&cluster::member_list(self, decode(message)?).await?),
+            Method::MemberAdd => {
+                reply(&cluster::member_add(self, context, decode(message)?).await?)
+            }
+            Method::MemberRemove => {
+                reply(&cluster::member_remove(self, context, decode(message)?).await?)
+            }
+            Method::MemberUpdate => reply(&cluster::member_update(self, context, message).await?),
+            Method::MemberPromote => {
+                reply(&cluster::member_promote(self, context, decode(message)?).await?)
+            }
+            Method::Alarm => reply(&maintenance::alarm(self, context, decode(message)?).await?),
+            Method::Status => reply(&maintenance::status(self)),
+            Method::Defragment => reply(&maintenance::defragment(self)),
+            Method::Hash => reply(&maintenance::hash(self).await?),
+            Method::HashKv => reply(&maintenance::hash_kv(self, decode(message)?).await?),
+            Method::MoveLeader => reply(&maintenance::move_leader(self, decode(message)?).await?),
+            Method::Downgrade => {
+                reply(&downgrade::downgrade(self, context, decode(message)?).await?)
+            }
+            Method::HealthCheck => reply(&health::check(&decode(message)?)?),
+            Method::HealthList => reply(&health::list()),
+            other if other.name().service == "etcdserverpb.Auth" => {
+                auth::handle(self, other, context, message).await
+            }
+            other => self.dispatch_concurrency(other, context.clone(), message).await,
+        }
+    }
+
+    /// The Lock and Election services, whose requests can block until the client cancels them.
+    async fn dispatch_concurrency(
+        &self,
+        method: Method,
+        context: Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        match method {
+            Method::Lock => reply(&lock::lock(&self.server, context, decode(message)?).await?),
+            Method::Unlock => reply(&lock::unlock(&self.server, context, decode(message)?).await?),
+            Method::Campaign => {
+                reply(&election::campaign(&self.server, context, decode(message)?).await?)
+            }
+            Method::Proclaim => {
+                reply(&election::proclaim(&self.server, context, decode(message)?).await?)
+            }
+            Method::Leader => {
+                reply(&election::leader(&self.server, context, decode(message)?).await?)
+            }
+            Method::Resign => {
+                reply(&election::resign(&self.server, context, decode(message)?).await?)
+            }
+            other => Err(other.misrouted()),
+        }
+    }
+}
+
+impl Deref for Services {
+    type Target = ServerState;
+
+    fn deref(&self) -> &ServerState {
+        &self.server
+    }
+}
+
+impl Service for Services {
+    type Method = Method;
+
+    fn route(&self, path: &str) -> Result<(Method, Kind), Status> {
+        let method = Method::of_path(path)?;
+        Ok((method, method.name().kind))
+    }
+
+    fn meter(&self, method: Method) -> Meter {
+        Meter::start(&self.metrics, method as usize)
+    }
+
+    fn follow(&self, method: Method, headers: &HeaderMap) -> Option<Arc<CallSpan>> {
+        self.metrics.spans.as_ref()?.begin(method.name(), headers)
+    }
+
+    async fn unary(
+        &self,
+        method: Method,
+        context: Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        self.check_learner(method, &message)?;
+        self.intercept(method, &context)?;
+        let started = Instant::now();
+        let result = self.dispatch(method, &context, message.clone()).await;
+        let took = started.elapsed();
+        if took > self.limits.warn_request_after {
+            slow::log_slow_request(method, context.peer.address, took, &message, &result);
+        }
+        result
+    }
+
+    async fn server_stream(
+        &self,
+        method: Method,
+        context: Context,
+        message: Bytes,
+    ) -> Result<Messages, Status> {
+        self.check_learner(method, &message)?;
+        self.intercept(method, &context)?;
+        authorize::check_method(self, method, &context)?;
+        match method {
+            Method::RangeStream => range::range_stream(self, &context, decode(message)?).await,
+            Method::Observe => Ok(election::observe(&self.server, context, &decode(message)?)),
+            Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
+            Method::HealthWatch => Ok(health::watch(&decode(message)?)),
+            other => Err(other.misrouted()),
+        }
+    }
+
+    fn bidirectional(
+        &self,
+        method: Method,
+        context: Context,
+        requests: Requests,
+    ) -> Result<Messages, Status> {
+        self.check_learner(method, &Bytes::new())?;
+        self.intercept(method, &context)?;
+        match method {
+            Method::Watch => Ok(leader::require_for_stream(
+                self,
+                &context,
+                watch::watch(&self.server, &context, requests),
+            )),
+            Method::LeaseKeepAlive => Ok(leader::require_for_stream(
+                self,
+                &context,
+                lease::keep_alive(&self.server, &context, requests),
+            )),
+            other => Err(other.misrouted()),
+        }
+    }
+}
