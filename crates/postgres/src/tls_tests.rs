@@ -47,7 +47,7 @@ async fn certificates_by_the_manual_are_taken_as_libpq_takes_them() {
             (Some(root), SslMode::VerifyFull, HOST, None),
             (Some(root), SslMode::VerifyFull, "DBhost.yourdomain.com", None),
             (Some(root), SslMode::VerifyFull, "elsewhere", Some("valid for dbhost.yourdomain.com")),
-            (Some(root), SslMode::VerifyFull, "10.0.0.1", Some("the server was called 10.0.0.1")),
+            (Some(root), SslMode::VerifyFull, "10.0.0.1", Some("not for 10.0.0.1")),
         ] {
             let error = connects(shown, root, mode, host).await.err();
             match refused {

@@ -97,8 +97,8 @@ impl Roots {
                 (None, Some(issuer_error)) => reject(Cause::UnknownAuthority, &issuer_error),
                 (None, None) => {
                     let why = format!(
-                        "its issuer ({}) is an unknown CA: trust that CA, or show the certificates between \
-                         it and a trusted one as well",
+                        "its issuer ({}) is an unknown CA: trust that CA, or send the \
+                         intermediate certificates",
                         leaf.issuer
                     );
                     reject(Cause::UnknownAuthority, &why)
@@ -106,10 +106,7 @@ impl Roots {
             });
         }
         if leaf.key.kind == Kind::Unsupported {
-            return Err(reject(
-                Cause::NotPermitted,
-                "its key is of a kind that TLS has no use for",
-            ));
+            return Err(reject(Cause::NotPermitted, "its key type is not supported in TLS"));
         }
         Ok(leaf)
     }
@@ -122,7 +119,7 @@ pub(crate) fn read<'a>(
     let mut all = Vec::with_capacity(presented.len());
     for (at, der) in presented.iter().enumerate() {
         let reject = |why: &str| {
-            let why = format!("certificate {} of those shown cannot be read: {why}", at + 1);
+            let why = format!("certificate {} of the chain cannot be parsed: {why}", at + 1);
             VerifyError::new(Cause::Malformed, None, &why)
         };
         let certificate = Certificate::parse(der).map_err(reject)?;
@@ -189,8 +186,7 @@ impl Search<'_> {
         if let Err(why) = &checked
             && self.issuer_error.is_none()
         {
-            self.issuer_error =
-                Some(format!("its issuer ({}) cannot vouch for it: {why}", ca.subject));
+            self.issuer_error = Some(format!("its issuer ({}) is not valid: {why}", ca.subject));
         }
         checked.is_ok()
     }
@@ -198,7 +194,7 @@ impl Search<'_> {
     /// Checks the policies, extended key usages and name constraints of a complete chain.
     fn is_valid_chain(&mut self, chain: &[&Certificate<'_>]) -> bool {
         let checked = if !policy::is_valid(chain) {
-            Err("a CA above it demands certificate policies that it does not have".to_owned())
+            Err("its CA requires certificate policies that it does not have".to_owned())
         } else if let Some(other) =
             chain.iter().find(|certificate| !certificate.extensions.allows(self.purpose))
         {
@@ -211,7 +207,7 @@ impl Search<'_> {
             } else {
                 format!("the extended key usage of its CA ({})", other.subject)
             };
-            Err(format!("it is not made for {role}: {source} lacks {usage}; sign it again"))
+            Err(format!("it is not valid for {role}: {source} lacks {usage}; sign it again"))
         } else {
             check_name_constraints(chain)
         };
@@ -276,12 +272,12 @@ fn check_signature(chain: &[&Certificate<'_>], ca: &Certificate<'_>) -> Result<(
             "the signature is made with MD5 or SHA-1, which can be forged: renew the \
                               certificate with SHA-256"
         }
-        Algorithm::Unknown => "the signature is of a kind that is not known",
+        Algorithm::Unknown => "the signature algorithm is not supported",
         _ if matches!(ca.key.kind, Kind::Rsa(bits) if bits < 1024) => {
             "its RSA key has fewer than 1024 bits"
         }
         known if ca.key.verifies(known, child.signed, child.signature) => return Ok(()),
-        _ => "it has the issuer's name, and another key than the one that signed",
+        _ => "it has the issuer's name, but its key did not sign the certificate",
     };
     Err(why.to_owned())
 }
@@ -291,7 +287,7 @@ fn check_extensions(certificate: &Certificate<'_>) -> Result<(), String> {
         None => Ok(()),
         Some(oid) => {
             let oid = crate::der::dotted(oid);
-            Err(format!("its extension {oid} is critical and not known here"))
+            Err(format!("its extension {oid} is critical and not supported"))
         }
     }
 }
@@ -318,9 +314,9 @@ fn check_path_length(
     };
     let between = i64::try_from(chain.len()).unwrap_or(i64::MAX) - 1;
     match basic_constraints.path_length {
-        Some(max) if between > max => Err(format!(
-            "its path length lets only {max} CAs stand below it, and there are {between}"
-        )),
+        Some(max) if between > max => {
+            Err(format!("its path length allows only {max} CAs below it, and there are {between}"))
+        }
         _ => Ok(()),
     }
 }
@@ -339,7 +335,7 @@ fn check_name_constraints(chain: &[&Certificate<'_>]) -> Result<(), String> {
             }
             if let Some(name) = constraints.violation(names) {
                 return Err(format!(
-                    "it has the name {}, which its CA ({}) may not vouch for (name constraints)",
+                    "it has the name {}, which its CA ({}) does not permit (name constraints)",
                     name.escape_debug(),
                     ca.subject
                 ));

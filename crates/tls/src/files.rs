@@ -24,7 +24,7 @@ const WRONG_LABELS: [(&str, &str); 4] = [
     ("NEW CERTIFICATE REQUEST", REQUEST),
     ("PUBLIC KEY", "holds a public key, and the private one is needed"),
 ];
-const REQUEST: &str = "holds a request for a certificate: use what the CA makes of it";
+const REQUEST: &str = "holds a request for a certificate: use the signed certificate";
 
 /// The certificates of a file.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ pub fn authorities(text: &[u8]) -> Result<Certificates, String> {
         if is_labelled(block) || Certificate::parse(&block.contents).is_ok() {
             return Some(Ok(()));
         }
-        Some(Err(format!("the block {} in line {} is no certificate", block.label, block.line)))
+        Some(Err(format!("the block {} in line {} is not a certificate", block.label, block.line)))
     })
 }
 
@@ -89,7 +89,7 @@ fn first_element(contents: &[u8]) -> Vec<u8> {
 fn no_certificate(text: &[u8], pem: &Pem) -> String {
     match pem.blocks.first() {
         Some(block) if block.label.ends_with(PRIVATE_KEY) => {
-            "holds a key and no certificate; is it exchanged with the file of the key?".to_owned()
+            "holds a key and no certificate; are the two files swapped?".to_owned()
         }
         _ => explain_missing(text, pem, "certificate (no '-----BEGIN CERTIFICATE-----')"),
     }
@@ -108,8 +108,7 @@ pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
     let Some(key) = pem.blocks.iter().find(is_key) else {
         return Err(match pem.blocks.first() {
             Some(block) if block.label == CERTIFICATE => {
-                "holds a certificate and no key; is it exchanged with the certificate's file?"
-                    .to_owned()
+                "holds a certificate and no key; are the two files swapped?".to_owned()
             }
             _ => explain_missing(text, &pem, "private key (no '-----BEGIN PRIVATE KEY-----')"),
         });
@@ -118,11 +117,9 @@ pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
         return Ok(key);
     }
     if key.is_encrypted || key.label.starts_with("ENCRYPTED ") {
-        return Err(
-            "its key is encrypted, and there is nobody to ask for the password: decrypt it with \
+        return Err("its key is encrypted, which is not supported: decrypt it with \
              'openssl pkey -in FILE -out NEW', and protect the file by its mode"
-                .to_owned(),
-        );
+            .to_owned());
     }
     if key.label.starts_with("OPENSSH ") {
         return Err("its key is in the format of OpenSSH: make one with 'openssl genpkey', or convert a copy with \

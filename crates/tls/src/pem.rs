@@ -90,11 +90,11 @@ impl Block {
         let next = find(&text[BEGIN.len()..], BEGIN).map_or(text.len(), |at| BEGIN.len() + at);
         let Some(end) = find(&text[..next], END) else { return (Err("has no end"), next) };
         let Some((label, body)) = split_label(&text[BEGIN.len()..end]) else {
-            return (Err("has no dashes behind its name"), end + END.len());
+            return (Err("has no dashes after its label"), end + END.len());
         };
         let suffix = &text[end + END.len()..];
         if !suffix.starts_with(label) || !suffix[label.len()..].starts_with(DASHES) {
-            return (Err("ends as a block of another name"), end + END.len());
+            return (Err("has a different END label"), end + END.len());
         }
         let length = end + END.len() + label.len() + DASHES.len();
         let (headers, body) = split_headers(body);
@@ -202,8 +202,8 @@ mod tests {
         for (text, line, why) in [
             ("-----BEGIN X-----\nAAAA\n", 1, "has no end"),
             ("a\r\nb\r\n-----BEGIN X-----\nAAAA\n-----BEGIN X-----\n", 3, "has no end"),
-            ("\n-----BEGIN X-----\nAAAA\n-----END Y-----\n", 2, "ends as a block of another name"),
-            ("-----BEGIN X\nAAAA\n-----END X-----\n", 1, "has no dashes behind its name"),
+            ("\n-----BEGIN X-----\nAAAA\n-----END Y-----\n", 2, "has a different END label"),
+            ("-----BEGIN X\nAAAA\n-----END X-----\n", 1, "has no dashes after its label"),
             ("-----BEGIN X-----\nA!AA\n-----END X-----\n", 1, "is not base64"),
             ("-----BEGIN X-----\\nAAAA\\n-----END X-----\n", 1, "has \\n where lines should end"),
         ] {

@@ -61,7 +61,7 @@ fn check_name(certificate: &Certificate<'_>, host: &str, names: Names) -> Result
     if is_valid {
         return Ok(());
     }
-    let why = format!("it is valid for {valid_for}, and the server was called {host}");
+    let why = format!("it is valid for {valid_for}, not for {host}");
     Err(VerifyError::new(Cause::NotPermitted, Some(certificate), &why))
 }
 

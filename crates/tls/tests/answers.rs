@@ -36,7 +36,7 @@ impl<'a> Row<'a> {
         }
         let leaf = roots.verify(&self.presented, purpose, now).map_err(|why| why.to_string())?;
         let is_named = purpose == Purpose::Client || leaf.names().are_valid_for("127.0.0.1");
-        is_named.then_some(()).ok_or_else(|| "the name is not its".to_owned())
+        is_named.then_some(()).ok_or_else(|| "host name mismatch".to_owned())
     }
 }
 

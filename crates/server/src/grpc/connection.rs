@@ -53,8 +53,8 @@ impl fmt::Display for ConnectionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tls => f.write_str("TLS on a plaintext connection"),
-            Self::Version => f.write_str("a version of HTTP that this listener does not serve"),
-            Self::Timeout => f.write_str("silent for too long"),
+            Self::Version => f.write_str("HTTP version not supported on this listener"),
+            Self::Timeout => f.write_str("timed out waiting for the first bytes"),
             Self::Other(error) => error.fmt(f),
         }
     }

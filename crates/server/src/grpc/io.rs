@@ -211,7 +211,7 @@ mod tests {
     fn writes_are_delayed_only_while_they_coalesce() {
         let mut delays = Delays::default();
         let probes = (0..64).filter(|_| flush(&mut delays, 50, 0)).count();
-        assert_eq!(probes, 2, "alone, it only tries now and then");
+        assert_eq!(probes, 2, "unproductive delays are only probed");
         while !flush(&mut delays, 50, 50) {}
         assert!((0..100).all(|_| flush(&mut delays, 50, 50)));
         let unproductive = (0..31).filter(|_| flush(&mut delays, 50, 0)).count();

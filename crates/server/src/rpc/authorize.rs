@@ -304,7 +304,7 @@ pub(super) async fn sweep_tokens(server: &ServerState) {
         match server.engine.commit_internal(command).await {
             Ok(_) => {}
             Err(EngineError::Stopped) => return,
-            Err(error) => tracing::warn!(%error, "tokens that have expired are still kept"),
+            Err(error) => tracing::warn!(%error, "cannot remove expired tokens"),
         }
     }
 }

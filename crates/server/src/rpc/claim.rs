@@ -103,7 +103,9 @@ impl Session {
         lookup: OwnerLookup,
     ) -> Result<Claim, Status> {
         let task = tokio::spawn(self.create_claim(prefix, value, lookup));
-        task.await.map_err(|_| Status::fixed(Code::Internal, "meridian: a claim broke off"))?
+        task.await.map_err(|_| {
+            Status::fixed(Code::Internal, "meridian: internal error: the lock task failed")
+        })?
     }
 
     async fn create_claim(
@@ -239,7 +241,7 @@ async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
             Err(status) if status.message == "etcdserver: too many requests" => {}
             Err(_) if session.server.engine.stopping() => return,
             Err(status) => {
-                tracing::warn!(%status, "a claim that nobody waits for stays until its lease ends");
+                tracing::warn!(%status, "cannot delete an abandoned lock key before its lease expires");
                 return;
             }
             Ok(_) => return,
@@ -247,7 +249,9 @@ async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
         tokio::time::sleep(backoff).await;
         backoff *= 2;
     }
-    tracing::warn!("a claim that nobody waits for stays until its lease ends: too many requests");
+    tracing::warn!(
+        "cannot delete an abandoned lock key before its lease expires: too many requests"
+    );
 }
 
 /// A transaction that deletes `key` if it still has this create revision.

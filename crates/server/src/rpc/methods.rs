@@ -146,7 +146,10 @@ impl Method {
     #[must_use]
     pub fn misrouted(self) -> Status {
         let MethodName { service, method, .. } = self.name();
-        Status::new(Code::Internal, format!("meridian: {service}/{method} has lost its way"))
+        Status::new(
+            Code::Internal,
+            format!("meridian: internal error: no handler for {service}/{method}"),
+        )
     }
 }
 

@@ -48,7 +48,7 @@ fn reply(message: &impl prost::Message) -> Result<Payload, Status> {
 
 /// The state machine's reply does not match the command. This bug fails only the one request.
 fn unexpected_reply() -> Status {
-    Status::fixed(Code::Internal, "meridian: the machine answered another question")
+    Status::fixed(Code::Internal, "meridian: internal error: unexpected response type")
 }
 
 #[cfg(test)]

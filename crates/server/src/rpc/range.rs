@@ -211,7 +211,7 @@ pub(super) async fn run_blocking<T: Send + 'static>(
     if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return Ok(work());
     }
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|_| Status::fixed(Code::Internal, "meridian: a read broke off"))
+    tokio::task::spawn_blocking(work).await.map_err(|_| {
+        Status::fixed(Code::Internal, "meridian: internal error: the read task failed")
+    })
 }

@@ -75,12 +75,12 @@ fn exported_member(member: pb::Member) -> Member {
 fn busy() -> Status {
     Status::new(
         Code::ResourceExhausted,
-        format!("meridian: {MAX_CONCURRENT} snapshots are on their way already"),
+        format!("meridian: {MAX_CONCURRENT} snapshots are in progress; retry later"),
     )
 }
 
 fn failed(error: &io::Error) -> Status {
-    Status::new(Code::Internal, format!("meridian: a snapshot could not be made: {error}"))
+    Status::new(Code::Internal, format!("meridian: cannot create a snapshot: {error}"))
 }
 
 type Sender = mpsc::Sender<Result<Bytes, Status>>;
@@ -111,10 +111,10 @@ impl Job {
             if error.kind() == io::ErrorKind::BrokenPipe {
                 tracing::info!(
                     took = go_duration(started.elapsed()),
-                    "the client of a snapshot went away"
+                    "snapshot canceled by the client"
                 );
             } else {
-                tracing::error!(%error, "a snapshot could not be made");
+                tracing::error!(%error, "cannot create a snapshot");
                 messages.blocking_send(Err(failed(&error))).ok();
             }
         }
@@ -240,7 +240,7 @@ impl BlobWriter {
 
     /// Returns the checksum and the channel to send it on.
     fn finish(self) -> (Bytes, Sender) {
-        assert_eq!(self.left, 0, "a database is as long as was said before");
+        assert_eq!(self.left, 0, "the database is shorter than its announced size");
         (Bytes::copy_from_slice(self.checksum.finish().as_ref()), self.messages)
     }
 }
@@ -248,7 +248,7 @@ impl BlobWriter {
 impl Write for BlobWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.left == 0 {
-            return Err(io::Error::other("a database is longer than was said before"));
+            return Err(io::Error::other("the database is longer than its announced size"));
         }
         let taken = bytes.len().min(self.end - self.message.len());
         self.message.put_slice(&bytes[..taken]);

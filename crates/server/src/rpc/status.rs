@@ -49,7 +49,7 @@ pub(crate) const TRANSFER_TIMED_OUT: Status =
     Status::fixed(Code::Unknown, "etcdserver: request timed out, leader transfer took too long");
 pub(crate) const SINGLE_MEMBER_JOURNAL: Status = Status::fixed(
     Code::FailedPrecondition,
-    "meridian: a journal in a file has one member; replicas share a journal such as \
+    "meridian: a file journal supports only one member; more need a shared one, such as \
      --journal postgres://... or cosmos://...",
 );
 pub(crate) const BAD_TRANSFEREE: Status =
@@ -110,13 +110,13 @@ impl From<Refusal> for Status {
             }
             Refusal::MemberTooLarge => return BAD_MEMBER_URLS,
             Refusal::VersionTooOld => {
-                (FailedPrecondition, "meridian: the cluster is of a newer version than the member")
+                (FailedPrecondition, "meridian: the member is older than the cluster version")
             }
             Refusal::LevelTooLow => {
-                (FailedPrecondition, "meridian: the cluster is of a higher level than the member")
+                (FailedPrecondition, "meridian: the member does not support the cluster level")
             }
             Refusal::LevelHeldBack => {
-                (FailedPrecondition, "meridian: a member holds the cluster's level back")
+                (FailedPrecondition, "meridian: not all members support that cluster level")
             }
             Refusal::Corrupt => (DataLoss, "etcdserver: corrupt cluster"),
             refused => return auth(refused),

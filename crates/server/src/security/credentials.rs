@@ -156,12 +156,12 @@ impl Credentials {
         }
         match self.sources.identity(read) {
             Ok(identity) => {
-                identity.log(&self.sources.cert, "read the server's certificate and key again");
+                identity.log(&self.sources.cert, "reloaded the server certificate and key");
                 loaded.identity = identity;
                 true
             }
             Err(reason) => {
-                tracing::warn!(reason, "keeping the server's last certificate and key");
+                tracing::warn!(reason, "keeping the previous server certificate and key");
                 false
             }
         }
@@ -174,12 +174,12 @@ impl Credentials {
         match self.sources.authorities(&self.tls, read) {
             Ok(authorities) => {
                 let file = self.sources.authorities.as_ref().map(Source::to_string);
-                tracing::info!(file, count = authorities.len(), "read the CAs of clients again");
+                tracing::info!(file, count = authorities.len(), "reloaded the trusted CAs");
                 loaded.authorities = authorities;
                 true
             }
             Err(reason) => {
-                tracing::warn!(reason, "keeping the last CAs of clients");
+                tracing::warn!(reason, "keeping the previous trusted CAs");
                 false
             }
         }
@@ -202,7 +202,7 @@ impl Loaded {
     fn load(tls: &Tls, sources: &Sources, provider: &Arc<CryptoProvider>) -> Result<Self, String> {
         let (stamps, read) = sources.read();
         let identity = sources.identity(&read)?;
-        identity.log(&sources.cert, "read the server's certificate and key");
+        identity.log(&sources.cert, "loaded the server certificate and key");
         let authorities = sources.authorities(tls, &read)?;
         let revoked = Arc::new(sources.revoked(&read));
         let next_ca_change = material::next_change(&authorities, material::now());

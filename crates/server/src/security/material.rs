@@ -35,7 +35,7 @@ impl Identity {
                  not valid yet: clients will refuse it");
         }
         if let Some(weakness) = &self.weakness {
-            tracing::warn!(file = %source, key = weakness, "the server's key is of an old kind that some clients \
+            tracing::warn!(file = %source, key = weakness, "the server's key is of a legacy type that some clients \
                  refuse: renew it with RSA of 2048 bits or more, or P-256");
         }
     }
@@ -86,7 +86,7 @@ fn certificates(
 ) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = read(&decoded(source, bytes)?).map_err(|why| source.error(&why))?;
     for what in found.passed_over {
-        tracing::warn!(file = %source, what, "a part of the file has no effect");
+        tracing::warn!(file = %source, what, "ignoring part of the file");
     }
     Ok(found.all)
 }
@@ -149,7 +149,7 @@ pub(super) fn warn_if_outside_validity(source: &Source, all: &[Authority], now: 
                 subject = ca.subject,
                 not_before = format_time(ca.not_before),
                 not_after = format_time(ca.not_after),
-                "a CA of clients is expired or not yet valid; clients of it are refused"
+                "a trusted CA is expired or not yet valid; its clients are rejected"
             );
         }
     }

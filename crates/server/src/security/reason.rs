@@ -37,21 +37,20 @@ impl Diagnosis<'_> {
     fn tls_error(&self, error: &Error) -> String {
         match error {
             Error::NoCertificatesPresented => format!(
-                "the client sent no certificate, or has none of a CA that is asked for; see {}",
+                "the client sent no certificate, or has none from a trusted CA; see {}",
                 self.authorities()
             ),
             Error::InvalidCertificate(error) => self.certificate_error(error),
             Error::AlertReceived(alert) => self.received_alert(*alert),
             Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-                "the client does not speak TLS: plaintext on a TLS port; let it use https://"
-                    .to_owned()
+                "the client does not speak TLS: plaintext on a TLS port; use https://".to_owned()
             }
             Error::InvalidMessage(InvalidMessage::UnknownProtocolVersion) => {
-                "the client speaks no TLS, or one before 1.0".to_owned()
+                "the client does not use TLS 1.0 or later".to_owned()
             }
             Error::PeerIncompatible(error) => self.incompatibility(error),
             Error::NoApplicationProtocol => {
-                "the client offers protocols (ALPN) of which none is h2 or http/1.1".to_owned()
+                "the client offers neither h2 nor http/1.1 (ALPN)".to_owned()
             }
             other => format!("the handshake failed: {other}"),
         }
@@ -71,7 +70,7 @@ impl Diagnosis<'_> {
                 "the client's certificate has expired, or is not valid yet".to_owned()
             }
             CertificateError::BadSignature => {
-                "the client does not have the key of the certificate that it shows".to_owned()
+                "the client does not have the private key of its certificate".to_owned()
             }
             other => format!("the client's certificate cannot be used: {other:?}"),
         }
@@ -96,10 +95,10 @@ impl Diagnosis<'_> {
                  see {cert}, and compare the clocks"
             ),
             AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure => format!(
-                "the client finds no version or cipher suite it likes (alert {alert:?}); see \
+                "the client accepts none of the versions or cipher suites (alert {alert:?}); see \
                  --tls-min-version, --tls-max-version and --cipher-suites"
             ),
-            other => format!("the client broke off the handshake (alert {other:?})"),
+            other => format!("the client aborted the handshake (alert {other:?})"),
         }
     }
 
@@ -107,7 +106,7 @@ impl Diagnosis<'_> {
     fn incompatibility(&self, error: &PeerIncompatible) -> String {
         match error {
             PeerIncompatible::NoCipherSuitesInCommon => {
-                "the client offers no cipher suite that is served, or none that fits the server's \
+                "the client offers no enabled cipher suite, or none that fits the server's \
                  key; see --cipher-suites and the kind of key in "
                     .to_owned()
                     + &self.sources.key.to_string()
@@ -118,12 +117,12 @@ impl Diagnosis<'_> {
             | PeerIncompatible::SupportedVersionsExtensionRequired
             | PeerIncompatible::Tls12NotOffered
             | PeerIncompatible::Tls12NotOfferedOrEnabled => {
-                "the client offers no version of TLS that is served; see --tls-min-version and \
+                "the client offers no enabled TLS version; see --tls-min-version and \
                  --tls-max-version"
                     .to_owned()
             }
             PeerIncompatible::NoKxGroupsInCommon => {
-                "the client offers no group for the key exchange that is served (X25519, P-256, \
+                "the client offers no supported key exchange group (X25519, P-256, \
                  P-384, X25519MLKEM768)"
                     .to_owned()
             }
@@ -131,7 +130,7 @@ impl Diagnosis<'_> {
                 "the client accepts no signature that the server's key can make; see {}",
                 self.sources.key
             ),
-            other => format!("the client's offer cannot be taken: {other:?}"),
+            other => format!("the client's TLS parameters are not supported: {other:?}"),
         }
     }
 

@@ -23,9 +23,9 @@ impl RevocationList {
                 .to_owned());
         }
         let (rest, list) = CertificateRevocationList::from_der(bytes)
-            .map_err(|error| format!("is no revocation list in DER: {error}"))?;
+            .map_err(|error| format!("is not a revocation list in DER: {error}"))?;
         if !rest.is_empty() {
-            return Err(format!("has {} bytes behind the revocation list", rest.len()));
+            return Err(format!("has {} bytes after the revocation list", rest.len()));
         }
         let serials = list
             .iter_revoked_certificates()

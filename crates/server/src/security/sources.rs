@@ -43,7 +43,7 @@ pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, String> {
 /// Loads the system's CAs. The error suggests `setting` as the alternative.
 pub(super) fn system_authorities(setting: &str) -> Result<Vec<Authority>, String> {
     let source = system_bundle("the system's CAs in").ok_or_else(|| {
-        format!("the server's CA is not known, since this system trusts none: set {setting}")
+        format!("cannot verify the server: the system has no CA bundle: set {setting}")
     })?;
     material::authorities(&source, &source.read()?, true)
 }
@@ -83,7 +83,8 @@ impl Sources {
                         "--peer-trusted-ca-file",
                     ),
                 };
-                let missing = || format!("{without} are needed, and it has none: set {flag}");
+                let missing =
+                    || format!("{without} the usual locations were not found: set {flag}");
                 Some(system_bundle(without).ok_or_else(missing)?)
             }
             None => None,
@@ -160,7 +161,7 @@ impl Sources {
             }
             Err(reason) => tracing::warn!(
                 reason,
-                "the revocation list cannot be used: no client is let in until it can"
+                "the revocation list cannot be used: rejecting all clients until it is fixed"
             ),
         }
         list

@@ -99,7 +99,7 @@ impl ClientVerifier {
     fn check_revoked(&self, presented: &[&CertificateDer<'_>]) -> Result<(), String> {
         let Some((source, list)) = &self.revoked else { return Ok(()) };
         let list = list.as_ref().as_ref().map_err(|why| {
-            format!("no client is let in while the revocation list cannot be used: {why}")
+            format!("all clients are rejected while the revocation list cannot be used: {why}")
         })?;
         for (at, der) in presented.iter().enumerate() {
             let certificate = Certificate::parse(der)?;

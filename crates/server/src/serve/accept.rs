@@ -187,7 +187,7 @@ impl Acceptor {
         match self.warning(error) {
             Some(rejection) => Err(rejection),
             None => {
-                tracing::debug!(?address, error = %error, "connection broke off");
+                tracing::debug!(?address, error = %error, "connection failed");
                 Ok(())
             }
         }
@@ -198,20 +198,20 @@ impl Acceptor {
         match error {
             ConnectionError::Tls if self.traffic == Traffic::Peers => Some(Rejection::new(
                 "TLS on a plaintext port",
-                "the member is to be advertised as http:// (see --initial-advertise-peer-urls), or to \
+                "advertise the member as http:// (see --initial-advertise-peer-urls), or \
                  listen on https:// (see --listen-peer-urls)",
             )),
             ConnectionError::Tls => Some(Rejection::new(
                 "TLS on a plaintext port",
-                "the client is to use http:// for this endpoint, or the server to listen on \
+                "use http:// for this endpoint, or make the server listen on \
                  https:// (see --listen-client-urls)",
             )),
             ConnectionError::Version if self.traffic == Traffic::Grpc => Some(Rejection::new(
-                "HTTP/1 on a port for gRPC alone",
-                "pages are served at --listen-client-http-urls",
+                "HTTP/1 on a gRPC-only port",
+                "HTTP is served at --listen-client-http-urls",
             )),
             ConnectionError::Version => Some(Rejection::new(
-                "HTTP/2 on a plaintext port for pages alone",
+                "HTTP/2 on a plaintext HTTP-only port",
                 "gRPC is served at --listen-client-urls",
             )),
             ConnectionError::Timeout | ConnectionError::Other(_) => None,

@@ -110,7 +110,7 @@ pub(super) async fn accept(
             with_reason(negotiate(raw, credentials, plaintext, &mut server_name)),
         ) => ended,
         _ = &mut permit.aborted => return Err(Rejection { server_name, ..Rejection::new(
-            "handshake aborted, since too many are under way",
+            "handshake aborted: too many in progress",
             "over 1024 clients were in their TLS handshakes, and this one had taken the longest",
         )}),
     };
@@ -124,7 +124,7 @@ pub(super) async fn accept(
             server_name,
             ..Rejection::new(
                 "handshake not finished within 10s",
-                "the client stopped in the middle of its TLS handshake, or said nothing at all",
+                "the client stopped in the middle of its TLS handshake, or sent nothing",
             )
         }),
     }
@@ -195,7 +195,7 @@ async fn reject_plaintext(first: &[u8], raw: &mut RawStream) -> Rejection {
     }
     Rejection::new(
         "tls: first record does not look like a TLS handshake",
-        "plaintext on a TLS port: the client is to use https:// for this endpoint",
+        "plaintext on a TLS port: use https:// for this endpoint",
     )
 }
 

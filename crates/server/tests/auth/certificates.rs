@@ -1,4 +1,4 @@
-//! Callers that are known by their certificate.
+//! Authentication by client certificate.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
-use crate::support::{BOTH, Guarded, disable, put_of, simple, token};
+use crate::support::{AuthServer, READ_WRITE, disable, put_of, simple, token};
 
 fn context(common_name: Option<&str>, metadata: &[(&'static str, &str)]) -> Context {
     let caller = Caller { common_name: common_name.map(Arc::from) };
@@ -30,56 +30,56 @@ async fn put(services: &Services, context: Context) -> Result<(), Status> {
     services.unary(Method::Put, context, message).await.map(drop)
 }
 
-async fn guarded(certificates: bool) -> Guarded {
+async fn fixture(certificates: bool) -> AuthServer {
     let authentication = Authentication { certificates, ..simple(Duration::from_secs(300)) };
-    let mut guarded =
-        Guarded::of(Arc::new(journal::MemoryJournal::default()), authentication).await;
-    guarded.user("alice", &[(BOTH, "a", "")]).await;
-    guarded
+    let mut fixture =
+        AuthServer::of(Arc::new(journal::MemoryJournal::default()), authentication).await;
+    fixture.user("alice", &[(READ_WRITE, "a", "")]).await;
+    fixture
 }
 
-fn words(answer: Result<(), Status>) -> String {
-    answer.err().map_or_else(|| "ok".to_owned(), |status| status.message.into_owned())
+fn outcome(result: Result<(), Status>) -> String {
+    result.err().map_or_else(|| "ok".to_owned(), |status| status.message.into_owned())
 }
 
 #[tokio::test]
-async fn a_certificates_name_is_a_user() {
-    let guarded = guarded(true).await;
-    let services = &guarded.server.services;
-    let nobody = "etcdserver: user name is empty";
-    assert_eq!(words(put(services, context(Some("alice"), &[])).await), "ok");
-    assert_eq!(words(put(services, context(None, &[])).await), nobody);
+async fn common_name_is_the_user() {
+    let fixture = fixture(true).await;
+    let services = &fixture.server.services;
+    let no_user = "etcdserver: user name is empty";
+    assert_eq!(outcome(put(services, context(Some("alice"), &[])).await), "ok");
+    assert_eq!(outcome(put(services, context(None, &[])).await), no_user);
     let eve = put(services, context(Some("eve"), &[])).await;
-    assert_eq!(words(eve), "etcdserver: permission denied");
-    // A token goes before it, a wrong one too.
-    let root = token(&guarded.anonymous, "root", "root").await.unwrap();
-    let shown = put(services, context(Some("eve"), &[("token", &root)])).await;
-    assert_eq!(words(shown), "ok");
+    assert_eq!(outcome(eve), "etcdserver: permission denied");
+    // A token takes precedence, even an invalid one.
+    let root = token(&fixture.anonymous, "root", "root").await.unwrap();
+    let with_token = put(services, context(Some("eve"), &[("token", &root)])).await;
+    assert_eq!(outcome(with_token), "ok");
     let wrong = put(services, context(Some("alice"), &[("token", "nonsense")])).await;
-    assert_eq!(words(wrong), "etcdserver: invalid auth token");
-    // The gateway's own certificate is nobody's.
+    assert_eq!(outcome(wrong), "etcdserver: invalid auth token");
+    // The certificate of a grpc-gateway identifies no user.
     let through = context(Some("alice"), &[("grpcgateway-accept", "application/json")]);
-    assert_eq!(words(put(services, through).await), nobody);
+    assert_eq!(outcome(put(services, through).await), no_user);
 }
 
-/// It is no user, and yet somebody: what asks for no rights works, as on etcd.
+/// As in etcd, such a client is authenticated but is not a user.
 #[tokio::test]
-async fn a_certificate_without_a_name_may_do_what_needs_no_rights() {
+async fn certificate_without_a_name_has_no_permissions() {
     let mut parameters = rcgen::CertificateParams::default();
     parameters.distinguished_name = rcgen::DistinguishedName::new();
     let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
     let caller = Caller::of(Some(&[certificate.der().clone()]));
     assert_eq!(caller.common_name.as_deref(), Some(""));
-    let guarded = guarded(true).await;
+    let fixture = fixture(true).await;
     let call = async |method, message: Vec<u8>| {
-        let services = &guarded.server.services;
-        words(services.unary(method, context(Some(""), &[]), message.into()).await.map(drop))
+        let services = &fixture.server.services;
+        outcome(services.unary(method, context(Some(""), &[]), message.into()).await.map(drop))
     };
     let grant = pb::LeaseGrantRequest { ttl: 60, id: 0 }.encode_to_vec();
     assert_eq!(call(Method::LeaseGrant, grant).await, "ok");
     assert_eq!(call(Method::Status, Vec::new()).await, "ok");
     assert_eq!(call(Method::MemberList, Vec::new()).await, "ok");
-    // etcdctl's health check reads a key, and takes this answer for a healthy one.
+    // etcdctl's health check reads a key and treats this error as healthy.
     let read = pb::RangeRequest { key: "health".into(), ..Default::default() }.encode_to_vec();
     assert_eq!(call(Method::Range, read).await, "etcdserver: permission denied");
     let compact = pb::CompactionRequest { revision: 1, ..Default::default() }.encode_to_vec();
@@ -87,29 +87,29 @@ async fn a_certificate_without_a_name_may_do_what_needs_no_rights() {
 }
 
 #[tokio::test]
-async fn without_client_cert_auth_it_is_not() {
-    let guarded = guarded(false).await;
-    let refused = put(&guarded.server.services, context(Some("alice"), &[])).await.unwrap_err();
+async fn common_name_is_ignored_without_client_cert_auth() {
+    let fixture = fixture(false).await;
+    let refused = put(&fixture.server.services, context(Some("alice"), &[])).await.unwrap_err();
     assert_eq!(refused.code as i32, Code::InvalidArgument as i32);
     assert_eq!(refused.message, "etcdserver: user name is empty");
 }
 
 #[tokio::test]
 async fn only_root_compacts_by_certificate() {
-    let guarded = guarded(true).await;
-    let services = &guarded.server.services;
+    let fixture = fixture(true).await;
+    let services = &fixture.server.services;
     put(services, context(Some("root"), &[])).await.unwrap();
     let request =
         || Bytes::from(pb::CompactionRequest { revision: 1, ..Default::default() }.encode_to_vec());
     let compact = |name| services.unary(Method::Compact, context(Some(name), &[]), request());
     let denied = compact("alice").await.map(drop);
-    assert_eq!(words(denied), "etcdserver: permission denied");
+    assert_eq!(outcome(denied), "etcdserver: permission denied");
     compact("root").await.map(drop).unwrap();
 }
 
-/// The gateway's answer to a put by a client whose certificate has this name.
-async fn through_the_gateway(guarded: &Guarded, common_name: Option<&str>) -> String {
-    let services = guarded.server.services.clone();
+/// Sends a put through the gateway from a client with this common name.
+async fn through_the_gateway(fixture: &AuthServer, common_name: Option<&str>) -> String {
+    let services = fixture.server.services.clone();
     let peer = context(common_name, &[]).peer;
     let pages = Pages::new(services.clone()).of_peer(peer.clone(), true);
     let (mut client, socket) = tokio::io::duplex(64 << 10);
@@ -123,34 +123,34 @@ async fn through_the_gateway(guarded: &Guarded, common_name: Option<&str>) -> St
         body.len()
     );
     client.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    client.read_to_string(&mut answer).await.unwrap();
-    answer
+    let mut result = String::new();
+    client.read_to_string(&mut result).await.unwrap();
+    result
 }
 
 #[tokio::test]
 async fn the_gateway_refuses_a_certificate_that_would_name_its_user() {
-    let mut guarded = guarded(true).await;
+    let mut fixture = fixture(true).await;
     let refused = "CommonName of client sending a request against gateway will be ignored and not \
                    used as expected";
     for name in ["alice", "eve"] {
-        let answer = through_the_gateway(&guarded, Some(name)).await;
-        assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
-        assert!(answer.contains(refused), "{answer}");
+        let result = through_the_gateway(&fixture, Some(name)).await;
+        assert!(result.starts_with("HTTP/1.1 400 "), "{result}");
+        assert!(result.contains(refused), "{result}");
     }
-    // One without a name is asked for a token as on any other connection.
+    // Without a common name the client needs a token, as on any other connection.
     for name in [None, Some("")] {
-        let answer = through_the_gateway(&guarded, name).await;
-        assert!(answer.contains("etcdserver: user name is empty"), "{answer}");
+        let result = through_the_gateway(&fixture, name).await;
+        assert!(result.contains("etcdserver: user name is empty"), "{result}");
     }
-    disable(&mut guarded.root).await.unwrap();
-    let answer = through_the_gateway(&guarded, Some("alice")).await;
-    assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+    disable(&mut fixture.root).await.unwrap();
+    let result = through_the_gateway(&fixture, Some("alice")).await;
+    assert!(result.starts_with("HTTP/1.1 200 "), "{result}");
 }
 
 #[tokio::test]
-async fn the_gateway_takes_a_certificate_that_names_nobody() {
-    let guarded = guarded(false).await;
-    let answer = through_the_gateway(&guarded, Some("alice")).await;
-    assert!(answer.contains("etcdserver: user name is empty"), "{answer}");
+async fn gateway_accepts_a_certificate_without_client_cert_auth() {
+    let fixture = fixture(false).await;
+    let result = through_the_gateway(&fixture, Some("alice")).await;
+    assert!(result.contains("etcdserver: user name is empty"), "{result}");
 }

@@ -1,10 +1,9 @@
-//! Authentication and rights, the whole server in one process: who is known, by what, and what each
-//! may have. Passwords are hashed as cheaply as bcrypt can.
+//! Authentication and authorization with the server in this process, at the lowest bcrypt cost.
 
 mod certificates;
 mod others;
+mod permissions;
 mod pitfalls;
-mod rights;
 mod secrets;
 mod support;
 mod tokens;

@@ -1,4 +1,4 @@
-//! The pitfalls of authorization, each by a client. Their letters are those of `tests/pitfalls.txt`.
+//! Known authorization bugs of other implementations, lettered as in `tests/pitfalls.txt`.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use meridian::wire::etcdserverpb as pb;
 use tonic::{Code, Status};
 
 use crate::support::{
-    Answer, BAD_TOKEN, BOTH, Client, DENIED, Guarded, NOBODY, READ, WRITE, auth, eventually, is,
-    put, put_of, range_of,
+    AuthServer, BAD_TOKEN, CallResult, Client, DENIED, NO_USER, READ, READ_WRITE, WRITE,
+    assert_error, call, eventually, put, put_of, range_of,
 };
 use pb::request_op::Request;
 
@@ -16,8 +16,8 @@ fn op(request: Request) -> pb::RequestOp {
     pb::RequestOp { request: Some(request) }
 }
 
-async fn txn(client: &mut Client, request: pb::TxnRequest) -> Answer {
-    auth::<_, pb::TxnResponse>(client, "/etcdserverpb.KV/Txn", request).await
+async fn txn(client: &mut Client, request: pb::TxnRequest) -> CallResult {
+    call::<_, pb::TxnResponse>(client, "/etcdserverpb.KV/Txn", request).await
 }
 
 fn within(request: pb::RequestOp, depth: usize, success: bool) -> pb::TxnRequest {
@@ -33,14 +33,14 @@ fn within(request: pb::RequestOp, depth: usize, success: bool) -> pb::TxnRequest
     txn
 }
 
-async fn grant(client: &mut Client, id: i64) -> Answer {
+async fn grant(client: &mut Client, id: i64) -> CallResult {
     let request = pb::LeaseGrantRequest { ttl: 60, id };
-    auth::<_, pb::LeaseGrantResponse>(client, "/etcdserverpb.Lease/LeaseGrant", request).await
+    call::<_, pb::LeaseGrantResponse>(client, "/etcdserverpb.Lease/LeaseGrant", request).await
 }
 
-async fn put_on(client: &mut Client, key: &str, lease: i64) -> Answer {
+async fn put_on(client: &mut Client, key: &str, lease: i64) -> CallResult {
     let request = pb::PutRequest { lease, ..put_of(key) };
-    auth::<_, pb::PutResponse>(client, "/etcdserverpb.KV/Put", request).await
+    call::<_, pb::PutResponse>(client, "/etcdserverpb.KV/Put", request).await
 }
 
 async fn time_to_live(client: &mut Client, id: i64, keys: bool) -> Result<usize, Status> {
@@ -58,23 +58,23 @@ async fn leases(client: &mut Client) -> Result<usize, Status> {
 }
 
 async fn keep_alive(client: &mut Client, id: i64) -> Result<i64, Status> {
-    let (say, mut hear) =
+    let (requests, mut responses) =
         client.talk::<_, pb::LeaseKeepAliveResponse>("/etcdserverpb.Lease/LeaseKeepAlive").await;
-    say.send(pb::LeaseKeepAliveRequest { id }).await.unwrap();
-    hear.message().await.map(|reply| reply.expect("an answer").ttl)
+    requests.send(pb::LeaseKeepAliveRequest { id }).await.unwrap();
+    responses.message().await.map(|reply| reply.expect("an answer").ttl)
 }
 
-async fn revoke(client: &mut Client, id: i64) -> Answer {
+async fn revoke(client: &mut Client, id: i64) -> CallResult {
     let request = pb::LeaseRevokeRequest { id };
-    auth::<_, pb::LeaseRevokeResponse>(client, "/etcdserverpb.Lease/LeaseRevoke", request).await
+    call::<_, pb::LeaseRevokeResponse>(client, "/etcdserverpb.Lease/LeaseRevoke", request).await
 }
 
 /// Pitfall u.
 #[tokio::test]
-async fn no_transaction_goes_past_the_rights_of_what_is_in_it() {
-    let mut guarded = Guarded::start().await;
-    let mut alice = guarded.user("alice", &[(WRITE, "w", ""), (READ, "r", "")]).await;
-    put(&mut guarded.root, "secret").await.unwrap();
+async fn every_operation_of_a_transaction_is_authorized() {
+    let mut fixture = AuthServer::start().await;
+    let mut alice = fixture.user("alice", &[(WRITE, "w", ""), (READ, "r", "")]).await;
+    put(&mut fixture.root, "secret").await.unwrap();
     let with_prev = pb::PutRequest { prev_kv: true, ..put_of("w") };
     let delete = pb::DeleteRangeRequest { key: "w".into(), prev_kv: true, ..Default::default() };
     let compare = pb::Compare { key: "a".into(), range_end: "z".into(), ..Default::default() };
@@ -89,100 +89,103 @@ async fn no_transaction_goes_past_the_rights_of_what_is_in_it() {
     for request in forbidden {
         for (depth, success) in [(0, true), (0, false), (1, false), (3, true)] {
             let txn_of = || within(op(request.clone()), depth, success);
-            is(txn(&mut alice, txn_of()).await, DENIED);
-            is(txn(&mut guarded.anonymous, txn_of()).await, NOBODY);
+            assert_error(txn(&mut alice, txn_of()).await, DENIED);
+            assert_error(txn(&mut fixture.anonymous, txn_of()).await, NO_USER);
         }
     }
-    let fine = Request::RequestPut(put_of("w"));
-    txn(&mut alice, within(op(fine), 3, true)).await.unwrap();
-    let fine = Request::RequestRange(range_of("r", ""));
-    txn(&mut alice, within(op(fine), 0, false)).await.unwrap();
+    let allowed = Request::RequestPut(put_of("w"));
+    txn(&mut alice, within(op(allowed), 3, true)).await.unwrap();
+    let allowed = Request::RequestRange(range_of("r", ""));
+    txn(&mut alice, within(op(allowed), 0, false)).await.unwrap();
 }
 
 /// Pitfall u.
 #[tokio::test]
 async fn prev_kv_is_a_read() {
-    let mut guarded = Guarded::start().await;
-    let mut alice = guarded.user("alice", &[(WRITE, "w", "x"), (BOTH, "b", "c")]).await;
+    let mut fixture = AuthServer::start().await;
+    let mut alice = fixture.user("alice", &[(WRITE, "w", "x"), (READ_WRITE, "b", "c")]).await;
     let put = "/etcdserverpb.KV/Put";
     let delete = "/etcdserverpb.KV/DeleteRange";
     for (key, end, allowed) in [("w", "x", false), ("b", "c", true)] {
         let request = pb::PutRequest { prev_kv: true, ..put_of(key) };
-        let wrote = auth::<_, pb::PutResponse>(&mut alice, put, request).await;
+        let wrote = call::<_, pb::PutResponse>(&mut alice, put, request).await;
         let request =
             pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: true };
-        let deleted = auth::<_, pb::DeleteRangeResponse>(&mut alice, delete, request.clone()).await;
+        let deleted = call::<_, pb::DeleteRangeResponse>(&mut alice, delete, request.clone()).await;
         if allowed {
             wrote.and(deleted).unwrap();
         } else {
-            is(wrote, DENIED);
-            is(deleted, DENIED);
+            assert_error(wrote, DENIED);
+            assert_error(deleted, DENIED);
             let request = pb::DeleteRangeRequest { prev_kv: false, ..request };
-            auth::<_, pb::DeleteRangeResponse>(&mut alice, delete, request).await.unwrap();
+            call::<_, pb::DeleteRangeResponse>(&mut alice, delete, request).await.unwrap();
         }
     }
 }
 
 /// Pitfall u.
 #[tokio::test]
-async fn a_lease_belongs_to_who_may_write_its_keys() {
-    let mut guarded = Guarded::start().await;
-    let mut alice = guarded.user("alice", &[(BOTH, "a", "b")]).await;
+async fn lease_access_requires_permission_on_its_keys() {
+    let mut fixture = AuthServer::start().await;
+    let mut alice = fixture.user("alice", &[(READ_WRITE, "a", "b")]).await;
     for id in [1, 2] {
         grant(&mut alice, id).await.unwrap();
     }
-    is(grant(&mut guarded.anonymous, 3).await, NOBODY);
-    put_on(&mut guarded.root, "secret", 1).await.unwrap();
+    assert_error(grant(&mut fixture.anonymous, 3).await, NO_USER);
+    put_on(&mut fixture.root, "secret", 1).await.unwrap();
     put_on(&mut alice, "a2", 2).await.unwrap();
-    is(put_on(&mut alice, "a1", 1).await, DENIED);
+    assert_error(put_on(&mut alice, "a1", 1).await, DENIED);
     let nested = Request::RequestPut(pb::PutRequest { lease: 1, ..put_of("a1") });
-    is(txn(&mut alice, within(op(nested), 1, false)).await, DENIED);
-    is(revoke(&mut alice, 1).await, DENIED);
-    is(keep_alive(&mut alice, 1).await, DENIED);
-    is(time_to_live(&mut alice, 1, true).await, DENIED);
-    is(leases(&mut alice).await, DENIED);
+    assert_error(txn(&mut alice, within(op(nested), 1, false)).await, DENIED);
+    assert_error(revoke(&mut alice, 1).await, DENIED);
+    assert_error(keep_alive(&mut alice, 1).await, DENIED);
+    assert_error(time_to_live(&mut alice, 1, true).await, DENIED);
+    assert_error(leases(&mut alice).await, DENIED);
     assert_eq!(time_to_live(&mut alice, 1, false).await.unwrap(), 0);
     assert_eq!(keep_alive(&mut alice, 2).await.unwrap(), 60);
     assert_eq!(time_to_live(&mut alice, 2, true).await.unwrap(), 1);
-    let anonymous = &mut guarded.anonymous;
-    is(revoke(anonymous, 2).await, NOBODY);
-    is(keep_alive(anonymous, 2).await, NOBODY);
-    is(keep_alive(anonymous, 99).await, NOBODY);
-    is(time_to_live(anonymous, 2, false).await, NOBODY);
-    is(leases(anonymous).await, NOBODY);
+    let anonymous = &mut fixture.anonymous;
+    assert_error(revoke(anonymous, 2).await, NO_USER);
+    assert_error(keep_alive(anonymous, 2).await, NO_USER);
+    assert_error(keep_alive(anonymous, 99).await, NO_USER);
+    assert_error(time_to_live(anonymous, 2, false).await, NO_USER);
+    assert_error(leases(anonymous).await, NO_USER);
     revoke(&mut alice, 2).await.unwrap();
-    assert_eq!(keep_alive(&mut guarded.root, 1).await.unwrap(), 60);
-    assert_eq!(leases(&mut guarded.root).await.unwrap(), 1);
-    revoke(&mut guarded.root, 1).await.unwrap();
+    assert_eq!(keep_alive(&mut fixture.root, 1).await.unwrap(), 60);
+    assert_eq!(leases(&mut fixture.root).await.unwrap(), 1);
+    revoke(&mut fixture.root, 1).await.unwrap();
     assert_eq!(leases(&mut alice).await.unwrap(), 0, "nothing is on any of them");
 }
 
-/// What the server has to do is held back by nobody's rights.
+/// Lease expiry needs no permissions.
 #[tokio::test]
 async fn a_lease_ends_in_time_with_auth_on() {
-    let mut guarded = Guarded::start().await;
+    let mut fixture = AuthServer::start().await;
     let path = "/etcdserverpb.Lease/LeaseGrant";
     let request = pb::LeaseGrantRequest { ttl: 2, id: 5 };
-    auth::<_, pb::LeaseGrantResponse>(&mut guarded.root, path, request).await.unwrap();
-    put_on(&mut guarded.root, "a", 5).await.unwrap();
-    let engine = &guarded.server.engine;
+    call::<_, pb::LeaseGrantResponse>(&mut fixture.root, path, request).await.unwrap();
+    put_on(&mut fixture.root, "a", 5).await.unwrap();
+    let engine = &fixture.server.engine;
     eventually("the lease ends", || engine.leases().by_expiry().is_empty()).await;
     assert_eq!(engine.view().revision().0, 3, "the key was deleted");
     tokio::time::sleep(Duration::from_millis(1)).await;
 }
 
-/// etcd looks at the size of a request once it knows the caller, and before it misses one.
+/// etcd reports an invalid token first, then the size, then a missing user.
 #[tokio::test]
-async fn a_request_that_is_too_large_is_told_so_before_its_missing_caller() {
-    let mut guarded = Guarded::start().await;
+async fn size_is_checked_before_a_missing_user() {
+    let mut fixture = AuthServer::start().await;
     let too_large = (Code::InvalidArgument, "etcdserver: request is too large");
     let put = |size| pb::PutRequest { value: vec![b'v'; size].into(), ..put_of("a") };
     let path = "/etcdserverpb.KV/Put";
     let largest = Limits::default().max_request_bytes;
-    let anonymous = &mut guarded.anonymous;
-    is(auth::<_, pb::PutResponse>(anonymous, path, put(largest)).await, too_large);
-    is(auth::<_, pb::PutResponse>(anonymous, path, put(largest - 100)).await, NOBODY);
-    is(auth::<_, pb::PutResponse>(&mut guarded.root, path, put(largest)).await, too_large);
-    let mut stranger = guarded.anonymous.bearing("nonsense");
-    is(auth::<_, pb::PutResponse>(&mut stranger, path, put(largest)).await, BAD_TOKEN);
+    let anonymous = &mut fixture.anonymous;
+    assert_error(call::<_, pb::PutResponse>(anonymous, path, put(largest)).await, too_large);
+    assert_error(call::<_, pb::PutResponse>(anonymous, path, put(largest - 100)).await, NO_USER);
+    assert_error(
+        call::<_, pb::PutResponse>(&mut fixture.root, path, put(largest)).await,
+        too_large,
+    );
+    let mut invalid = fixture.anonymous.with_token("nonsense");
+    assert_error(call::<_, pb::PutResponse>(&mut invalid, path, put(largest)).await, BAD_TOKEN);
 }

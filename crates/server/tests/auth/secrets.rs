@@ -8,13 +8,15 @@ use tonic::Code;
 use tracing_subscriber::layer::{Context as Layered, SubscriberExt};
 use tracing_subscriber::{Layer, Registry};
 
-use crate::support::{BOTH, Guarded, USER_ADD, auth, disable, is, put, range, token};
+use crate::support::{
+    AuthServer, READ_WRITE, USER_ADD, assert_error, call, disable, put, range, token,
+};
 
 /// Every event of every level, with all its fields as text.
 #[derive(Clone, Default)]
-struct Everything(Arc<Mutex<Vec<u8>>>);
+struct CapturedLog(Arc<Mutex<Vec<u8>>>);
 
-impl<S: tracing::Subscriber> Layer<S> for Everything {
+impl<S: tracing::Subscriber> Layer<S> for CapturedLog {
     fn on_event(&self, event: &tracing::Event<'_>, _: Layered<'_, S>) {
         let mut all = self.0.lock().unwrap();
         event.record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
@@ -23,28 +25,28 @@ impl<S: tracing::Subscriber> Layer<S> for Everything {
     }
 }
 
-/// On one thread, where the subscriber is.
+/// Single-threaded, because the subscriber is thread-local.
 #[tokio::test]
 async fn no_password_and_no_token_is_ever_logged() {
-    let log = Everything::default();
+    let log = CapturedLog::default();
     let subscriber = Registry::default().with(log.clone());
     let _here = tracing::subscriber::set_default(subscriber);
-    let mut guarded = Guarded::start().await;
-    guarded.user("alice", &[(BOTH, "a", "")]).await;
+    let mut fixture = AuthServer::start().await;
+    fixture.user("alice", &[(READ_WRITE, "a", "")]).await;
     let secret = "correct-horse-battery";
     let (name, password) = ("bob".to_owned(), secret.to_owned());
     let request = pb::AuthUserAddRequest { name, password, ..Default::default() };
-    auth::<_, pb::AuthUserAddResponse>(&mut guarded.root, USER_ADD, request).await.unwrap();
-    let bob = token(&guarded.anonymous, "bob", secret).await.unwrap();
-    token(&guarded.anonymous, "bob", "wrong-but-secret").await.unwrap_err();
-    range(&mut guarded.anonymous.bearing(&bob), "a", "").await.unwrap_err();
+    call::<_, pb::AuthUserAddResponse>(&mut fixture.root, USER_ADD, request).await.unwrap();
+    let bob = token(&fixture.anonymous, "bob", secret).await.unwrap();
+    token(&fixture.anonymous, "bob", "wrong-but-secret").await.unwrap_err();
+    range(&mut fixture.anonymous.with_token(&bob), "a", "").await.unwrap_err();
     let wrong = "abcdefghijklmnop.7";
-    put(&mut guarded.anonymous.bearing(wrong), "a").await.unwrap_err();
+    put(&mut fixture.anonymous.with_token(wrong), "a").await.unwrap_err();
     let path = "/etcdserverpb.Auth/UserChangePassword";
     let (name, password) = ("bob".to_owned(), "another-secret".to_owned());
     let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    auth::<_, pb::AuthUserChangePasswordResponse>(&mut guarded.root, path, request).await.unwrap();
-    let hash = guarded.server.engine.auth().user("bob").unwrap().password().0.clone();
+    call::<_, pb::AuthUserChangePasswordResponse>(&mut fixture.root, path, request).await.unwrap();
+    let hash = fixture.server.engine.auth().user("bob").unwrap().password().0.clone();
     let hash = String::from_utf8(hash.to_vec()).unwrap();
     let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
     assert!(log.contains("invalid auth token") && log.contains("auth_user_add"), "{log}");
@@ -54,23 +56,23 @@ async fn no_password_and_no_token_is_ever_logged() {
     }
 }
 
-/// CoreDNS, Traefik and etcdctl send one wherever they have one.
+/// CoreDNS, Traefik and etcdctl always send a configured password.
 #[tokio::test]
-async fn a_password_that_nobody_asked_for_is_not_worth_a_line() {
-    let log = Everything::default();
+async fn login_is_not_logged_while_auth_is_disabled() {
+    let log = CapturedLog::default();
     let subscriber = Registry::default().with(log.clone());
     let _here = tracing::subscriber::set_default(subscriber);
-    let mut guarded = Guarded::start().await;
-    token(&guarded.anonymous, "root", "wrong").await.unwrap_err();
-    let told = || {
+    let mut fixture = AuthServer::start().await;
+    token(&fixture.anonymous, "root", "wrong").await.unwrap_err();
+    let failures = || {
         let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
         log.matches("message=authentication failed").count()
     };
-    assert_eq!(told(), 1);
-    disable(&mut guarded.root).await.unwrap();
+    assert_eq!(failures(), 1);
+    disable(&mut fixture.root).await.unwrap();
     let off = (Code::FailedPrecondition, "etcdserver: authentication is not enabled");
-    is(token(&guarded.anonymous, "root", "wrong").await, off);
-    assert_eq!(told(), 1);
+    assert_error(token(&fixture.anonymous, "root", "wrong").await, off);
+    assert_eq!(failures(), 1);
 }
 
 #[test]

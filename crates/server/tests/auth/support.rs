@@ -15,48 +15,48 @@ use tonic::{Code, Status};
 pub(crate) use super::others::support::{Client, Server, eventually, refused};
 
 pub(crate) const DENIED: (Code, &str) = (Code::PermissionDenied, "etcdserver: permission denied");
-pub(crate) const NOBODY: (Code, &str) = (Code::InvalidArgument, "etcdserver: user name is empty");
+pub(crate) const NO_USER: (Code, &str) = (Code::InvalidArgument, "etcdserver: user name is empty");
 pub(crate) const BAD_TOKEN: (Code, &str) =
     (Code::Unauthenticated, "etcdserver: invalid auth token");
-pub(crate) const OLD: (Code, &str) =
+pub(crate) const OLD_REVISION: (Code, &str) =
     (Code::InvalidArgument, "etcdserver: revision of auth store is old");
 
 pub(crate) const READ: i32 = 0;
 pub(crate) const WRITE: i32 = 1;
-pub(crate) const BOTH: i32 = 2;
+pub(crate) const READ_WRITE: i32 = 2;
 
-/// Simple tokens that live so long.
+/// Simple tokens with this TTL.
 pub(crate) fn simple(ttl: Duration) -> Authentication {
-    known_by(&AuthToken::Simple { ttl })
+    with_auth(&AuthToken::Simple { ttl })
 }
 
-pub(crate) fn known_by(settings: &AuthToken) -> Authentication {
+pub(crate) fn with_auth(settings: &AuthToken) -> Authentication {
     let tokens = Tokens::open(settings).unwrap();
     Authentication { tokens, passwords: Passwords::new(4), certificates: false }
 }
 
-/// A server, and its root.
-pub(crate) struct Guarded {
+/// A server with authentication enabled, and clients with and without root's token.
+pub(crate) struct AuthServer {
     pub(crate) server: Server,
     pub(crate) anonymous: Client,
     pub(crate) root: Client,
 }
 
-impl Guarded {
-    /// With root, and nobody else.
+impl AuthServer {
+    /// Root is the only user.
     pub(crate) async fn start() -> Self {
         let journal: Arc<dyn Journal> = Arc::new(MemoryJournal::default());
         Self::of(journal, simple(Duration::from_secs(300))).await
     }
 
     pub(crate) async fn of(journal: Arc<dyn Journal>, authentication: Authentication) -> Self {
-        // One subscriber for all tests, made before any line of the log is met: a line that is first met while a
-        // test brings its own may never be told to it.
+        // Install a global subscriber before anything logs. Otherwise tracing may cache a call site
+        // as disabled, and a test's own subscriber misses it.
         static LOG: std::sync::Once = std::sync::Once::new();
         LOG.call_once(|| {
             drop(tracing::subscriber::set_global_default(tracing_subscriber::registry()))
         });
-        let server = Server::known_by(journal, authentication, Options::default()).await;
+        let server = Server::with_auth(journal, authentication, Options::default()).await;
         let mut anonymous = server.client().await;
         add_user(&mut anonymous, "root", &["root"]).await;
         enable(&mut anonymous).await;
@@ -64,9 +64,9 @@ impl Guarded {
         Self { server, anonymous, root }
     }
 
-    /// A user with a role of the same name that may do this.
-    pub(crate) async fn user(&mut self, name: &str, rights: &[(i32, &str, &str)]) -> Client {
-        add_role(&mut self.root, name, rights).await;
+    /// Creates a user and a role of the same name with these permissions, and logs in.
+    pub(crate) async fn user(&mut self, name: &str, permissions: &[(i32, &str, &str)]) -> Client {
+        add_role(&mut self.root, name, permissions).await;
         add_user(&mut self.root, name, &[name]).await;
         login(&self.anonymous, name).await
     }
@@ -85,9 +85,9 @@ pub(crate) async fn add_user(client: &mut Client, name: &str, roles: &[&str]) {
     }
 }
 
-pub(crate) async fn grant_role(client: &mut Client, user: &str, role: &str) -> Answer {
+pub(crate) async fn grant_role(client: &mut Client, user: &str, role: &str) -> CallResult {
     let (user, role) = (user.to_owned(), role.to_owned());
-    auth::<_, pb::AuthUserGrantRoleResponse>(
+    call::<_, pb::AuthUserGrantRoleResponse>(
         client,
         "/etcdserverpb.Auth/UserGrantRole",
         pb::AuthUserGrantRoleRequest { user, role },
@@ -95,9 +95,9 @@ pub(crate) async fn grant_role(client: &mut Client, user: &str, role: &str) -> A
     .await
 }
 
-pub(crate) async fn revoke_role(client: &mut Client, name: &str, role: &str) -> Answer {
+pub(crate) async fn revoke_role(client: &mut Client, name: &str, role: &str) -> CallResult {
     let (name, role) = (name.to_owned(), role.to_owned());
-    auth::<_, pb::AuthUserRevokeRoleResponse>(
+    call::<_, pb::AuthUserRevokeRoleResponse>(
         client,
         "/etcdserverpb.Auth/UserRevokeRole",
         pb::AuthUserRevokeRoleRequest { name, role },
@@ -105,11 +105,11 @@ pub(crate) async fn revoke_role(client: &mut Client, name: &str, role: &str) -> 
     .await
 }
 
-pub(crate) async fn add_role(client: &mut Client, name: &str, rights: &[(i32, &str, &str)]) {
+pub(crate) async fn add_role(client: &mut Client, name: &str, permissions: &[(i32, &str, &str)]) {
     let request = pb::AuthRoleAddRequest { name: name.to_owned() };
     let path = "/etcdserverpb.Auth/RoleAdd";
     client.call::<_, pb::AuthRoleAddResponse>(path, request).await.unwrap();
-    for (kind, key, end) in rights {
+    for (kind, key, end) in permissions {
         grant(client, name, *kind, key, end).await.unwrap();
     }
 }
@@ -120,10 +120,10 @@ pub(crate) async fn grant(
     perm_type: i32,
     key: &str,
     end: &str,
-) -> Answer {
+) -> CallResult {
     let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
     let perm = Some(authpb::Permission { perm_type, key, range_end });
-    auth::<_, pb::AuthRoleGrantPermissionResponse>(
+    call::<_, pb::AuthRoleGrantPermissionResponse>(
         client,
         "/etcdserverpb.Auth/RoleGrantPermission",
         pb::AuthRoleGrantPermissionRequest { name: role.to_owned(), perm },
@@ -137,8 +137,8 @@ pub(crate) async fn enable(client: &mut Client) {
     client.call::<_, pb::AuthEnableResponse>(path, request).await.unwrap();
 }
 
-pub(crate) async fn disable(client: &mut Client) -> Answer {
-    auth::<_, pb::AuthDisableResponse>(
+pub(crate) async fn disable(client: &mut Client) -> CallResult {
+    call::<_, pb::AuthDisableResponse>(
         client,
         "/etcdserverpb.Auth/AuthDisable",
         pb::AuthDisableRequest {},
@@ -146,23 +146,22 @@ pub(crate) async fn disable(client: &mut Client) -> Answer {
     .await
 }
 
-/// A token for a user whose password is this.
 pub(crate) async fn token(client: &Client, name: &str, password: &str) -> Result<String, Status> {
     let (name, password) = (name.to_owned(), password.to_owned());
     let request = pb::AuthenticateRequest { name, password };
     let path = "/etcdserverpb.Auth/Authenticate";
-    let answer: Result<pb::AuthenticateResponse, _> = client.clone().call(path, request).await;
-    answer.map(|reply| reply.token)
+    let result: Result<pb::AuthenticateResponse, _> = client.clone().call(path, request).await;
+    result.map(|reply| reply.token)
 }
 
 /// The client of a user whose password is its name.
 pub(crate) async fn login(client: &Client, name: &str) -> Client {
-    client.bearing(&token(client, name, name).await.unwrap())
+    client.with_token(&token(client, name, name).await.unwrap())
 }
 
-pub(crate) type Answer = Result<(), Status>;
+pub(crate) type CallResult = Result<(), Status>;
 
-pub(crate) async fn auth<Q, R>(client: &mut Client, path: &'static str, request: Q) -> Answer
+pub(crate) async fn call<Q, R>(client: &mut Client, path: &'static str, request: Q) -> CallResult
 where
     Q: Message + Default + Send + 'static,
     R: Message + Default + Send + 'static,
@@ -170,9 +169,9 @@ where
     client.call::<Q, R>(path, request).await.map(drop)
 }
 
-pub(crate) async fn put(client: &mut Client, key: &str) -> Answer {
+pub(crate) async fn put(client: &mut Client, key: &str) -> CallResult {
     let request = put_of(key);
-    auth::<_, pb::PutResponse>(client, "/etcdserverpb.KV/Put", request).await
+    call::<_, pb::PutResponse>(client, "/etcdserverpb.KV/Put", request).await
 }
 
 pub(crate) fn put_of(key: &str) -> pb::PutRequest {
@@ -184,14 +183,14 @@ pub(crate) fn range_of(key: &str, end: &str) -> pb::RangeRequest {
     pb::RangeRequest { key, range_end, ..Default::default() }
 }
 
-/// How many keys there are, if one may know.
+/// Counts the keys in a range.
 pub(crate) async fn range(client: &mut Client, key: &str, end: &str) -> Result<i64, Status> {
     client.range(range_of(key, end)).await.map(|reply| reply.count)
 }
 
-/// That an answer is this refusal.
-pub(crate) fn is<T: std::fmt::Debug>(answer: Result<T, Status>, what: (Code, &str)) {
-    refused(answer, what.0, what.1);
+/// Asserts that a call failed with this code and message.
+pub(crate) fn assert_error<T: std::fmt::Debug>(result: Result<T, Status>, what: (Code, &str)) {
+    refused(result, what.0, what.1);
 }
 
 pub(crate) const USER_ADD: &str = "/etcdserverpb.Auth/UserAdd";

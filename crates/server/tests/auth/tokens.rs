@@ -1,4 +1,4 @@
-//! Tokens: how long they hold, over what, and by which header they come.
+//! Token lifetime, persistence and headers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use meridian::wire::etcdserverpb as pb;
 use tonic::Request;
 
 use crate::support::{
-    BAD_TOKEN, BOTH, Client, Guarded, OLD, Server, add_user, eventually, is, known_by, login, put,
-    range, range_of, simple, token,
+    AuthServer, BAD_TOKEN, Client, OLD_REVISION, READ_WRITE, Server, add_user, assert_error,
+    eventually, login, put, range, range_of, simple, token, with_auth,
 };
 
 const LONG: Duration = Duration::from_secs(300);
@@ -19,24 +19,23 @@ const LONG: Duration = Duration::from_secs(300);
 #[tokio::test]
 async fn a_token_survives_a_restart() {
     let journal: Arc<dyn Journal> = Arc::new(MemoryJournal::default());
-    let mut guarded = Guarded::of(Arc::clone(&journal), simple(LONG)).await;
-    guarded.user("alice", &[(BOTH, "a", "")]).await;
-    let kept = token(&guarded.anonymous, "alice", "alice").await.unwrap();
-    put(&mut guarded.anonymous.bearing(&kept), "a").await.unwrap();
-    guarded.server.engine.stop();
-    drop(guarded);
-    let again = Server::known_by(journal, simple(LONG), Options::default()).await;
-    let mut alice = again.client().await.bearing(&kept);
+    let mut fixture = AuthServer::of(Arc::clone(&journal), simple(LONG)).await;
+    fixture.user("alice", &[(READ_WRITE, "a", "")]).await;
+    let kept = token(&fixture.anonymous, "alice", "alice").await.unwrap();
+    put(&mut fixture.anonymous.with_token(&kept), "a").await.unwrap();
+    fixture.server.engine.stop();
+    drop(fixture);
+    let again = Server::with_auth(journal, simple(LONG), Options::default()).await;
+    let mut alice = again.client().await.with_token(&kept);
     assert_eq!(range(&mut alice, "a", "").await.unwrap(), 1);
     put(&mut alice, "a").await.unwrap();
-    // And the user with it.
     login(&alice, "alice").await;
 }
 
 #[tokio::test]
-async fn tokens_look_like_etcds_and_come_by_either_header() {
-    let mut guarded = Guarded::start().await;
-    let token = token(&guarded.anonymous, "root", "root").await.unwrap();
+async fn tokens_have_etcd_format_and_work_in_either_header() {
+    let mut fixture = AuthServer::start().await;
+    let token = token(&fixture.anonymous, "root", "root").await.unwrap();
     let (letters, number) = token.split_once('.').unwrap();
     assert_eq!(letters.len(), 16);
     assert!(number.parse::<u64>().is_ok());
@@ -49,35 +48,38 @@ async fn tokens_look_like_etcds_and_come_by_either_header() {
     ] {
         let mut request = Request::new(range_of("a", ""));
         request.metadata_mut().insert(header, value.parse().unwrap());
-        let reply = guarded.anonymous.call_with::<_, pb::RangeResponse>(path, request).await;
+        let reply = fixture.anonymous.call_with::<_, pb::RangeResponse>(path, request).await;
         assert!(reply.is_ok(), "{header}: {reply:?}");
     }
-    // Of two, that of gRPC counts.
+    // `token` takes precedence over `authorization`.
     let mut request = Request::new(range_of("a", ""));
     request.metadata_mut().insert("token", "nonsense".parse().unwrap());
     request.metadata_mut().insert("authorization", token.parse().unwrap());
-    is(guarded.anonymous.call_with::<_, pb::RangeResponse>(path, request).await, BAD_TOKEN);
+    assert_error(
+        fixture.anonymous.call_with::<_, pb::RangeResponse>(path, request).await,
+        BAD_TOKEN,
+    );
 }
 
 #[tokio::test]
-async fn what_nobody_uses_ends() {
+async fn idle_tokens_expire() {
     let journal: Arc<dyn Journal> = Arc::new(MemoryJournal::default());
-    let mut guarded = Guarded::of(journal, simple(Duration::from_secs(2))).await;
-    tokio::spawn(guarded.server.services.clone().sweep_tokens());
-    let mut idle = login(&guarded.anonymous, "root").await;
-    let engine = guarded.server.engine.clone();
+    let mut fixture = AuthServer::of(journal, simple(Duration::from_secs(2))).await;
+    tokio::spawn(fixture.server.services.clone().sweep_tokens());
+    let mut idle = login(&fixture.anonymous, "root").await;
+    let engine = fixture.server.engine.clone();
     assert_eq!(engine.auth().token_count(), 2);
     let begun = std::time::Instant::now();
     while engine.auth().token_count() == 2 {
-        assert!(begun.elapsed() < LONG, "the machine forgets what is idle");
-        range(&mut guarded.root, "a", "").await.unwrap();
+        assert!(begun.elapsed() < LONG, "the idle token did not expire");
+        range(&mut fixture.root, "a", "").await.unwrap();
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    is(range(&mut idle, "a", "").await, BAD_TOKEN);
-    range(&mut guarded.root, "a", "").await.unwrap();
-    eventually("and the other, once it is", || engine.auth().token_count() == 0).await;
-    is(range(&mut guarded.root, "a", "").await, BAD_TOKEN);
-    assert_eq!(engine.auth().revision().0, 3, "no change of rights");
+    assert_error(range(&mut idle, "a", "").await, BAD_TOKEN);
+    range(&mut fixture.root, "a", "").await.unwrap();
+    eventually("the other token expires", || engine.auth().token_count() == 0).await;
+    assert_error(range(&mut fixture.root, "a", "").await, BAD_TOKEN);
+    assert_eq!(engine.auth().revision().0, 3, "the auth revision is unchanged");
 }
 
 fn jwt(secret: &std::path::Path) -> AuthToken {
@@ -90,22 +92,22 @@ fn jwt(secret: &std::path::Path) -> AuthToken {
 }
 
 #[tokio::test]
-async fn a_signed_token_is_of_the_rights_it_was_signed_at() {
+async fn jwt_is_bound_to_its_auth_revision() {
     let folder = tempfile::tempdir().unwrap();
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "a secret of thirty-two bytes ....").unwrap();
     let journal: Arc<dyn Journal> = Arc::new(MemoryJournal::default());
-    let mut guarded = Guarded::of(journal, known_by(&jwt(&secret))).await;
-    put(&mut guarded.root, "a").await.unwrap();
-    assert_eq!(range(&mut guarded.root, "a", "").await.unwrap(), 1);
-    let applied = guarded.server.engine.status().applied;
-    let again = login(&guarded.anonymous, "root").await;
-    assert_eq!(guarded.server.engine.status().applied, applied, "nothing is kept of it");
-    add_user(&mut guarded.root, "alice", &[]).await;
-    for mut client in [guarded.root.clone(), again] {
-        is(put(&mut client, "a").await, OLD);
-        is(range(&mut client, "a", "").await, OLD);
+    let mut fixture = AuthServer::of(journal, with_auth(&jwt(&secret))).await;
+    put(&mut fixture.root, "a").await.unwrap();
+    assert_eq!(range(&mut fixture.root, "a", "").await.unwrap(), 1);
+    let applied = fixture.server.engine.status().applied;
+    let again = login(&fixture.anonymous, "root").await;
+    assert_eq!(fixture.server.engine.status().applied, applied, "nothing is kept of it");
+    add_user(&mut fixture.root, "alice", &[]).await;
+    for mut client in [fixture.root.clone(), again] {
+        assert_error(put(&mut client, "a").await, OLD_REVISION);
+        assert_error(range(&mut client, "a", "").await, OLD_REVISION);
     }
-    let mut fresh: Client = login(&guarded.anonymous, "root").await;
+    let mut fresh: Client = login(&fixture.anonymous, "root").await;
     put(&mut fresh, "a").await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Who calls, as a connection proved it, is known where a call is answered.
+//! The client certificate of a connection reaches the service.
 
 use std::future::{Future, pending};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 
 use super::support::{Client, services};
 
-/// Answers every unary call with the name of its caller.
+/// Responds to every unary call with the common name of the client certificate.
 #[derive(Clone)]
 struct WhoAmI(Services);
 
@@ -59,7 +59,7 @@ impl Service for WhoAmI {
     }
 }
 
-async fn asked_as(caller: Caller) -> String {
+async fn name_seen_for(caller: Caller) -> String {
     let (_, services) = services(Arc::new(MemoryJournal::default()), Options::default()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -76,7 +76,7 @@ async fn asked_as(caller: Caller) -> String {
 }
 
 #[tokio::test]
-async fn a_call_knows_the_name_of_its_callers_certificate() {
-    assert_eq!(asked_as(Caller { common_name: Some("alice".into()) }).await, "alice");
-    assert_eq!(asked_as(Caller::default()).await, "nobody");
+async fn service_sees_the_client_certificate() {
+    assert_eq!(name_seen_for(Caller { common_name: Some("alice".into()) }).await, "alice");
+    assert_eq!(name_seen_for(Caller::default()).await, "nobody");
 }

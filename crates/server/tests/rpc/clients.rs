@@ -1,4 +1,4 @@
-//! What clients send that is legal and rare.
+//! Unusual but valid client behaviour.
 
 use std::io::{Read, Write};
 
@@ -8,26 +8,26 @@ use flate2::write::GzEncoder;
 use meridian::wire::etcdserverpb as pb;
 use prost::Message;
 
+use super::raw_client::{Call, DATA, RANGE, RawClient};
 use super::support::Server;
 use super::watch::create;
-use super::wire::{Call, DATA, RANGE, Wire};
 
 fn range_of_all() -> pb::RangeRequest {
     pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() }
 }
 
-/// The Go client 3.5.0 and gRPC for Python name their target there, whatever it looks like.
+/// The Go client 3.5.0 and gRPC for Python send their dial target as the authority.
 #[tokio::test]
-async fn an_authority_that_is_no_host_is_served() {
+async fn invalid_authority_is_accepted() {
     let server = Server::start().await;
     server.client().await.put("a", "1").await;
     let request = meridian::grpc::frame(&range_of_all());
-    let odd = ["#initially=[127.0.0.1:2379]", "127.0.0.1:1,127.0.0.1:2", "%2Frun%2Fetcd.sock"];
-    for authority in odd {
-        let mut wire = Wire::open(&server).await;
+    let invalid = ["#initially=[127.0.0.1:2379]", "127.0.0.1:1,127.0.0.1:2", "%2Frun%2Fetcd.sock"];
+    for authority in invalid {
+        let mut raw = RawClient::open(&server).await;
         for stream in [1, 3, 5] {
-            wire.call(stream, Call { authority, ..RANGE }, &request).await;
-            let (_, response) = wire.hear_of(DATA).await;
+            raw.call(stream, Call { authority, ..RANGE }, &request).await;
+            let (_, response) = raw.read_frame_of(DATA).await;
             let response = pb::RangeResponse::decode(&response[5..]).unwrap();
             assert_eq!(response.count, 1, "{authority}");
         }
@@ -52,17 +52,17 @@ fn decompressed<M: Message + Default>(response: &[u8]) -> M {
 }
 
 #[tokio::test]
-async fn who_compresses_is_answered_compressed() {
+async fn compressed_request_gets_a_compressed_response() {
     let server = Server::start().await;
     server.client().await.put("a", "1").await;
     let gzip = Call { encoding: "gzip", ..RANGE };
-    let mut wire = Wire::open(&server).await;
-    wire.call(1, gzip, &compressed(&range_of_all())).await;
-    let (_, response) = wire.hear_of(DATA).await;
+    let mut raw = RawClient::open(&server).await;
+    raw.call(1, gzip, &compressed(&range_of_all())).await;
+    let (_, response) = raw.read_frame_of(DATA).await;
     assert_eq!(decompressed::<pb::RangeResponse>(&response).count, 1);
     let watch = Call { path: "/etcdserverpb.Watch/Watch", ..gzip };
     let request = create(pb::WatchCreateRequest { key: "a".into(), ..Default::default() });
-    wire.call(3, watch, &compressed(&request)).await;
-    let (_, response) = wire.hear_of(DATA).await;
+    raw.call(3, watch, &compressed(&request)).await;
+    let (_, response) = raw.read_frame_of(DATA).await;
     assert!(decompressed::<pb::WatchResponse>(&response).created);
 }

@@ -1,4 +1,4 @@
-//! Members and downgrades of a cluster of one.
+//! Membership and downgrade requests on a single-member cluster.
 
 use std::sync::Arc;
 
@@ -53,15 +53,15 @@ async fn versions(client: &mut Client) -> (String, String, pb::DowngradeInfo) {
 }
 
 #[tokio::test]
-async fn a_second_member_is_refused_with_etcd_s_reason_or_ours() {
+async fn file_journal_rejects_a_second_member() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let bad = "etcdserver: given member URLs are invalid";
     for urls in [&[][..], &["x"], &["http://a"], &["http://a:1/p"], &["http://a:1", "ftp://a:1"]] {
         refused(add(&mut client, urls).await, Code::InvalidArgument, bad);
     }
-    let there = "etcdserver: Peer URLs already exists";
-    refused(add(&mut client, &["http://a:1", OWN]).await, Code::FailedPrecondition, there);
+    let exists = "etcdserver: Peer URLs already exists";
+    refused(add(&mut client, &["http://a:1", OWN]).await, Code::FailedPrecondition, exists);
     let refusal = add(&mut client, &["http://a:1"]).await.unwrap_err();
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     assert!(refusal.message().contains("--journal postgres://"), "{refusal}");
@@ -77,8 +77,8 @@ async fn the_only_member_is_neither_removed_nor_promoted_nor_replaced() {
     let other = client.call::<_, pb::MemberRemoveResponse>(path, remove(1)).await;
     refused(other, Code::NotFound, unknown);
     let itself = client.call::<_, pb::MemberRemoveResponse>(path, remove(MEMBER)).await;
-    let words = "etcdserver: re-configuration failed due to not enough started members";
-    refused(itself, Code::Unknown, words);
+    let message = "etcdserver: re-configuration failed due to not enough started members";
+    refused(itself, Code::Unknown, message);
     let promote = |id| pb::MemberPromoteRequest { id };
     let path = "/etcdserverpb.Cluster/MemberPromote";
     let other = client.call::<_, pb::MemberPromoteResponse>(path, promote(1)).await;
@@ -93,8 +93,8 @@ async fn the_only_member_is_neither_removed_nor_promoted_nor_replaced() {
     assert_eq!(itself.header, None);
 }
 
-/// A store that is opened again over the same journal.
-async fn again(journal: &Arc<MemoryJournal>, before: Option<Server>) -> (Server, Client) {
+/// Stops the previous server, if any, and starts one on the same journal.
+async fn restart(journal: &Arc<MemoryJournal>, before: Option<Server>) -> (Server, Client) {
     if let Some(server) = before {
         server.engine.stop();
         server.shut_down();
@@ -106,31 +106,31 @@ async fn again(journal: &Arc<MemoryJournal>, before: Option<Server>) -> (Server,
 }
 
 #[tokio::test]
-async fn peer_urls_that_were_given_are_kept() {
+async fn updated_peer_urls_survive_a_restart() {
     let journal = Arc::new(MemoryJournal::default());
-    let (server, mut client) = again(&journal, None).await;
+    let (server, mut client) = restart(&journal, None).await;
     assert_eq!(peer_urls(&mut client).await, [OWN]);
-    let words = "etcdserver: member not found";
-    refused(update(&mut client, 1, &["http://a:1"]).await, Code::NotFound, words);
+    let message = "etcdserver: member not found";
+    refused(update(&mut client, 1, &["http://a:1"]).await, Code::NotFound, message);
     let updated = update(&mut client, MEMBER, &["http://b:1", "as etcd: any text"]).await.unwrap();
     assert_eq!(updated.header.unwrap().revision, 0);
     assert_eq!(updated.members[0].peer_ur_ls, ["http://b:1", "as etcd: any text"]);
-    let there = "etcdserver: Peer URLs already exists";
-    refused(add(&mut client, &["http://b:1"]).await, Code::FailedPrecondition, there);
-    let (_server, mut client) = again(&journal, Some(server)).await;
+    let exists = "etcdserver: Peer URLs already exists";
+    refused(add(&mut client, &["http://b:1"]).await, Code::FailedPrecondition, exists);
+    let (_server, mut client) = restart(&journal, Some(server)).await;
     assert_eq!(peer_urls(&mut client).await, ["http://b:1", "as etcd: any text"]);
 }
 
 #[tokio::test]
-async fn a_downgrade_is_judged_begun_kept_and_called_off() {
+async fn downgrade_is_validated_persisted_and_canceled() {
     let journal = Arc::new(MemoryJournal::default());
-    let (server, mut client) = again(&journal, None).await;
+    let (server, mut client) = restart(&journal, None).await;
     let format = "etcdserver: wrong downgrade target version format";
     let target = "etcdserver: invalid downgrade target version";
-    for (version, words) in [("", format), ("3", format), ("v3.6", format), ("3.5", target)] {
+    for (version, message) in [("", format), ("3", format), ("v3.6", format), ("3.5", target)] {
         for action in [VALIDATE, ENABLE] {
-            let answer = downgrade(&mut client, action, version).await;
-            refused(answer, Code::InvalidArgument, words);
+            let result = downgrade(&mut client, action, version).await;
+            refused(result, Code::InvalidArgument, message);
         }
     }
     refused(downgrade(&mut client, 7, "3.6").await, Code::Unknown, "etcdserver: unknown method");
@@ -138,13 +138,13 @@ async fn a_downgrade_is_judged_begun_kept_and_called_off() {
     assert_eq!(downgrade(&mut client, CANCEL, "").await.unwrap().version, "3.7");
     assert_eq!(downgrade(&mut client, ENABLE, "3.6.4").await.unwrap().version, "3.7");
     let target_version = "3.6.0".to_owned();
-    let under_way = pb::DowngradeInfo { enabled: true, target_version };
-    let (server, mut client) = again(&journal, Some(server)).await;
-    assert_eq!(versions(&mut client).await, ("3.7.1".into(), "3.6.0".into(), under_way));
+    let in_progress = pb::DowngradeInfo { enabled: true, target_version };
+    let (server, mut client) = restart(&journal, Some(server)).await;
+    assert_eq!(versions(&mut client).await, ("3.7.1".into(), "3.6.0".into(), in_progress));
     assert!(server.http("GET /version").await.contains("\"etcdcluster\":\"3.6.0\""));
     refused(downgrade(&mut client, ENABLE, "3.6").await, Code::InvalidArgument, target);
-    let words = "etcdserver: cluster has a downgrade job in progress";
-    refused(downgrade(&mut client, ENABLE, "3.5").await, Code::FailedPrecondition, words);
+    let message = "etcdserver: cluster has a downgrade job in progress";
+    refused(downgrade(&mut client, ENABLE, "3.5").await, Code::FailedPrecondition, message);
     assert_eq!(downgrade(&mut client, CANCEL, "").await.unwrap().version, "3.6");
     let none = pb::DowngradeInfo::default();
     assert_eq!(versions(&mut client).await, ("3.7.1".into(), "3.7.0".into(), none));

@@ -1,4 +1,4 @@
-//! A collector of traces, as far as Meridian speaks with one.
+//! A minimal OTLP trace collector.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -15,38 +15,38 @@ use prost::Message;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// A collector that refuses so many spans of each request.
+/// Starts a collector that reports `rejected` spans of each request as rejected.
 pub(crate) async fn collector(
-    refuses: i64,
+    rejected: i64,
 ) -> (SocketAddr, UnboundedReceiver<ExportTraceServiceRequest>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (told, hears) = unbounded_channel();
+    let (sender, receiver) = unbounded_channel();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
-            let told = told.clone();
-            let answer = service_fn(move |request| take(request, told.clone(), refuses));
+            let sender = sender.clone();
+            let result = service_fn(move |request| export(request, sender.clone(), rejected));
             let http = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-            tokio::spawn(http.serve_connection(TokioIo::new(socket), answer));
+            tokio::spawn(http.serve_connection(TokioIo::new(socket), result));
         }
     });
-    (address, hears)
+    (address, receiver)
 }
 
 type Frames = futures::stream::Iter<std::vec::IntoIter<Result<Frame<Bytes>, Infallible>>>;
 
-async fn take(
+async fn export(
     request: Request<Incoming>,
-    told: UnboundedSender<ExportTraceServiceRequest>,
-    refuses: i64,
+    sender: UnboundedSender<ExportTraceServiceRequest>,
+    rejected: i64,
 ) -> Result<Response<StreamBody<Frames>>, Infallible> {
     let path = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
     assert_eq!(request.uri().path(), path);
     assert_eq!(request.headers()["content-type"], "application/grpc");
     let body = request.into_body().collect().await.unwrap().to_bytes();
     assert_eq!(u32::from_be_bytes(body[1..PREFIX].try_into().unwrap()) as usize, body.len() - 5);
-    told.send(ExportTraceServiceRequest::decode(&body[PREFIX..]).unwrap()).unwrap();
-    let partial = PartialSuccess { rejected_spans: refuses, error_message: String::new() };
+    sender.send(ExportTraceServiceRequest::decode(&body[PREFIX..]).unwrap()).unwrap();
+    let partial = PartialSuccess { rejected_spans: rejected, error_message: String::new() };
     let reply = frame(&ExportTraceServiceResponse { partial_success: Some(partial) });
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));

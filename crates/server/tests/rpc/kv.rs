@@ -32,7 +32,7 @@ fn get(key: &str) -> pb::RangeRequest {
 }
 
 #[tokio::test]
-async fn a_write_is_answered_at_its_own_revision() {
+async fn write_response_has_the_revision_of_the_write() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let first = client.put("a", "1").await.header.unwrap();
@@ -65,7 +65,7 @@ async fn a_write_is_answered_at_its_own_revision() {
 }
 
 #[tokio::test]
-async fn arguments_are_refused_in_etcds_words() {
+async fn invalid_arguments_get_etcd_errors() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let wrong = Code::InvalidArgument;
@@ -77,20 +77,20 @@ async fn arguments_are_refused_in_etcds_words() {
     let request = pb::RangeRequest { sort_order: 9, ..get("a") };
     refused(client.range(request).await, wrong, "etcdserver: invalid sort option");
     let request = pb::PutRequest { ignore_value: true, ..put("a", "x") };
-    let answer = client.call::<_, pb::PutResponse>(PUT, request).await;
-    refused(answer, wrong, "etcdserver: value is provided");
+    let result = client.call::<_, pb::PutResponse>(PUT, request).await;
+    refused(result, wrong, "etcdserver: value is provided");
     let request = pb::PutRequest { ignore_lease: true, lease: 1, ..put("a", "x") };
-    let answer = client.call::<_, pb::PutResponse>(PUT, request).await;
-    refused(answer, wrong, "etcdserver: lease is provided");
+    let result = client.call::<_, pb::PutResponse>(PUT, request).await;
+    refused(result, wrong, "etcdserver: lease is provided");
     let request = pb::PutRequest { ignore_value: true, ..put("a", "") };
-    let answer = client.call::<_, pb::PutResponse>(PUT, request).await;
-    refused(answer, wrong, "etcdserver: key not found");
+    let result = client.call::<_, pb::PutResponse>(PUT, request).await;
+    refused(result, wrong, "etcdserver: key not found");
     let request = pb::PutRequest { lease: 77, ..put("a", "x") };
-    let answer = client.call::<_, pb::PutResponse>(PUT, request).await;
-    refused(answer, Code::NotFound, "etcdserver: requested lease not found");
+    let result = client.call::<_, pb::PutResponse>(PUT, request).await;
+    refused(result, Code::NotFound, "etcdserver: requested lease not found");
     let future = client.range(pb::RangeRequest { revision: 9, ..get("a") }).await;
-    let words = "etcdserver: mvcc: required revision is a future revision";
-    refused(future, Code::OutOfRange, words);
+    let message = "etcdserver: mvcc: required revision is a future revision";
+    refused(future, Code::OutOfRange, message);
 }
 
 #[tokio::test]
@@ -102,8 +102,8 @@ async fn a_request_between_the_limits_is_too_large() {
     let fits = pb::PutRequest { value: vec![0; limit - 40].into(), ..put("a", "") };
     client.call::<_, pb::PutResponse>(PUT, fits).await.unwrap();
     let large = pb::PutRequest { value: vec![0; limit].into(), ..put("a", "") };
-    let answer = client.call::<_, pb::PutResponse>(PUT, large).await;
-    refused(answer, Code::InvalidArgument, "etcdserver: request is too large");
+    let result = client.call::<_, pb::PutResponse>(PUT, large).await;
+    refused(result, Code::InvalidArgument, "etcdserver: request is too large");
     let read = client.range(get("a")).await.unwrap();
     assert_eq!(read.kvs[0].value.len(), limit - 40);
 }
@@ -149,7 +149,7 @@ async fn transactions() {
 }
 
 #[tokio::test]
-async fn transactions_are_refused_in_etcds_words() {
+async fn invalid_transactions_get_etcd_errors() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let cases = [
@@ -158,17 +158,17 @@ async fn transactions_are_refused_in_etcds_words() {
         (vec![put_op("a"); 129], "etcdserver: too many operations in txn request"),
         (vec![put_op("b"), put_op("")], "etcdserver: key is not provided"),
     ];
-    for (success, words) in cases {
+    for (success, message) in cases {
         let request = pb::TxnRequest { success, ..Default::default() };
-        let answer = client.call::<_, pb::TxnResponse>(TXN, request).await;
-        refused(answer, Code::InvalidArgument, words);
+        let result = client.call::<_, pb::TxnResponse>(TXN, request).await;
+        refused(result, Code::InvalidArgument, message);
     }
-    // Of two faults the first in etcd's order is named: operations before duplicates.
+    // With two errors, etcd's order decides: operations are checked before duplicates.
     let sorted = pb::RangeRequest { sort_target: 7, ..get("x") };
     let success = vec![put_op("a"), put_op("a"), op(pb::request_op::Request::RequestRange(sorted))];
     let request = pb::TxnRequest { success, ..Default::default() };
-    let answer = client.call::<_, pb::TxnResponse>(TXN, request).await;
-    refused(answer, Code::InvalidArgument, "etcdserver: invalid sort option");
+    let result = client.call::<_, pb::TxnResponse>(TXN, request).await;
+    refused(result, Code::InvalidArgument, "etcdserver: invalid sort option");
 }
 
 #[tokio::test]
@@ -181,16 +181,16 @@ async fn compaction() {
     let request = pb::CompactionRequest { revision: 3, physical: true };
     let done: pb::CompactionResponse = client.call(COMPACT, request).await.unwrap();
     assert_eq!(done.header.unwrap().revision, 4);
-    let words = "etcdserver: mvcc: required revision has been compacted";
+    let message = "etcdserver: mvcc: required revision has been compacted";
     let again = client.call::<_, pb::CompactionResponse>(COMPACT, request).await;
-    refused(again, Code::OutOfRange, words);
+    refused(again, Code::OutOfRange, message);
     let old = client.range(pb::RangeRequest { revision: 2, ..get("a") }).await;
-    refused(old, Code::OutOfRange, words);
+    refused(old, Code::OutOfRange, message);
     client.range(pb::RangeRequest { revision: 3, ..get("a") }).await.unwrap();
     let request = pb::CompactionRequest { revision: 9, physical: false };
     let future = client.call::<_, pb::CompactionResponse>(COMPACT, request).await;
-    let words = "etcdserver: mvcc: required revision is a future revision";
-    refused(future, Code::OutOfRange, words);
+    let message = "etcdserver: mvcc: required revision is a future revision";
+    refused(future, Code::OutOfRange, message);
 }
 
 #[tokio::test]

@@ -29,14 +29,14 @@ async fn grants() {
         Code::OutOfRange,
         "etcdserver: too large lease TTL",
     );
-    let drawn = grant(&mut client, 0, -1).await.unwrap();
-    assert!(drawn.id > 0);
-    assert_eq!(drawn.ttl, 2);
+    let generated = grant(&mut client, 0, -1).await.unwrap();
+    assert!(generated.id > 0);
+    assert_eq!(generated.ttl, 2);
     let request = pb::LeaseLeasesRequest {};
     let leases: pb::LeaseLeasesResponse =
         client.call("/etcdserverpb.Lease/LeaseLeases", request).await.unwrap();
     let ids: Vec<i64> = leases.leases.iter().map(|lease| lease.id).collect();
-    assert_eq!(ids, [drawn.id, -5]);
+    assert_eq!(ids, [generated.id, -5]);
 }
 
 #[tokio::test]
@@ -68,16 +68,16 @@ async fn keep_alives() {
     let server = Server::start().await;
     let mut client = server.client().await;
     grant(&mut client, 5, 60).await.unwrap();
-    let (say, mut hear) = client
+    let (requests, mut responses) = client
         .talk::<pb::LeaseKeepAliveRequest, pb::LeaseKeepAliveResponse>(
             "/etcdserverpb.Lease/LeaseKeepAlive",
         )
         .await;
     for (id, ttl) in [(5, 60), (6, 0), (5, 60)] {
-        say.send(pb::LeaseKeepAliveRequest { id }).await.unwrap();
-        let heard = hear.message().await.unwrap().unwrap();
-        assert_eq!((heard.id, heard.ttl, heard.header.unwrap().revision), (id, ttl, 1));
+        requests.send(pb::LeaseKeepAliveRequest { id }).await.unwrap();
+        let received = responses.message().await.unwrap().unwrap();
+        assert_eq!((received.id, received.ttl, received.header.unwrap().revision), (id, ttl, 1));
     }
-    drop(say);
-    assert_eq!(hear.message().await.unwrap(), None);
+    drop(requests);
+    assert_eq!(responses.message().await.unwrap(), None);
 }

@@ -1,4 +1,4 @@
-//! The Lock service: one holder at a time, in the order of the claims, and nothing left behind.
+//! The Lock service: mutual exclusion, FIFO order and cleanup.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -29,7 +29,7 @@ async fn unlock(client: &mut Client, key: Bytes) -> UnlockResponse {
     client.call(UNLOCK, UnlockRequest { key }).await.unwrap()
 }
 
-/// The keys there are, and the revision.
+/// All keys and the current revision.
 pub(crate) async fn keys(client: &mut Client) -> (Vec<Bytes>, i64) {
     let listed = client.range(everything()).await.unwrap();
     (listed.kvs.into_iter().map(|kv| kv.key).collect(), listed.header.unwrap().revision)
@@ -64,11 +64,11 @@ async fn a_caller_without_a_lease_gets_one_of_a_minute() {
 }
 
 #[tokio::test]
-async fn what_is_refused_is_refused_as_etcd_refuses_it() {
+async fn lock_errors_match_etcd() {
     let server = Server::start().await;
     let mut client = server.client().await;
-    let words = "etcdserver: requested lease not found";
-    refused(lock(&mut client, "a", 7).await, Code::Unknown, words);
+    let message = "etcdserver: requested lease not found";
+    refused(lock(&mut client, "a", 7).await, Code::Unknown, message);
     let nothing = client.call::<_, UnlockResponse>(UNLOCK, UnlockRequest::default()).await;
     refused(nothing, Code::Unknown, "etcdserver: key is not provided");
     assert_eq!(keys(&mut client).await.1, 1);
@@ -88,7 +88,7 @@ async fn waiting(
 }
 
 #[tokio::test]
-async fn the_lock_goes_to_who_asked_first() {
+async fn lock_is_granted_in_request_order() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for lease in 1..=3 {
@@ -101,7 +101,7 @@ async fn the_lock_goes_to_who_asked_first() {
     let second = second.await.unwrap().unwrap();
     assert_eq!((&second.key[..], second.header.unwrap().revision), (&b"a/2"[..], 5));
     assert!(!third.is_finished());
-    // A lease that ends lets go as well.
+    // Revoking the lease also releases the lock.
     let path = "/etcdserverpb.Lease/LeaseRevoke";
     let request = pb::LeaseRevokeRequest { id: 2 };
     client.call::<_, pb::LeaseRevokeResponse>(path, request).await.unwrap();
@@ -109,7 +109,7 @@ async fn the_lock_goes_to_who_asked_first() {
 }
 
 #[tokio::test]
-async fn who_leaves_or_is_late_leaves_nothing_behind() {
+async fn canceled_and_timed_out_waiters_are_removed() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for lease in 1..=4 {
@@ -136,7 +136,7 @@ async fn who_leaves_or_is_late_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_lease_that_ends_while_its_caller_waits_is_told() {
+async fn waiter_fails_if_its_lease_is_revoked() {
     let server = Server::start().await;
     let mut client = server.client().await;
     grant(&mut client, 1).await;
@@ -150,9 +150,9 @@ async fn a_lease_that_ends_while_its_caller_waits_is_told() {
     refused(waits.await.unwrap(), Code::Unknown, "mutex: session is expired");
 }
 
-/// Compaction of what a waiter's watch has yet to see, while it waits, is nothing to it.
+/// Compaction does not disturb a waiting client.
 #[tokio::test]
-async fn compaction_ends_no_wait() {
+async fn waiter_survives_compaction() {
     let server = Server::start().await;
     let mut client = server.client().await;
     grant(&mut client, 1).await;
@@ -170,10 +170,9 @@ async fn compaction_ends_no_wait() {
     waits.await.unwrap().unwrap();
 }
 
-/// Twenty clients, of which some have little patience: one holds at a time, turns are taken in the order of
-/// the claims, and in the end nothing is there.
+/// Twenty clients contend, some with short timeouts. Checks exclusion, FIFO order and cleanup.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn many_contend() {
+async fn lock_is_exclusive_under_contention() {
     let server = Server::start().await;
     let inside = Arc::new(AtomicU32::new(0));
     let turns = Arc::new(parking_lot::Mutex::new(Vec::new()));
@@ -183,17 +182,17 @@ async fn many_contend() {
         async move {
             let mut client = Client::of(address).await;
             for round in 0..10i64 {
-                // A call that is left behind may still give its claim up, or be granted it as its caller
-                // goes (in etcd as here): a caller comes back with another lease, and ends this one.
+                // As in etcd, a timed-out call may still withdraw its claim or acquire the lock. So
+                // each round uses a new lease, which is revoked after a timeout.
                 let lease = lease + 100 * round;
                 grant(&mut client, lease).await;
                 let mut request = Request::new(LockRequest { name: "a".into(), lease });
                 if lease % 4 == 0 {
                     request.set_timeout(Duration::from_millis(round as u64 * 3 + 1));
                 }
-                let answer = client.call_with::<_, LockResponse>(LOCK, request).await;
-                let Ok(held) = answer else {
-                    assert_eq!(lease % 4, 0, "{answer:?}");
+                let result = client.call_with::<_, LockResponse>(LOCK, request).await;
+                let Ok(held) = result else {
+                    assert_eq!(lease % 4, 0, "{result:?}");
                     let request = pb::LeaseRevokeRequest { id: lease };
                     let path = "/etcdserverpb.Lease/LeaseRevoke";
                     client.call::<_, pb::LeaseRevokeResponse>(path, request).await.unwrap();

@@ -1,12 +1,12 @@
-//! The whole server in one process, asked by a real gRPC client over a real socket: what each
-//! service answers, and every refusal to the byte.
+//! Tests of all services through a real gRPC client and socket, with the server in this process.
+//! Error messages are compared exactly.
 
 mod caller;
 mod clients;
 mod cluster;
 mod collector;
+mod disconnect;
 mod election;
-mod gone;
 mod kv;
 mod leader;
 mod lease;
@@ -20,6 +20,7 @@ mod pausable_journal;
 mod pings;
 mod pitfalls;
 mod profiles;
+mod raw_client;
 mod replicas;
 mod slow;
 mod snapshot;
@@ -29,4 +30,3 @@ mod stream;
 mod support;
 mod transport;
 mod watch;
-mod wire;

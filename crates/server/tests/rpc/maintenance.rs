@@ -13,7 +13,7 @@ async fn status(client: &mut Client) -> pb::StatusResponse {
 }
 
 #[tokio::test]
-async fn status_is_that_of_an_etcd() {
+async fn status_matches_etcd() {
     let server = Server::start().await;
     let mut client = server.client().await;
     client.put("a", "1").await;
@@ -51,7 +51,7 @@ async fn alarms() {
 }
 
 #[tokio::test]
-async fn a_full_store_refuses_before_it_looks_at_arguments() {
+async fn quota_is_checked_before_arguments() {
     let options = engine::Options { quota: Some(1), ..engine::Options::default() };
     let server = Server::with(options).await;
     let mut client = server.client().await;
@@ -65,7 +65,7 @@ async fn a_full_store_refuses_before_it_looks_at_arguments() {
     refused(grant, Code::ResourceExhausted, full);
     let errors = status(&mut client).await.errors;
     assert_eq!(errors, [format!("memberID:{MEMBER} alarm:NOSPACE")]);
-    // What needs no room is let through.
+    // A request that needs no space is accepted.
     let request = pb::TxnRequest::default();
     client.call::<_, pb::TxnResponse>("/etcdserverpb.KV/Txn", request).await.unwrap();
 }
@@ -82,12 +82,12 @@ async fn hashes() {
     assert_ne!(hashed.hash, 0);
     let future =
         client.call::<_, pb::HashKvResponse>(path, pb::HashKvRequest { revision: 3 }).await;
-    let words = "etcdserver: mvcc: required revision is a future revision";
-    refused(future, Code::OutOfRange, words);
+    let message = "etcdserver: mvcc: required revision is a future revision";
+    refused(future, Code::OutOfRange, message);
 }
 
 #[tokio::test]
-async fn small_replies() {
+async fn defragment_member_list_and_health() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let request = pb::DefragmentRequest {};

@@ -1,5 +1,5 @@
-//! The names, types and labels that dashboards know, in `series.txt`: as a real etcd 3.7.1 with
-//! `--metrics=extensive` shows them after some of everything. `conformance/metrics` compares live.
+//! Compares metric names, types and labels with `series.txt`, recorded from etcd 3.7.1 with
+//! `--metrics=extensive` after mixed traffic. `conformance/metrics` compares with a live etcd.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ fn families(text: &str) -> Families {
     found
 }
 
-/// A little of everything.
+/// Sends a few requests of each kind.
 async fn traffic(server: &Server) {
     let mut client = server.client().await;
     client.put("a", "1").await;
@@ -49,7 +49,7 @@ async fn traffic(server: &Server) {
     let txn = pb::TxnRequest { success: vec![put.clone(), put], ..Default::default() };
     let twice = client.call::<_, pb::TxnResponse>("/etcdserverpb.KV/Txn", txn.clone()).await;
     assert!(twice.is_err(), "one key is put twice");
-    // One that holds nothing stands inside, and counts for nothing.
+    // An empty nested transaction is not counted.
     let nothing = pb::request_op::Request::RequestTxn(pb::TxnRequest::default());
     let nothing = pb::RequestOp { request: Some(nothing) };
     let success = vec![txn.success[0].clone(), nothing];
@@ -77,16 +77,16 @@ async fn the_series_are_those_that_dashboards_read() {
     let (_, text) = page.split_once("\r\n\r\n").unwrap();
     let ours = families(text);
     for line in SERIES.lines() {
-        let mut words = line.split(' ').map(str::to_owned);
-        let (name, kind) = (words.next().unwrap(), words.next().unwrap());
-        let labels: BTreeSet<String> = words.collect();
+        let mut fields = line.split(' ').map(str::to_owned);
+        let (name, kind) = (fields.next().unwrap(), fields.next().unwrap());
+        let labels: BTreeSet<String> = fields.collect();
         assert_eq!(ours.get(&name), Some(&(kind, labels)), "{name}");
     }
     let value = |series: &str| -> f64 {
         let line = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
         line.unwrap_or_else(|| panic!("no {series}")).parse().unwrap()
     };
-    // One put alone, one in a transaction; what was refused put nothing.
+    // One plain put and one in a transaction. The rejected transaction is not counted.
     assert_eq!(value("etcd_mvcc_put_total"), 2.0);
     assert_eq!(value("etcd_mvcc_range_total"), 1.0);
     assert_eq!(value("etcd_mvcc_txn_total"), 0.0);

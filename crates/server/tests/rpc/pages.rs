@@ -1,4 +1,4 @@
-//! The pages beside gRPC, on the same port.
+//! The HTTP endpoints on the client port.
 
 use meridian::wire::etcdserverpb as pb;
 
@@ -12,7 +12,7 @@ async fn get(server: &Server, path: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn pages_are_etcds() {
+async fn http_endpoints_match_etcd() {
     let server = Server::start().await;
     let versions = "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}";
     let ready = "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n\

@@ -1,4 +1,4 @@
-//! What others got wrong, asked over the wire: see `tests/pitfalls.txt`.
+//! Known bugs of other etcd implementations, tested through gRPC. See `tests/pitfalls.txt`.
 
 use bytes::Bytes;
 use meridian::wire::etcdserverpb as pb;
@@ -55,21 +55,22 @@ async fn a_paged_list_stays_at_its_revision_until_that_is_compacted() {
     }
     assert_eq!(listed, whole.kvs);
 
-    // From the first revision above on, the rest of the list is refused, in etcd's words.
+    // After compaction above the list's revision, the remaining pages fail with etcd's error.
     compact(&mut client, at + 1).await;
     refused(client.range(page(b"key30".to_vec(), at)).await, Code::OutOfRange, COMPACTED);
 }
 
-/// Pitfalls h and ad: from `\0` to `\0` is everything, for whoever takes a range; keys are bytes.
+/// Pitfalls h and ad: the range from `\0` to `\0` means all keys in every request, and keys are
+/// bytes.
 #[tokio::test]
 async fn from_zero_to_zero_is_everything() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let keys: [&[u8]; 6] = [b"\0", b"\0\0", b"a", b"\x80\xfe", b"\xff", b"\xff\xff\xff"];
-    let (say, mut hear) = client.talk("/etcdserverpb.Watch/Watch").await;
+    let (requests, mut responses) = client.talk("/etcdserverpb.Watch/Watch").await;
     let all = Bytes::from_static(b"\0");
-    say.send(create(everything_watched())).await.unwrap();
-    let created: pb::WatchResponse = hear.message().await.unwrap().unwrap();
+    requests.send(create(everything_watched())).await.unwrap();
+    let created: pb::WatchResponse = responses.message().await.unwrap().unwrap();
     assert!(created.created);
     for key in keys {
         let request = pb::PutRequest {
@@ -85,7 +86,7 @@ async fn from_zero_to_zero_is_everything() {
     assert_eq!(counted.unwrap().count, 6);
     let mut seen = Vec::new();
     while seen.len() < keys.len() {
-        let events = hear.message().await.unwrap().unwrap().events;
+        let events = responses.message().await.unwrap().unwrap().events;
         seen.extend(events.into_iter().map(|event| event.kv.unwrap().key));
     }
     assert_eq!(seen, keys);
@@ -95,7 +96,7 @@ async fn from_zero_to_zero_is_everything() {
     assert_eq!(client.range(everything()).await.unwrap().count, 0);
 }
 
-/// Pitfall i: a put on a key that exists is no put-if-absent.
+/// Pitfall i: a put overwrites an existing key.
 #[tokio::test]
 async fn a_put_on_an_existing_key_takes_effect_and_counts() {
     let server = Server::start().await;
@@ -128,7 +129,7 @@ fn at_version(version: i64, value: &'static str) -> pb::TxnRequest {
     }
 }
 
-/// Pitfall k: the way Kubernetes' API servers agree on who compacts, by the key's version.
+/// Pitfall k: Kubernetes API servers use this key's version to decide which of them compacts.
 #[tokio::test]
 async fn the_compact_rev_key_transaction_works() {
     let path = "/etcdserverpb.KV/Txn";
@@ -149,10 +150,10 @@ async fn the_compact_rev_key_transaction_works() {
     assert_eq!((kv.version, &kv.value[..]), (2, &b"3"[..]));
 }
 
-/// Pitfall ae: the empty store is at revision 1 and has no key, the first write is revision 2; what
-/// is no write to a key (a lease, an alarm, a compaction) uses up none and leaves no key.
+/// Pitfall ae: an empty store is at revision 1 and the first write is revision 2. Leases, alarms
+/// and compactions use no revision and create no key.
 #[tokio::test]
-async fn a_fresh_store_shows_one_and_its_first_write_two() {
+async fn empty_store_is_at_revision_1() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let grant = pb::LeaseGrantRequest { ttl: 60, id: 7 };
@@ -185,12 +186,12 @@ async fn compaction_at_the_newest_revision_holds_at_once() {
     refused(client.range(old).await, Code::OutOfRange, COMPACTED);
     refused(client.range(page(vec![0], 20)).await, Code::OutOfRange, COMPACTED);
     assert_eq!(client.range(page(vec![0], 21)).await.unwrap().kvs.len(), PAGE);
-    let (say, mut hear) = client.talk("/etcdserverpb.Watch/Watch").await;
+    let (requests, mut responses) = client.talk("/etcdserverpb.Watch/Watch").await;
     let watch = pb::WatchCreateRequest { start_revision: 20, ..everything_watched() };
-    say.send(create(watch)).await.unwrap();
-    let created: pb::WatchResponse = hear.message().await.unwrap().unwrap();
+    requests.send(create(watch)).await.unwrap();
+    let created: pb::WatchResponse = responses.message().await.unwrap().unwrap();
     assert!(created.created);
-    let canceled = hear.message().await.unwrap().unwrap();
+    let canceled = responses.message().await.unwrap().unwrap();
     assert!(canceled.canceled && canceled.events.is_empty());
     assert_eq!(canceled.compact_revision, 21);
 }

@@ -1,4 +1,4 @@
-//! `/debug/pprof/`: a profile that pprof can read, where it was asked for.
+//! `/debug/pprof/` serves valid profiles, and only if enabled.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use flate2::read::GzDecoder;
 use meridian::grpc::Settings;
 use meridian::http::Access;
-use meridian::observe::metrics::Settings as Measured;
+use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::rpc::Services;
 use meridian::wire::profile::Profile;
 use prost::Message;
@@ -27,7 +27,7 @@ fn a_busy_function(until: &AtomicBool) -> u64 {
 
 async fn serve(profiles: bool) -> Server {
     let access = Access::default().with_profiles(profiles);
-    Server::set(Settings::default(), Services::metrics(Measured::default()), access).await
+    Server::set(Settings::default(), Services::metrics(MetricsSettings::default()), access).await
 }
 
 /// The head and the body of a page.
@@ -42,7 +42,7 @@ async fn page(server: &Server, path: &str) -> (String, Vec<u8>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_profile_shows_who_was_busy() {
+async fn cpu_profile_contains_the_busy_function() {
     let server = serve(true).await;
     let enough = Arc::new(AtomicBool::new(false));
     let until = Arc::clone(&enough);
@@ -90,9 +90,9 @@ async fn a_profile_shows_who_was_busy() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_says_so() {
+async fn unavailable_profiles_return_an_error() {
     let server = serve(true).await;
-    for (path, code, words) in [
+    for (path, code, message) in [
         ("/debug/pprof/", "200", "go tool pprof"),
         ("/debug/pprof/cmdline", "200", "rpc"),
         ("/debug/pprof/heap", "501", "see /metrics for memory use"),
@@ -102,7 +102,7 @@ async fn what_is_not_there_says_so() {
     ] {
         let (head, body) = page(&server, path).await;
         assert!(head.starts_with(&format!("HTTP/1.1 {code}")), "{path}: {head}");
-        assert!(String::from_utf8_lossy(&body).contains(words), "{path}");
+        assert!(String::from_utf8_lossy(&body).contains(message), "{path}");
     }
     let server = serve(false).await;
     for path in ["/debug/pprof/", "/debug/pprof/profile?seconds=1"] {

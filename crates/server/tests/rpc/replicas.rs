@@ -1,4 +1,4 @@
-//! Whole servers that share a journal in memory: engines, peer ports and client ports, all in this process.
+//! A test cluster in this process: complete members that share an in-memory journal.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use meridian::grpc::Settings;
 use meridian::http::Access;
 use meridian::observe::exposition::{Exposition, Type};
 use meridian::observe::journal::SharedJournal;
-use meridian::observe::metrics::Settings as Measured;
+use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::observe::store::StoreMetrics;
 use meridian::peers::{Dialer, PeerClient, PeerService};
 use meridian::rpc::maintenance::VERSION;
@@ -25,10 +25,10 @@ use tokio::sync::oneshot;
 
 use super::support::{CLUSTER, Client, soon};
 
-const PATIENCE: Duration = Duration::from_millis(1000);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
 
-/// One of them; it ends with this.
-pub(crate) struct Replica {
+/// A running member, stopped on drop.
+pub(crate) struct TestMember {
     pub(crate) id: u64,
     pub(crate) engine: Engine,
     pub(crate) address: SocketAddr,
@@ -36,23 +36,23 @@ pub(crate) struct Replica {
     _shutdown: oneshot::Sender<()>,
 }
 
-impl Drop for Replica {
+impl Drop for TestMember {
     fn drop(&mut self) {
         self.engine.stop();
     }
 }
 
-/// A place for the others to reach one that is not started yet.
+/// Binds a port for a member that starts later, and returns it with its URL.
 pub(crate) async fn port() -> (TcpListener, String) {
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", socket.local_addr().unwrap());
     (socket, url)
 }
 
-/// What a journal could say of itself.
-struct Told;
+/// Fixed status and metrics of a shared journal.
+struct FakeJournalStatus;
 
-impl SharedJournal for Told {
+impl SharedJournal for FakeJournalStatus {
     fn guarantee(&self) -> String {
         "in memory: the end of this process loses all".to_owned()
     }
@@ -62,8 +62,8 @@ impl SharedJournal for Told {
     }
 }
 
-/// So many that found a cluster, as r1, r2, ... with ids 1, 2, ...
-pub(crate) async fn founded(count: u64) -> (Arc<MemoryJournal>, Vec<Replica>) {
+/// Starts a new cluster with members r1, r2, ... and ids 1, 2, ...
+pub(crate) async fn start_cluster(count: u64) -> (Arc<MemoryJournal>, Vec<TestMember>) {
     let journal = Arc::new(MemoryJournal::default());
     let mut ports = Vec::new();
     for _ in 0..count {
@@ -71,35 +71,35 @@ pub(crate) async fn founded(count: u64) -> (Arc<MemoryJournal>, Vec<Replica>) {
     }
     let initial_members: Vec<_> =
         (1..).map(MemberId).zip(ports.iter().map(|(_, url)| vec![url.clone()])).collect();
-    let mut replicas = Vec::new();
+    let mut nodes = Vec::new();
     for (number, port) in (1..).zip(ports) {
         let name = format!("r{number}");
-        replicas.push(start(&journal, &name, port, initial_members.clone()).await);
+        nodes.push(start(&journal, &name, port, initial_members.clone()).await);
     }
-    (journal, replicas)
+    (journal, nodes)
 }
 
-/// Starts one that knows the journal, and the founders, if there are any to be.
+/// Starts a member. `initial_members` is empty if it joins an existing cluster.
 pub(crate) async fn start<J: Journal>(
     journal: &Arc<J>,
     name: &str,
     port: (TcpListener, String),
     initial_members: Vec<(MemberId, Vec<String>)>,
-) -> Replica {
+) -> TestMember {
     start_with(journal, name, port, initial_members, Limits::default()).await
 }
 
-/// The same, with limits of its own.
+/// Like [`start`], with custom limits.
 pub(crate) async fn start_with<J: Journal>(
     journal: &Arc<J>,
     name: &str,
     (peer_socket, peer_url): (TcpListener, String),
     initial_members: Vec<(MemberId, Vec<String>)>,
     limits: Limits,
-) -> Replica {
+) -> TestMember {
     let (socket, client_url) = port().await;
     let address = socket.local_addr().unwrap();
-    let metrics = Arc::new(Services::metrics(Measured::default()));
+    let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
     let local = LocalMember {
         member: None,
         name: name.to_owned(),
@@ -124,7 +124,7 @@ pub(crate) async fn start_with<J: Journal>(
             local,
             initial_members,
             digest_every: Duration::from_secs(1),
-            election_timeout: PATIENCE,
+            election_timeout: ELECTION_TIMEOUT,
         }),
         observer: Arc::<StoreMetrics>::clone(&metrics.store),
         options: Options::default(),
@@ -145,7 +145,7 @@ pub(crate) async fn start_with<J: Journal>(
         limits,
         metrics,
         authentication: Authentication::default(),
-        shared_journal: Some(Arc::new(Told)),
+        shared_journal: Some(Arc::new(FakeJournalStatus)),
     });
     let parts = serve::Parts {
         services,
@@ -158,14 +158,14 @@ pub(crate) async fn start_with<J: Journal>(
     let listeners = vec![listener(socket, Traffic::All), listener(peer_socket, Traffic::Peers)];
     let (shutdown, ended) = oneshot::channel::<()>();
     tokio::spawn(serve::serve(parts, listeners, async move { drop(ended.await) }));
-    Replica { id, engine, address, peer_url, _shutdown: shutdown }
+    TestMember { id, engine, address, peer_url, _shutdown: shutdown }
 }
 
 fn listener(socket: TcpListener, traffic: Traffic) -> Listener {
     Listener { socket: Socket::Tcp(socket), traffic, encryption: Encryption::Plaintext }
 }
 
-impl Replica {
+impl TestMember {
     pub(crate) async fn client(&self) -> Client {
         Client::of(self.address).await
     }

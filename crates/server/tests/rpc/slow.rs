@@ -1,4 +1,4 @@
-//! What takes longer than `--warning-apply-duration` is logged in etcd's words, and counted.
+//! Requests slower than `--warning-apply-duration` are logged in etcd's format and counted.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use meridian::config::LogSettings;
 use meridian::grpc::Settings;
 use meridian::http::Access;
 use meridian::observe::logs::LogLines;
-use meridian::observe::metrics::Settings as Measured;
+use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::rpc::Services;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -18,9 +18,9 @@ use tracing_subscriber::registry::Registry;
 use super::support::{Server, everything};
 
 #[derive(Clone, Default)]
-struct Paper(Arc<Mutex<Vec<u8>>>);
+struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Write for Paper {
+impl Write for LogBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
@@ -31,26 +31,26 @@ impl Write for Paper {
     }
 }
 
-/// The lines about slowness after a put and a list, and the page of metrics.
-async fn told(warn_apply_after: Duration) -> (Vec<Value>, String) {
-    let paper = Paper::default();
-    let lines = LogLines::to(&LogSettings::default(), vec![Box::new(paper.clone())]);
+/// Runs a put and a list. Returns the slow-request log lines and the metrics.
+async fn slow_log(warn_apply_after: Duration) -> (Vec<Value>, String) {
+    let buffer = LogBuffer::default();
+    let lines = LogLines::to(&LogSettings::default(), vec![Box::new(buffer.clone())]);
     let _guard = tracing::subscriber::set_default(Registry::default().with(lines));
-    let measured = Measured { warn_apply_after, ..Measured::default() };
+    let measured = MetricsSettings { warn_apply_after, ..MetricsSettings::default() };
     let metrics = Services::metrics(measured);
     let server = Server::set(Settings::default(), metrics, Access::default()).await;
     let mut client = server.client().await;
     client.put("key", "value").await;
     client.range(everything()).await.unwrap();
     let page = server.http("GET /metrics").await;
-    let text = String::from_utf8(paper.0.lock().clone()).unwrap();
+    let text = String::from_utf8(buffer.0.lock().clone()).unwrap();
     let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     (lines.filter(|line| line["msg"] == "apply request took too long").collect(), page)
 }
 
 #[tokio::test]
-async fn slow_work_is_told_with_what_was_asked() {
-    let (lines, page) = told(Duration::ZERO).await;
+async fn slow_requests_are_logged() {
+    let (lines, page) = slow_log(Duration::ZERO).await;
     let [put, list] = &lines[..] else { panic!("{lines:?}") };
     for (line, prefix) in [(put, ""), (list, "read-only range ")] {
         assert_eq!((&line["level"], &line["prefix"]), (&"warn".into(), &prefix.into()));
@@ -64,8 +64,8 @@ async fn slow_work_is_told_with_what_was_asked() {
 }
 
 #[tokio::test]
-async fn what_is_quick_enough_is_not() {
-    let (lines, page) = told(Duration::from_secs(3600)).await;
+async fn fast_requests_are_not_logged() {
+    let (lines, page) = slow_log(Duration::from_secs(3600)).await;
     assert!(lines.is_empty(), "{lines:?}");
     assert!(page.contains("\netcd_server_slow_apply_total 0\n"));
 }

@@ -1,4 +1,4 @@
-//! Snapshots: a database as stock clients take it, of one moment, made while others write.
+//! Snapshots: etcd's format, consistency under concurrent writes, and limits.
 
 use std::io::Write;
 
@@ -18,7 +18,7 @@ async fn begin(client: &mut Client) -> Streaming<pb::SnapshotResponse> {
     client.stream(PATH, pb::SnapshotRequest {}).await.expect("a stream")
 }
 
-/// The database, after looking at every message as etcd's client does.
+/// Reads the database and validates every message as etcd's client does.
 async fn finish(messages: Streaming<pb::SnapshotResponse>) -> Vec<u8> {
     finish_of(messages, "3.7.0").await
 }
@@ -60,7 +60,7 @@ fn versions(reader: &Reader) -> usize {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_a_database_with_its_sum() {
+async fn snapshot_is_a_database_with_its_checksum() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for keys in [0, 1, 400] {
@@ -79,7 +79,7 @@ async fn a_snapshot_is_a_database_with_its_sum() {
 }
 
 #[tokio::test]
-async fn a_snapshot_made_while_a_downgrade_is_under_way_has_that_version() {
+async fn snapshot_during_a_downgrade_has_the_target_version() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for (action, version) in [(ENABLE, "3.6.0"), (CANCEL, "3.7.0")] {
@@ -99,13 +99,13 @@ async fn a_snapshot_made_while_a_downgrade_is_under_way_has_that_version() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_is_of_one_moment_and_writes_go_on_beside_it() {
+async fn snapshot_is_consistent_under_concurrent_writes() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for n in 0..100 {
         client.put(&format!("key/{n}"), &"v".repeat(1 << 18)).await;
     }
-    // Its client does not read yet: 25 MB are neither on their way nor in memory.
+    // The client does not read yet, so most of the 25 MB has not been produced.
     let messages = begin(&mut client).await;
     for n in 0..300 {
         client.put(&format!("key/{n}"), "later").await;
@@ -116,7 +116,7 @@ async fn a_snapshot_is_of_one_moment_and_writes_go_on_beside_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn so_many_snapshots_at_once_and_those_that_nobody_reads_end() {
+async fn snapshots_are_limited_and_end_when_abandoned() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for n in 0..16 {
@@ -124,17 +124,17 @@ async fn so_many_snapshots_at_once_and_those_that_nobody_reads_end() {
     }
     let mut held = Vec::new();
     for _ in 0..16 {
-        // Each on a connection of its own, since they share what a connection may have on its way.
+        // One connection each, because streams share their connection's flow-control window.
         held.push(begin(&mut server.client().await).await);
     }
     let one_more = client.stream::<_, pb::SnapshotResponse>(PATH, pb::SnapshotRequest {}).await;
-    let words = "meridian: 16 snapshots are on their way already";
-    refused(one_more.map(|_| ()), Code::ResourceExhausted, words);
+    let message = "meridian: 16 snapshots are in progress; retry later";
+    refused(one_more.map(|_| ()), Code::ResourceExhausted, message);
     drop(held);
     let mut tries = 0;
     let messages = loop {
         tries += 1;
-        assert!(tries < 200, "a snapshot that nobody reads goes on");
+        assert!(tries < 200, "an abandoned snapshot is still running");
         match client.stream(PATH, pb::SnapshotRequest {}).await {
             Ok(messages) => break messages,
             Err(_) => tokio::time::sleep(std::time::Duration::from_millis(50)).await,

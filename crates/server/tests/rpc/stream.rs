@@ -53,7 +53,7 @@ async fn chunks_add_up_to_the_range() {
     assert_eq!(sizes, [10, 20, 40, 30]);
 }
 
-/// A target alone sorts upwards, after the limit.
+/// A sort target without an order sorts ascending, after the limit is applied.
 #[tokio::test]
 async fn a_sort_target_without_an_order_gives_the_order_of_a_range() {
     let server = Server::start().await;
@@ -71,7 +71,7 @@ async fn a_sort_target_without_an_order_gives_the_order_of_a_range() {
 }
 
 #[tokio::test]
-async fn nothing_and_a_count_are_one_chunk() {
+async fn empty_and_count_only_results_are_one_chunk() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let nothing = chunks(&mut client, everything()).await;
@@ -84,7 +84,7 @@ async fn nothing_and_a_count_are_one_chunk() {
 }
 
 #[tokio::test]
-async fn sorting_and_filtering_are_not_for_streams() {
+async fn range_stream_rejects_sorting_and_filters() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let cases = [
@@ -97,13 +97,13 @@ async fn sorting_and_filtering_are_not_for_streams() {
             "RangeStream does not support revision filters",
         ),
     ];
-    for (request, words) in cases {
-        let answer = client
+    for (request, message) in cases {
+        let result = client
             .stream::<pb::RangeRequest, pb::RangeStreamResponse>(
                 "/etcdserverpb.KV/RangeStream",
                 request,
             )
             .await;
-        refused(answer.map(drop), Code::Unimplemented, words);
+        refused(result.map(drop), Code::Unimplemented, message);
     }
 }

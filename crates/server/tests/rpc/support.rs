@@ -1,4 +1,4 @@
-//! A server on a port of its own, and a client that speaks any method.
+//! An in-process server on a free port, and a generic gRPC client.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use journal::file::OnFlush;
 use journal::{Journal, MemoryJournal};
 use meridian::grpc::{Peer, Settings, serve_connection};
 use meridian::http::{Access, Pages};
-use meridian::observe::metrics::{Metrics, Settings as Measured};
+use meridian::observe::metrics::{Metrics, Settings as MetricsSettings};
 use meridian::observe::store::StoreMetrics;
 use meridian::rpc::{Authentication, Identity, Limits, Parts as ServiceParts, Services};
 use meridian::wire::etcdserverpb as pb;
@@ -27,7 +27,7 @@ use tonic_prost::ProstCodec;
 pub(crate) const CLUSTER: u64 = 0xc1;
 pub(crate) const MEMBER: u64 = 0x4d;
 
-/// One server; it ends with this.
+/// A running server. Dropping it closes its connections.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     pub(crate) engine: Engine,
@@ -48,12 +48,12 @@ impl Server {
         Self::of(services(journal, options).await).await
     }
 
-    /// With everything measured, the journal that `open` makes included.
+    /// A server with extensive metrics, including those of the journal that `open` returns.
     pub(crate) async fn measured(
         open: impl FnOnce(OnFlush) -> Arc<dyn Journal>,
         options: Options,
     ) -> Self {
-        let settings = Measured { extensive: true, ..Measured::default() };
+        let settings = MetricsSettings { extensive: true, ..MetricsSettings::default() };
         let metrics = Arc::new(Services::metrics(settings));
         let store = Arc::clone(&metrics.store);
         let journal = open(Arc::new(move |flush| store.flushed(flush)));
@@ -61,17 +61,15 @@ impl Server {
         Self::of(services_with(journal, options, metrics, authentication).await).await
     }
 
-    /// Where callers are known by `authentication`.
-    pub(crate) async fn known_by(
+    pub(crate) async fn with_auth(
         journal: Arc<dyn Journal>,
         authentication: Authentication,
         options: Options,
     ) -> Self {
-        let metrics = Arc::new(Services::metrics(Measured::default()));
+        let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
         Self::of(services_with(journal, options, metrics, authentication).await).await
     }
 
-    /// With connections of this kind, and calls counted and followed like this.
     pub(crate) async fn set(settings: Settings, metrics: Metrics, access: Access) -> Self {
         let journal = Arc::new(MemoryJournal::default());
         let authentication = Authentication::default();
@@ -101,12 +99,12 @@ impl Server {
         Client::of(self.address).await
     }
 
-    /// Ends every connection in good order.
+    /// Closes all connections gracefully.
     pub(crate) fn shut_down(&self) {
         self.shutdown.send_replace(true);
     }
 
-    /// The reply to one HTTP/1 request, whole.
+    /// Sends one HTTP/1 request and returns the raw response.
     pub(crate) async fn http(&self, request: &str) -> String {
         let mut socket = TcpStream::connect(self.address).await.unwrap();
         let head = format!("{request} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
@@ -117,9 +115,9 @@ impl Server {
     }
 }
 
-/// A store of its own, and what answers for it.
+/// Starts an engine and creates its services.
 pub(crate) async fn services(journal: Arc<dyn Journal>, options: Options) -> (Engine, Services) {
-    let metrics = Arc::new(Services::metrics(Measured::default()));
+    let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
     services_with(journal, options, metrics, Authentication::default()).await
 }
 
@@ -176,7 +174,7 @@ async fn accept(
             let pages = Pages::new(services.clone()).guarded(access, false);
             let ended = async move { drop(ending.wait_for(|ended| *ended).await) };
             let peer = Peer { address: Some(peer), ..Peer::default() };
-            // What a connection broke off with is the client's business.
+            // Tests observe connection errors on the client side.
             drop(serve_connection(socket, peer, services, pages, settings, ended).await);
         });
     }
@@ -204,17 +202,17 @@ impl Client {
         }
     }
 
-    /// The same, but with a token in every call.
-    pub(crate) fn bearing(&self, token: &str) -> Self {
+    /// A copy that sends a token with every request.
+    pub(crate) fn with_token(&self, token: &str) -> Self {
         Self { token: Some(token.to_owned()), ..self.clone() }
     }
 
-    /// The same, but asking in every call that there is a leader.
+    /// A copy that sends `hasleader` with every request.
     pub(crate) fn requiring_a_leader(&self) -> Self {
         Self { requires_leader: true, ..self.clone() }
     }
 
-    fn dressed<Q>(&self, mut request: Request<Q>) -> Request<Q> {
+    fn with_metadata<Q>(&self, mut request: Request<Q>) -> Request<Q> {
         if let Some(token) = &self.token {
             request.metadata_mut().insert("token", token.parse().unwrap());
         }
@@ -244,11 +242,10 @@ impl Client {
         self.grpc.ready().await.unwrap();
         let codec = ProstCodec::<Q, R>::default();
         let path = PathAndQuery::from_static(path);
-        let request = self.dressed(request);
+        let request = self.with_metadata(request);
         self.grpc.unary(request, path, codec).await.map(tonic::Response::into_inner)
     }
 
-    /// One message in, many out.
     pub(crate) async fn stream<Q, R>(
         &mut self,
         path: &'static str,
@@ -261,12 +258,12 @@ impl Client {
         self.grpc.ready().await.unwrap();
         let codec = ProstCodec::<Q, R>::default();
         let path = PathAndQuery::from_static(path);
-        let request = self.dressed(request.into_request());
+        let request = self.with_metadata(request.into_request());
         let reply = self.grpc.server_streaming(request, path, codec).await?;
         Ok(reply.into_inner())
     }
 
-    /// A conversation: what is sent into the channel goes out, and dropping it is the half-close.
+    /// Opens a bidirectional stream. Dropping the sender half-closes it.
     pub(crate) async fn talk<Q, R>(
         &mut self,
         path: &'static str,
@@ -282,7 +279,7 @@ impl Client {
         });
         let codec = ProstCodec::<Q, R>::default();
         let path = PathAndQuery::from_static(path);
-        let request = self.dressed(Request::new(requests));
+        let request = self.with_metadata(Request::new(requests));
         let reply = self.grpc.streaming(request, path, codec).await.unwrap();
         (sender, reply.into_inner())
     }
@@ -301,24 +298,23 @@ impl Client {
     }
 }
 
-/// Every key.
 pub(crate) fn everything() -> pb::RangeRequest {
     let all = bytes::Bytes::from_static(b"\0");
     pb::RangeRequest { key: all.clone(), range_end: all, ..Default::default() }
 }
 
-/// That a call was refused with this code and these words.
-pub(crate) fn refused<T: std::fmt::Debug>(answer: Result<T, Status>, code: Code, words: &str) {
-    let status = answer.unwrap_err();
-    assert_eq!((status.code(), status.message()), (code, words));
+/// Asserts that a call failed with this code and message.
+pub(crate) fn refused<T: std::fmt::Debug>(result: Result<T, Status>, code: Code, message: &str) {
+    let status = result.unwrap_err();
+    assert_eq!((status.code(), status.message()), (code, message));
 }
 
-/// What must end soon: a wait that nothing ends is a failure, not a test that hangs.
+/// Fails the test instead of hanging it.
 pub(crate) async fn soon<T>(what: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), what).await.expect("it never ended")
 }
 
-/// Waits for something that must come about soon.
+/// Polls until `check` holds, for at least a minute.
 pub(crate) async fn eventually(what: &str, check: impl Fn() -> bool) {
     for _ in 0..6_000 {
         if check() {
@@ -326,5 +322,5 @@ pub(crate) async fn eventually(what: &str, check: impl Fn() -> bool) {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("never came about: {what}");
+    panic!("timed out waiting for: {what}");
 }

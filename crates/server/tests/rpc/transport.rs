@@ -1,4 +1,4 @@
-//! What gRPC itself refuses and ends, in grpc-go's words.
+//! Errors, deadlines and shutdown in the gRPC layer, with grpc-go's messages.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ async fn unknown_names() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let request = pb::StatusRequest {};
-    let answer = client.call::<_, pb::StatusResponse>("/a.B/C", request).await;
-    refused(answer, Code::Unimplemented, "unknown service a.B");
-    let answer = client.call::<_, pb::StatusResponse>("/etcdserverpb.KV/Get", request).await;
-    refused(answer, Code::Unimplemented, "unknown method Get for service etcdserverpb.KV");
+    let result = client.call::<_, pb::StatusResponse>("/a.B/C", request).await;
+    refused(result, Code::Unimplemented, "unknown service a.B");
+    let result = client.call::<_, pb::StatusResponse>("/etcdserverpb.KV/Get", request).await;
+    refused(result, Code::Unimplemented, "unknown method Get for service etcdserverpb.KV");
 }
 
 #[tokio::test]
@@ -27,10 +27,10 @@ async fn a_message_over_the_limit_is_refused_unread() {
     let mut client = server.client().await;
     let request =
         pb::PutRequest { key: "a".into(), value: vec![0; 2 << 20].into(), ..Default::default() };
-    let answer = client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", request).await;
+    let result = client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", request).await;
     // Three bytes of key, and a tag and four bytes of length before the value.
-    let words = "grpc: received message larger than max (2097160 vs. 2097152)";
-    refused(answer, Code::ResourceExhausted, words);
+    let message = "grpc: received message larger than max (2097160 vs. 2097152)";
+    refused(result, Code::ResourceExhausted, message);
     client.put("a", "the connection lives on").await;
 }
 
@@ -48,14 +48,14 @@ async fn a_deadline_ends_a_stream() {
 }
 
 #[tokio::test]
-async fn a_deadline_must_be_one() {
+async fn malformed_timeout_is_rejected() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let mut request = Request::new(pb::StatusRequest {});
     request.metadata_mut().insert("grpc-timeout", "soon".parse().unwrap());
     let path = "/etcdserverpb.Maintenance/Status";
-    let answer = client.call_with::<_, pb::StatusResponse>(path, request).await;
-    refused(answer, Code::Internal, "malformed grpc-timeout: \"soon\"");
+    let result = client.call_with::<_, pb::StatusResponse>(path, request).await;
+    refused(result, Code::Internal, "malformed grpc-timeout: \"soon\"");
 }
 
 #[tokio::test]
@@ -73,15 +73,15 @@ async fn metadata_is_read() {
 }
 
 #[tokio::test]
-async fn a_client_that_goes_takes_its_watchers_along() {
+async fn disconnect_removes_watchers() {
     let server = Server::start().await;
     let mut client = server.client().await;
     let path = "/etcdserverpb.Watch/Watch";
-    let (say, mut hear) = client.talk::<pb::WatchRequest, pb::WatchResponse>(path).await;
-    say.send(super::watch::create(pb::WatchCreateRequest::default())).await.unwrap();
-    assert!(hear.message().await.unwrap().unwrap().created);
+    let (requests, mut responses) = client.talk::<pb::WatchRequest, pb::WatchResponse>(path).await;
+    requests.send(super::watch::create(pb::WatchCreateRequest::default())).await.unwrap();
+    assert!(responses.message().await.unwrap().unwrap().created);
     assert_eq!(server.engine.watch_counts().watchers, 1);
-    drop((say, hear, client));
+    drop((requests, responses, client));
     let engine = server.engine.clone();
     super::support::eventually("no watcher is left", || {
         let counts = engine.watch_counts();

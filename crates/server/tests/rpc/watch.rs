@@ -20,12 +20,12 @@ async fn open(client: &mut Client) -> (Sender<pb::WatchRequest>, Streaming<pb::W
 }
 
 #[tokio::test]
-async fn events_come_with_what_was_asked_for() {
+async fn events_match_the_watch_request() {
     let server = Server::start().await;
     let mut client = server.client().await;
-    let (say, mut hear) = open(&mut client).await;
-    say.send(create(pb::WatchCreateRequest { prev_kv: true, ..key("a") })).await.unwrap();
-    let created = hear.message().await.unwrap().unwrap();
+    let (requests, mut responses) = open(&mut client).await;
+    requests.send(create(pb::WatchCreateRequest { prev_kv: true, ..key("a") })).await.unwrap();
+    let created = responses.message().await.unwrap().unwrap();
     assert!(created.created && !created.canceled);
     assert_eq!((created.watch_id, created.header.unwrap().revision), (0, 1));
 
@@ -37,7 +37,7 @@ async fn events_come_with_what_was_asked_for() {
     client.call::<_, pb::DeleteRangeResponse>(path, request).await.unwrap();
     let mut events = Vec::new();
     while events.len() < 3 {
-        let response = hear.message().await.unwrap().unwrap();
+        let response = responses.message().await.unwrap().unwrap();
         assert_eq!(response.watch_id, 0);
         events.extend(response.events);
     }
@@ -55,34 +55,34 @@ async fn events_come_with_what_was_asked_for() {
 async fn cancel_and_progress_and_half_close() {
     let server = Server::start().await;
     let mut client = server.client().await;
-    let (say, mut hear) = open(&mut client).await;
+    let (requests, mut responses) = open(&mut client).await;
     for id in [7, 8] {
-        say.send(create(pb::WatchCreateRequest { watch_id: id, ..key("a") })).await.unwrap();
-        assert_eq!(hear.message().await.unwrap().unwrap().watch_id, id);
+        requests.send(create(pb::WatchCreateRequest { watch_id: id, ..key("a") })).await.unwrap();
+        assert_eq!(responses.message().await.unwrap().unwrap().watch_id, id);
     }
     let cancel = pb::WatchCancelRequest { watch_id: 7 };
     let request = pb::watch_request::RequestUnion::CancelRequest(cancel);
-    say.send(pb::WatchRequest { request_union: Some(request) }).await.unwrap();
-    let canceled = hear.message().await.unwrap().unwrap();
+    requests.send(pb::WatchRequest { request_union: Some(request) }).await.unwrap();
+    let canceled = responses.message().await.unwrap().unwrap();
     assert!(canceled.canceled && canceled.cancel_reason.is_empty());
     assert_eq!((canceled.watch_id, canceled.header.unwrap().revision), (7, 1));
 
     let request = pb::watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
-    say.send(pb::WatchRequest { request_union: Some(request) }).await.unwrap();
-    let progress = hear.message().await.unwrap().unwrap();
+    requests.send(pb::WatchRequest { request_union: Some(request) }).await.unwrap();
+    let progress = responses.message().await.unwrap().unwrap();
     assert_eq!((progress.watch_id, progress.header.unwrap().revision), (-1, 1));
     assert!(progress.events.is_empty());
 
-    // An empty request is passed over, and a half-closed stream goes on.
-    say.send(pb::WatchRequest::default()).await.unwrap();
-    drop(say);
+    // An empty request is ignored, and a half-closed stream keeps delivering events.
+    requests.send(pb::WatchRequest::default()).await.unwrap();
+    drop(requests);
     client.put("a", "1").await;
-    let response = hear.message().await.unwrap().unwrap();
+    let response = responses.message().await.unwrap().unwrap();
     assert_eq!((response.watch_id, response.events.len()), (8, 1));
 }
 
 #[tokio::test]
-async fn what_cannot_be_watched_is_refused_on_the_stream() {
+async fn invalid_watches_are_canceled_on_the_stream() {
     let server = Server::start().await;
     let mut client = server.client().await;
     for value in ["1", "2", "3"] {
@@ -92,18 +92,18 @@ async fn what_cannot_be_watched_is_refused_on_the_stream() {
     let path = "/etcdserverpb.KV/Compact";
     client.call::<_, pb::CompactionResponse>(path, request).await.unwrap();
 
-    let (say, mut hear) = open(&mut client).await;
+    let (requests, mut responses) = open(&mut client).await;
     let empty = pb::WatchCreateRequest { range_end: "a".into(), ..key("b") };
-    say.send(create(empty)).await.unwrap();
-    let refused = hear.message().await.unwrap().unwrap();
+    requests.send(create(empty)).await.unwrap();
+    let refused = responses.message().await.unwrap().unwrap();
     assert!(refused.created && refused.canceled);
     assert_eq!((refused.watch_id, &*refused.cancel_reason), (-1, "mvcc: watcher range is empty"));
 
     let past = pb::WatchCreateRequest { start_revision: 2, ..key("a") };
-    say.send(create(past)).await.unwrap();
-    let created = hear.message().await.unwrap().unwrap();
+    requests.send(create(past)).await.unwrap();
+    let created = responses.message().await.unwrap().unwrap();
     assert!(created.created && !created.canceled);
-    let ended = hear.message().await.unwrap().unwrap();
+    let ended = responses.message().await.unwrap().unwrap();
     assert!(ended.canceled && ended.cancel_reason.is_empty());
     assert_eq!((ended.compact_revision, ended.header.unwrap().revision), (3, 0));
 }

@@ -1,5 +1,5 @@
-//! Bad company at the door: half-open connections by the thousand, bytes that mean nothing, clients
-//! that stop or go in the middle. It must never panic, never hang, and serve the others all the while.
+//! Hostile clients: thousands of half-open connections, random bytes, and interrupted handshakes.
+//! The server must not panic or hang, and must keep serving other clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use tokio::net::TcpStream;
 use crate::served::{Served, grpc, rest, within};
 use crate::support::{Leaf, TestPki};
 
-/// One handshake with a put after it, and how long both took.
-async fn guest(address: SocketAddr, client: &ClientConfig) -> Duration {
+/// Times one handshake and a put.
+async fn timed_put(address: SocketAddr, client: &ClientConfig) -> Duration {
     let started = Instant::now();
     let mut client = grpc(address, client).await.expect("a handshake");
     let request = pb::PutRequest { key: "a".into(), value: "1".into(), ..Default::default() };
@@ -24,7 +24,7 @@ async fn guest(address: SocketAddr, client: &ClientConfig) -> Duration {
     started.elapsed()
 }
 
-/// How a client of ours begins.
+/// The bytes of a ClientHello.
 fn hello(client: &ClientConfig) -> Vec<u8> {
     let name = "localhost".try_into().expect("a name");
     let mut session = ClientConnection::new(Arc::new(client.clone()), name).expect("a session");
@@ -33,7 +33,7 @@ fn hello(client: &ClientConfig) -> Vec<u8> {
     bytes
 }
 
-/// Numbers below what is asked, the same ones each time.
+/// A deterministic generator of numbers below a given bound.
 fn random() -> impl FnMut(usize) -> usize {
     let mut state = 7_u64;
     move |below| {
@@ -43,10 +43,9 @@ fn random() -> impl FnMut(usize) -> usize {
     }
 }
 
-/// Pitfall x: clients that never finish their handshake. 1,500 of them, which is more than may be
-/// under way at once, keep nobody out, and are cut off.
+/// Pitfall x: 1,500 unfinished handshakes, more than the limit, block no other client and time out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn half_open_connections_keep_nobody_out_and_are_cut_off() {
+async fn half_open_connections_time_out_without_blocking_others() {
     let pki = TestPki::new();
     let served = Served::tls(&pki.plain()).await;
     let client = pki.client(None);
@@ -55,12 +54,12 @@ async fn half_open_connections_keep_nobody_out_and_are_cut_off() {
     let started = Instant::now();
     for n in 0..1500 {
         let mut socket = within(TcpStream::connect(served.address())).await.expect("the queue");
-        // Nothing, one byte, half a greeting, all of it: each is a different place to be stuck in.
-        let said = [0, 1, hello.len() / 2, hello.len()][n % 4];
-        drop(socket.write_all(&hello[..said]).await);
+        // Stall at four stages: after no bytes, one byte, half the ClientHello and all of it.
+        let sent = [0, 1, hello.len() / 2, hello.len()][n % 4];
+        drop(socket.write_all(&hello[..sent]).await);
         half_open.push(socket);
         if n % 250 == 249 {
-            let took = guest(served.address(), &client).await;
+            let took = timed_put(served.address(), &client).await;
             assert!(took < Duration::from_secs(9), "a client was kept waiting for {took:?}");
         }
     }
@@ -70,12 +69,12 @@ async fn half_open_connections_keep_nobody_out_and_are_cut_off() {
     }
     let all = started.elapsed();
     assert!(all < opened + Duration::from_secs(25), "the last was cut off after {all:?}");
-    guest(served.address(), &client).await;
+    timed_put(served.address(), &client).await;
     served.end().await;
 }
 
 #[tokio::test]
-async fn a_client_that_stops_at_any_byte_of_its_greeting_is_done_with() {
+async fn truncated_client_hello_closes_the_connection() {
     let pki = TestPki::new();
     let served = Served::tls(&pki.mutual()).await;
     let client = pki.client(Some(&pki.ca.sign(&Leaf::named("alice"))));
@@ -86,7 +85,7 @@ async fn a_client_that_stops_at_any_byte_of_its_greeting_is_done_with() {
         socket.shutdown().await.unwrap();
         rest(&mut socket).await;
     }
-    // Gone without a word after the server's answer, too.
+    // Also disconnect right after the ServerHello.
     for _ in 0..20 {
         let mut socket = TcpStream::connect(served.address()).await.unwrap();
         socket.write_all(&hello).await.unwrap();
@@ -94,23 +93,23 @@ async fn a_client_that_stops_at_any_byte_of_its_greeting_is_done_with() {
         assert!(within(socket.read(&mut some)).await.unwrap() > 0);
         drop(socket);
     }
-    guest(served.address(), &client).await;
+    timed_put(served.address(), &client).await;
     served.end().await;
 }
 
 #[tokio::test]
-async fn bytes_that_mean_nothing_are_refused_at_every_port() {
+async fn random_bytes_are_rejected_on_every_port() {
     let pki = TestPki::new();
     let plain = (meridian::serve::Traffic::All, meridian::serve::Encryption::Plaintext);
-    let secret = (meridian::serve::Traffic::All, crate::served::encryption(&pki.plain()));
-    let served = Served::on(vec![secret, plain]).await;
+    let secure = (meridian::serve::Traffic::All, crate::served::encryption(&pki.plain()));
+    let served = Served::on(vec![secure, plain]).await;
     let client = pki.client(None);
     let hello = hello(&client);
     let mut random = random();
     for round in 0..600 {
         let mut bytes: Vec<u8> = (0..1 + random(2000)).map(|_| random(256) as u8).collect();
         match round % 3 {
-            // A greeting with damage, noise behind the beginning of a record, and noise.
+            // A corrupted ClientHello, random bytes after a record header, and random bytes.
             0 => {
                 bytes.clone_from(&hello);
                 for _ in 0..1 + random(8) {
@@ -125,14 +124,14 @@ async fn bytes_that_mean_nothing_are_refused_at_every_port() {
         drop(socket.shutdown().await);
         rest(&mut socket).await;
     }
-    guest(served.address(), &client).await;
+    timed_put(served.address(), &client).await;
     crate::rpc::Client::of(served.addresses[1]).await.put("a", "2").await;
     served.end().await;
 }
 
-/// A greeting that comes a byte at a time is a slow network, and good as long as it ends in time.
+/// A ClientHello that arrives byte by byte is accepted within the handshake timeout.
 #[tokio::test]
-async fn a_slow_greeting_is_taken() {
+async fn slow_client_hello_is_accepted() {
     let pki = TestPki::new();
     let served = Served::tls(&pki.plain()).await;
     let hello = hello(&pki.client(None));
@@ -144,6 +143,6 @@ async fn a_slow_greeting_is_taken() {
     }
     let mut record = [0; 3];
     within(socket.read_exact(&mut record)).await.unwrap();
-    assert_eq!(record, *b"\x16\x03\x03", "the server's greeting");
+    assert_eq!(record, *b"\x16\x03\x03", "a ServerHello");
     served.end().await;
 }

@@ -1,4 +1,4 @@
-//! Who comes in, by the files as they are at start.
+//! Handshakes that succeed with the initial credentials.
 
 use std::sync::Arc;
 
@@ -11,35 +11,35 @@ use rcgen::{
 use rustls::{CipherSuite, ProtocolVersion};
 use tls::ServerVerifier;
 
-use crate::support::{Ca, Leaf, TestPki, client_of_versions, connecting, fixture, handshake};
+use crate::support::{Ca, Leaf, TestPki, client_of_versions, connect_as, fixture, handshake};
 
 #[tokio::test]
-async fn a_client_of_the_ca_comes_in_and_is_known_by_name() {
+async fn trusted_client_is_accepted_and_identified() {
     let pki = TestPki::new();
     let credentials = Credentials::open(&pki.mutual()).unwrap();
     let pair = pki.ca.sign(&Leaf::named("alice"));
-    let done = connecting(&credentials, &pki, Some(&pair)).await.unwrap();
+    let done = connect_as(&credentials, &pki, Some(&pair)).await.unwrap();
     assert_eq!(done.protocol.as_deref(), Some(&b"h2"[..]));
     let caller = Caller::of(done.chain.as_deref());
     assert_eq!(caller.common_name.as_deref(), Some("alice"));
 }
 
 #[tokio::test]
-async fn everyone_comes_in_where_no_certificate_is_asked_for() {
+async fn any_client_is_accepted_without_client_auth() {
     let pki = TestPki::new();
     let crl = pki.write("crl", pki.ca.revoke(&[1]));
     let idle = AllowedClients::Hostnames(vec!["a".to_owned()]);
     let tls = Tls { client_crl_file: Some(crl), allowed: idle, ..pki.plain() };
     let credentials = Credentials::open(&tls).unwrap();
-    let stranger = Ca::new("other").sign(&Leaf::named("mallory"));
-    for pair in [None, Some(&stranger)] {
-        let done = connecting(&credentials, &pki, pair).await.unwrap();
+    let untrusted = Ca::new("other").sign(&Leaf::named("mallory"));
+    for pair in [None, Some(&untrusted)] {
+        let done = connect_as(&credentials, &pki, pair).await.unwrap();
         assert_eq!(Caller::of(done.chain.as_deref()), Caller::default());
     }
 }
 
 #[tokio::test]
-async fn every_kind_of_key_serves_and_calls() {
+async fn all_key_types_work_for_server_and_client() {
     for kind in [
         &PKCS_ECDSA_P256_SHA256,
         &PKCS_ECDSA_P384_SHA384,
@@ -51,13 +51,13 @@ async fn every_kind_of_key_serves_and_calls() {
         pki.write_pair("server", &pki.ca.sign(&Leaf::server().kind(kind)));
         let credentials = Credentials::open(&pki.mutual()).unwrap();
         let pair = pki.ca.sign(&Leaf::named("alice").kind(kind));
-        connecting(&credentials, &pki, Some(&pair)).await.unwrap();
+        connect_as(&credentials, &pki, Some(&pair)).await.unwrap();
     }
 }
 
-/// In each container and of each kind that Go's servers take. TLS 1.3 has no signature for the curve P-224.
+/// All key formats and types that Go's servers accept. TLS 1.3 has no signature scheme for P-224.
 #[tokio::test]
-async fn old_keys_serve() {
+async fn legacy_server_keys_work() {
     let pki = TestPki::new();
     for (name, versions) in [
         ("sec1.pem", rustls::ALL_VERSIONS),
@@ -73,36 +73,34 @@ async fn old_keys_serve() {
             let any = Arc::new(ServerVerifier::trusting_all());
             client.dangerous().set_certificate_verifier(any);
             let done = handshake(credentials.current(), &Arc::new(client)).await.unwrap();
-            assert!(done.shown.is_some(), "{name} {version:?}");
+            assert!(done.presented.is_some(), "{name} {version:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_chain_with_an_intermediate_is_served_and_taken() {
+async fn intermediates_work_for_server_and_client() {
     let pki = TestPki::new();
-    let middle = pki.ca.sign_ca("middle", 9);
-    let with_middle = |leaf: &Leaf| {
-        let mut pair = middle.sign(leaf);
-        pair.cert += &middle.pem();
+    let intermediate = pki.ca.sign_ca("middle", 9);
+    let with_intermediate = |leaf: &Leaf| {
+        let mut pair = intermediate.sign(leaf);
+        pair.cert += &intermediate.pem();
         pair
     };
-    pki.write_pair("server", &with_middle(&Leaf::server()));
+    pki.write_pair("server", &with_intermediate(&Leaf::server()));
     let credentials = Credentials::open(&pki.mutual()).unwrap();
-    let pair = with_middle(&Leaf::named("alice"));
-    connecting(&credentials, &pki, Some(&pair)).await.unwrap();
-    let alone = middle.sign(&Leaf::named("alice"));
-    let reason = connecting(&credentials, &pki, Some(&alone)).await.err().unwrap();
+    let pair = with_intermediate(&Leaf::named("alice"));
+    connect_as(&credentials, &pki, Some(&pair)).await.unwrap();
+    let alone = intermediate.sign(&Leaf::named("alice"));
+    let reason = connect_as(&credentials, &pki, Some(&alone)).await.err().unwrap();
     assert!(
-        reason.contains(
-            "(CN=middle) is an unknown CA: trust that CA, or show the certificates between"
-        ),
+        reason.contains("(CN=middle) is an unknown CA: trust that CA, or send the intermediate"),
         "{reason}"
     );
 }
 
 #[tokio::test]
-async fn versions_and_suites_are_those_asked_for() {
+async fn configured_versions_and_suites_are_negotiated() {
     let suite = CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256;
     for (versions, suites, expected) in [
         (TlsVersions::Both, vec![], (ProtocolVersion::TLSv1_3, None)),
@@ -113,14 +111,14 @@ async fn versions_and_suites_are_those_asked_for() {
         let pki = TestPki::new();
         let tls = Tls { versions, cipher_suites: suites, ..pki.plain() };
         let credentials = Credentials::open(&tls).unwrap();
-        let done = connecting(&credentials, &pki, None).await.unwrap();
+        let done = connect_as(&credentials, &pki, None).await.unwrap();
         assert_eq!(done.version, Some(expected.0));
         assert!(expected.1.is_none() || done.suite == expected.1);
     }
 }
 
 #[tokio::test]
-async fn sessions_are_resumed_only_where_nobody_must_prove_who_he_is() {
+async fn sessions_resume_only_without_client_auth() {
     let pki = TestPki::new();
     let pair = pki.ca.sign(&Leaf::named("alice"));
     for versions in [TlsVersions::Only12, TlsVersions::Only13] {

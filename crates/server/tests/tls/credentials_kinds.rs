@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tls::{Names, Roots, ServerVerifier};
 
-use crate::support::{Ca, Leaf, Pair, TestPki, connecting, fixture, handshake_or_reason};
+use crate::support::{Ca, Leaf, Pair, TestPki, connect_as, fixture, handshake_or_reason};
 
 /// One certificate is the server's, the client's and the CA of both: `openssl req -x509`.
 #[tokio::test]
@@ -32,41 +32,41 @@ async fn one_self_signed_certificate_is_enough() {
 
 /// `openssl x509 -req` without extensions makes a certificate of version 1.
 #[tokio::test]
-async fn a_certificate_without_extensions_comes_in() {
+async fn version_1_certificate_is_accepted() {
     let pki = TestPki::new();
     pki.write("ca.crt", fixture("old-ca.pem"));
     let credentials = Credentials::open(&pki.mutual()).unwrap();
     let both = fixture("v1.pem");
     let pair = Pair { cert: both.clone(), key: both };
-    connecting(&credentials, &pki, Some(&pair)).await.unwrap();
+    connect_as(&credentials, &pki, Some(&pair)).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_client_needs_a_certificate_for_clients_and_a_chain_to_the_ca() {
     let pki = TestPki::new();
     let credentials = Credentials::open(&pki.mutual()).unwrap();
-    let below = |middle: &Ca, leaf: &Leaf| {
-        let mut pair = middle.sign(leaf);
-        pair.cert += &middle.pem();
+    let below = |intermediate: &Ca, leaf: &Leaf| {
+        let mut pair = intermediate.sign(leaf);
+        pair.cert += &intermediate.pem();
         pair
     };
     let alice = Leaf::named("alice");
-    // Signed by a certificate that is not a CA's, though the CA signed that.
+    // The issuer is signed by the CA but is not a CA itself.
     let not_a_ca = pki.ca.sign_leaf(&Leaf::named("bob"));
-    let middle = pki.ca.sign_ca("middle", 9);
-    let twin = pki.ca.sign_ca("middle", 10);
-    let mut both = middle.sign(&alice);
-    both.cert += &(twin.pem() + &middle.pem());
+    let intermediate = pki.ca.sign_ca("middle", 9);
+    let same_name = pki.ca.sign_ca("middle", 10);
+    let mut both = intermediate.sign(&alice);
+    both.cert += &(same_name.pem() + &intermediate.pem());
     for (what, pair, refused) in [
         ("any usage", pki.ca.sign(&alice.clone().usage(ExtendedKeyUsagePurpose::Any)), None),
         ("a CA as client", pki.ca.sign(&alice.clone().ca()), None),
-        ("an intermediate CA", below(&middle, &alice), None),
+        ("an intermediate CA", below(&intermediate, &alice), None),
         ("two CAs of one name", both, None),
         ("for servers", pki.ca.sign(&Leaf::server()), Some("lacks clientAuth")),
         ("below a client", below(&not_a_ca, &alice), Some("not the certificate of a CA")),
         ("self-signed", alice.self_signed(), Some("(CN=alice) is an unknown CA")),
     ] {
-        let reason = connecting(&credentials, &pki, Some(&pair)).await.err();
+        let reason = connect_as(&credentials, &pki, Some(&pair)).await.err();
         match (&reason, refused) {
             (Some(reason), Some(part)) => assert!(reason.contains(part), "{what}: {reason}"),
             _ => assert_eq!(reason.as_deref(), refused, "{what}"),
@@ -74,16 +74,16 @@ async fn a_client_needs_a_certificate_for_clients_and_a_chain_to_the_ca() {
     }
 }
 
-/// What the CA file says of the client's own certificate counts, not who signed it.
+/// A client certificate listed in the CA file is trusted regardless of its issuer.
 #[tokio::test]
 async fn a_certificate_that_is_trusted_itself_needs_no_ca() {
     let pki = TestPki::new();
-    let stranger = Ca::new("other").sign(&Leaf::named("mallory"));
-    pki.write("ca.crt", pki.ca.pem() + &stranger.cert);
+    let untrusted = Ca::new("other").sign(&Leaf::named("mallory"));
+    pki.write("ca.crt", pki.ca.pem() + &untrusted.cert);
     let credentials = Credentials::open(&Tls { ..pki.mutual() }).unwrap();
-    connecting(&credentials, &pki, Some(&stranger)).await.unwrap();
+    connect_as(&credentials, &pki, Some(&untrusted)).await.unwrap();
     let another = Ca::new("other").sign(&Leaf::named("mallory"));
-    connecting(&credentials, &pki, Some(&another)).await.err().unwrap();
+    connect_as(&credentials, &pki, Some(&another)).await.err().unwrap();
 }
 
 /// Editors write a byte order mark, PowerShell's `>` UTF-16, Windows other line ends; `cat` joins such files.
@@ -110,7 +110,7 @@ async fn files_are_read_whole_however_they_were_saved() {
         let credentials = Credentials::open(&pki.mutual()).unwrap();
         for ca in [&other, &pki.ca] {
             let alice = ca.sign(&Leaf::named("alice"));
-            connecting(&credentials, &pki, Some(&alice)).await.unwrap();
+            connect_as(&credentials, &pki, Some(&alice)).await.unwrap();
         }
     }
 }

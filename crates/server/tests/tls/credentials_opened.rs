@@ -1,4 +1,4 @@
-//! Opening credentials: what is refused at start, in which words, and what `--auto-tls` makes.
+//! Loading credentials: errors and warnings at start, and `--auto-tls`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -9,12 +9,12 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::support::{Ca, Leaf, TestPki, client, fixture, handshake, warnings};
 
-fn refusal(tls: &Tls) -> String {
+fn open_error(tls: &Tls) -> String {
     Credentials::open(tls).expect_err("unusable files").to_string()
 }
 
 #[test]
-fn what_cannot_be_used_is_refused_by_flag_file_and_reason() {
+fn errors_name_the_flag_file_and_cause() {
     let pki = TestPki::new();
     let good = |name: &str| fs::read_to_string(pki.path(name)).unwrap();
     let (cert, key) = (good("server.crt"), good("server.key"));
@@ -23,11 +23,11 @@ fn what_cannot_be_used_is_refused_by_flag_file_and_reason() {
     for (name, flag, contents, why) in [
         ("server.crt", "--cert-file", String::new(), "is empty"),
         ("server.crt", "--cert-file", no_pem.clone(), "is not PEM"),
-        ("server.crt", "--cert-file", key.clone(), "holds a key and no certificate; is it exch"),
+        ("server.crt", "--cert-file", key.clone(), "holds a key and no certificate; are the two"),
         ("server.crt", "--cert-file", half, "is damaged: "),
         ("server.key", "--key-file", String::new(), "is empty"),
         ("server.key", "--key-file", no_pem.clone(), "is not PEM: it holds no private key"),
-        ("server.key", "--key-file", cert.clone(), "holds a certificate and no key; is it exch"),
+        ("server.key", "--key-file", cert.clone(), "holds a certificate and no key; are the two"),
         ("server.key", "--key-file", fixture("encrypted.pem"), "its key is encrypted"),
         ("server.key", "--key-file", fixture("encrypted-sec1.pem"), "its key is encrypted"),
         ("server.key", "--key-file", block("OPENSSH PRIVATE KEY"), "its key is in the format of"),
@@ -41,15 +41,21 @@ fn what_cannot_be_used_is_refused_by_flag_file_and_reason() {
     ] {
         let before = fs::read(pki.path(name)).unwrap();
         let path = pki.write(name, contents);
-        let told = refusal(&pki.mutual());
+        let logged = open_error(&pki.mutual());
         let start = format!("{flag} {}: {why}", path.display());
-        assert!(told.starts_with(&start), "{told}, not {start}");
+        assert!(logged.starts_with(&start), "{logged}, not {start}");
         fs::remove_file(&path).unwrap();
-        let told = refusal(&pki.mutual());
-        assert!(told.starts_with(&format!("{flag} {}: No such file", path.display())), "{told}");
+        let logged = open_error(&pki.mutual());
+        assert!(
+            logged.starts_with(&format!("{flag} {}: No such file", path.display())),
+            "{logged}"
+        );
         fs::create_dir(&path).unwrap();
-        let told = refusal(&pki.mutual());
-        assert!(told.starts_with(&format!("{flag} {}: is a directory", path.display())), "{told}");
+        let logged = open_error(&pki.mutual());
+        assert!(
+            logged.starts_with(&format!("{flag} {}: is a directory", path.display())),
+            "{logged}"
+        );
         fs::remove_dir(&path).unwrap();
         pki.write(name, before);
     }
@@ -57,50 +63,50 @@ fn what_cannot_be_used_is_refused_by_flag_file_and_reason() {
 }
 
 #[test]
-fn a_key_of_another_certificate_is_refused_by_both_names() {
+fn key_mismatch_names_both_files() {
     let pki = TestPki::new();
     let other = pki.write("other.key", pki.ca.sign(&Leaf::server()).key);
-    let told = refusal(&Tls { key_file: other.clone(), ..pki.plain() });
+    let logged = open_error(&Tls { key_file: other.clone(), ..pki.plain() });
     let expected = format!(
         "--key-file {} is not the key of the certificate in --cert-file {}",
         other.display(),
         pki.path("server.crt").display()
     );
-    assert_eq!(told, expected);
+    assert_eq!(logged, expected);
     let calling = Some((pki.path("server.crt"), other));
-    let told = refusal(&Tls { calling, ..pki.plain() });
-    assert!(told.contains("of the certificate in --client-cert-file"), "{told}");
+    let logged = open_error(&Tls { calling, ..pki.plain() });
+    assert!(logged.contains("of the certificate in --client-cert-file"), "{logged}");
 }
 
 #[test]
-fn dates_are_warned_of_and_hold_no_start_up() {
+fn expired_certificates_only_warn_at_start() {
     let pki = TestPki::new();
     pki.write_pair("server", &pki.ca.sign(&Leaf::server().expired()));
     pki.write("ca.crt", pki.ca.pem() + &Ca::valid("old-ca", 2020, 2021).pem());
-    let told = warnings(|| drop(Credentials::open(&pki.mutual()).unwrap()));
-    assert_eq!(told.len(), 2, "{told:?}");
-    assert!(told[0].contains("the server's certificate has expired"), "{told:?}");
-    assert!(told[1].contains("CN=old-ca"), "{told:?}");
+    let logged = warnings(|| drop(Credentials::open(&pki.mutual()).unwrap()));
+    assert_eq!(logged.len(), 2, "{logged:?}");
+    assert!(logged[0].contains("the server's certificate has expired"), "{logged:?}");
+    assert!(logged[1].contains("CN=old-ca"), "{logged:?}");
 }
 
-/// Nothing of a file is left out without a word: neither half a block, nor a key among the CAs.
+/// A truncated block and a key among the CAs are both logged.
 #[test]
-fn parts_of_files_that_have_no_effect_are_warned_of() {
+fn ignored_pem_blocks_are_logged() {
     let pki = TestPki::new();
     let key = fs::read_to_string(pki.path("server.key")).unwrap();
     let half = pki.ca.pem()[..100].to_owned() + "\n";
     pki.write("ca.crt", half + &pki.ca.pem() + &key);
     let both = pki.write("both.pem", fixture("rsa1024.pem"));
     let tls = Tls { cert_file: both.clone(), key_file: both, ..pki.mutual() };
-    let told = warnings(|| drop(Credentials::open(&tls).unwrap()));
-    assert_eq!(told.len(), 3, "{told:?}");
-    assert!(told[0].contains("RSA with 1024 bits"), "{told:?}");
-    assert!(told[1].contains("the PEM block in line 1 has no end"), "{told:?}");
-    assert!(told[2].contains("the block PRIVATE KEY in line"), "{told:?}");
+    let logged = warnings(|| drop(Credentials::open(&tls).unwrap()));
+    assert_eq!(logged.len(), 3, "{logged:?}");
+    assert!(logged[0].contains("RSA with 1024 bits"), "{logged:?}");
+    assert!(logged[1].contains("the PEM block in line 1 has no end"), "{logged:?}");
+    assert!(logged[2].contains("the block PRIVATE KEY in line"), "{logged:?}");
 }
 
 #[tokio::test]
-async fn auto_tls_makes_what_etcd_makes_and_finds_it_again() {
+async fn auto_tls_matches_etcd_and_reuses_its_files() {
     let pki = TestPki::new();
     let folder = pki.path("data/fixtures/client");
     let hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
@@ -116,7 +122,7 @@ async fn auto_tls_makes_what_etcd_makes_and_finds_it_again() {
     assert_eq!((mode(&folder), mode(&tls.key_file)), (0o700, 0o600));
 
     let done = handshake(credentials.current(), &client(&pki.ca.pem(), None).into()).await;
-    assert!(done.is_err(), "nobody else's CA vouches for it");
+    assert!(done.is_err(), "the certificate is self-signed");
     let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes()).unwrap();
     let (_, made) = X509Certificate::from_der(&pem.contents).unwrap();
     assert_eq!(made.subject().to_string(), "O=etcd");
@@ -136,7 +142,7 @@ async fn auto_tls_makes_what_etcd_makes_and_finds_it_again() {
     assert_eq!(fs::read_to_string(&tls.cert_file).unwrap(), text, "it is found again");
     fs::remove_file(&tls.key_file).unwrap();
     Credentials::open(&tls).unwrap();
-    assert_ne!(fs::read_to_string(&tls.cert_file).unwrap(), text, "half a pair is none");
+    assert_ne!(fs::read_to_string(&tls.cert_file).unwrap(), text, "it is regenerated");
 }
 
 #[test]
@@ -145,9 +151,9 @@ fn auto_tls_keeps_a_certificate_that_has_expired() {
     pki.write_pair("server", &pki.ca.sign(&Leaf::server().expired()));
     let before = fs::read(pki.path("server.crt")).unwrap();
     let self_signed = Some(SelfSigned { hosts: Vec::new(), years: 1 });
-    let told = warnings(|| {
+    let logged = warnings(|| {
         drop(Credentials::open(&Tls { self_signed, ..pki.plain() }).unwrap());
     });
-    assert!(told[0].contains("the server's certificate has expired"), "{told:?}");
+    assert!(logged[0].contains("the server's certificate has expired"), "{logged:?}");
     assert_eq!(fs::read(pki.path("server.crt")).unwrap(), before);
 }

@@ -1,4 +1,4 @@
-//! Listeners of every kind: what each answers, what it refuses, and how it ends.
+//! Each kind of listener: accepted and rejected protocols, and shutdown.
 
 use std::os::unix::fs::FileTypeExt;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::rpc::Client;
-use crate::served::{Served, answer, dial, encryption, grpc, http1, within};
+use crate::served::{Served, dial, encryption, exchange, grpc, http1, within};
 use crate::support::{Leaf, TestPki};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -29,7 +29,7 @@ async fn page(
 }
 
 #[tokio::test]
-async fn calls_and_pages_share_a_tls_port() {
+async fn grpc_and_http_share_a_tls_port() {
     let pki = TestPki::new();
     let served = Served::tls(&pki.mutual()).await;
     let client = pki.client(Some(&pki.ca.sign(&Leaf::named("alice"))));
@@ -46,7 +46,7 @@ async fn calls_and_pages_share_a_tls_port() {
 }
 
 #[tokio::test]
-async fn one_address_may_have_both() {
+async fn tls_and_plaintext_share_a_port() {
     let pki = TestPki::new();
     let Encryption::Tls(credentials) = encryption(&pki.plain()) else { panic!("TLS") };
     let served = Served::on(vec![(Traffic::All, Encryption::Either(credentials))]).await;
@@ -59,7 +59,7 @@ async fn one_address_may_have_both() {
 
 /// As etcd with --listen-client-http-urls.
 #[tokio::test]
-async fn calls_and_pages_apart() {
+async fn grpc_and_http_on_separate_ports() {
     let pki = TestPki::new();
     let (client, tls) = (pki.client(None), || encryption(&pki.plain()));
     let served = Served::on(vec![
@@ -69,24 +69,24 @@ async fn calls_and_pages_apart() {
         (Traffic::Http, tls()),
     ])
     .await;
-    let [calls, pages, secret_calls, secret_pages] = served.addresses[..] else { panic!("four") };
+    let [calls, pages, tls_grpc, tls_http] = served.addresses[..] else { panic!("four") };
     put(&mut Client::of(calls).await).await.unwrap();
-    put(&mut grpc(secret_calls, &client).await.unwrap()).await.unwrap();
+    put(&mut grpc(tls_grpc, &client).await.unwrap()).await.unwrap();
     let stream = TcpStream::connect(pages).await.unwrap();
     assert_eq!(page(stream, "/version").await, "HTTP/1.1 200 OK");
     let mut old = client.clone();
     old.alpn_protocols.clear();
-    let stream = dial(secret_pages, &old).await.unwrap();
+    let stream = dial(tls_http, &old).await.unwrap();
     assert_eq!(page(stream, "/version").await, "HTTP/1.1 200 OK");
-    assert_eq!(answer(calls, b"GET /version HTTP/1.1\r\n\r\n").await, b"");
-    assert_eq!(answer(pages, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await, b"");
-    let refused = put(&mut grpc(secret_pages, &client).await.unwrap()).await.unwrap_err();
+    assert_eq!(exchange(calls, b"GET /version HTTP/1.1\r\n\r\n").await, b"");
+    assert_eq!(exchange(pages, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await, b"");
+    let refused = put(&mut grpc(tls_http, &client).await.unwrap()).await.unwrap_err();
     assert!(refused.message().contains("404 Not Found"), "a page that is not there: {refused}");
     served.end().await;
 }
 
 #[tokio::test]
-async fn a_listener_for_metrics_has_those_and_health() {
+async fn metrics_listener_serves_only_metrics_and_health() {
     let pki = TestPki::new();
     let served = Served::on(vec![
         (Traffic::Metrics, Encryption::Plaintext),
@@ -105,8 +105,8 @@ async fn a_listener_for_metrics_has_those_and_health() {
     ] {
         let plain = TcpStream::connect(served.addresses[0]).await.unwrap();
         assert_eq!(page(plain, path).await, status, "{path}");
-        let secret = dial(served.addresses[1], &client).await.unwrap();
-        assert_eq!(page(secret, path).await, status, "{path}");
+        let secure = dial(served.addresses[1], &client).await.unwrap();
+        assert_eq!(page(secure, path).await, status, "{path}");
     }
     let plain = TcpStream::connect(served.addresses[0]).await.unwrap();
     let reply = http1(plain, "GET /health").await;
@@ -115,22 +115,23 @@ async fn a_listener_for_metrics_has_those_and_health() {
 }
 
 #[tokio::test]
-async fn who_speaks_the_wrong_protocol_is_told_or_closed() {
+async fn wrong_protocol_is_rejected() {
     let pki = TestPki::new();
     let served = Served::on(vec![
         (Traffic::All, encryption(&pki.plain())),
         (Traffic::All, Encryption::Plaintext),
     ])
     .await;
-    let [secret, plain] = served.addresses[..] else { panic!("two") };
-    let told = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
+    let [secure, plain] = served.addresses[..] else { panic!("two") };
+    let expected =
+        "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
     for request in ["GET /health HTTP/1.1\r\n\r\n", "POST /v3/kv/put HTTP/1.1\r\n\r\n{}"] {
-        assert_eq!(answer(secret, request.as_bytes()).await, told.as_bytes());
+        assert_eq!(exchange(secure, request.as_bytes()).await, expected.as_bytes());
     }
-    assert_eq!(answer(secret, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await, b"");
-    assert_eq!(answer(plain, b"\x16\x03\x01\x02\x00\x01\x00").await, b"");
+    assert_eq!(exchange(secure, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await, b"");
+    assert_eq!(exchange(plain, b"\x16\x03\x01\x02\x00\x01\x00").await, b"");
     dial(plain, &pki.client(None)).await.unwrap_err();
-    put(&mut grpc(secret, &pki.client(None)).await.unwrap()).await.unwrap();
+    put(&mut grpc(secure, &pki.client(None)).await.unwrap()).await.unwrap();
     put(&mut Client::of(plain).await).await.unwrap();
     served.end().await;
 }
@@ -138,9 +139,9 @@ async fn who_speaks_the_wrong_protocol_is_told_or_closed() {
 #[tokio::test]
 async fn unix_sockets_of_both_kinds_leave_no_file_behind() {
     let pki = TestPki::new();
-    let (plain, secret) = (pki.path("plain.sock"), pki.path("secret.sock"));
+    let (plain, secure) = (pki.path("plain.sock"), pki.path("secret.sock"));
     let bind = |path| Socket::Unix(UnixSocket::bind(path).unwrap());
-    let (one, other) = (bind(&plain), bind(&secret));
+    let (one, other) = (bind(&plain), bind(&secure));
     let listeners = vec![
         Listener { socket: one, traffic: Traffic::All, encryption: Encryption::Plaintext },
         Listener { socket: other, traffic: Traffic::All, encryption: encryption(&pki.plain()) },
@@ -152,28 +153,27 @@ async fn unix_sockets_of_both_kinds_leave_no_file_behind() {
     let mut client = pki.client(None);
     client.alpn_protocols.clear();
     let connector = tokio_rustls::TlsConnector::from(std::sync::Arc::new(client));
-    let stream = UnixStream::connect(&secret).await.unwrap();
+    let stream = UnixStream::connect(&secure).await.unwrap();
     let stream = within(connector.connect("localhost".try_into().unwrap(), stream)).await.unwrap();
     assert_eq!(page(stream, "/health").await, "HTTP/1.1 200 OK");
-    // Another process took the path over: what is there now is not ours.
-    std::fs::remove_file(&secret).unwrap();
-    std::fs::write(&secret, b"another's").unwrap();
+    // Another process has replaced the socket file, which must not be removed.
+    std::fs::remove_file(&secure).unwrap();
+    std::fs::write(&secure, b"another's").unwrap();
     served.end().await;
     assert!(!plain.exists());
-    assert_eq!(std::fs::read(&secret).unwrap(), b"another's");
+    assert_eq!(std::fs::read(&secure).unwrap(), b"another's");
 }
 
-/// The end of a connection is told from a connection that was cut by close_notify, which rustls
-/// checks: without it, a read ends with an error.
+/// rustls fails the read if a connection closes without `close_notify`.
 #[tokio::test]
-async fn the_end_of_the_server_is_a_good_end() {
+async fn shutdown_sends_close_notify() {
     let pki = TestPki::new();
     let served = Served::tls(&pki.plain()).await;
     let mut idle = dial(served.address(), &pki.client(None)).await.unwrap();
     idle.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     let mut silent = dial(served.address(), &pki.client(None)).await.unwrap();
     let mut watching = dial(served.address(), &pki.client(None)).await.unwrap();
-    // A call that does not end by itself: its head, and no message yet.
+    // An open stream: headers, but no message yet.
     watching.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     watching.write_all(&open_stream()).await.unwrap();
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -183,7 +183,7 @@ async fn the_end_of_the_server_is_a_good_end() {
         let mut rest = Vec::new();
         within(stream.read_to_end(&mut rest)).await.expect("close_notify");
     }
-    TcpStream::connect(address).await.expect_err("nobody listens any more");
+    TcpStream::connect(address).await.expect_err("the listener is closed");
 }
 
 /// HEADERS of a call to Watch, with literals that need no table.
@@ -211,14 +211,14 @@ async fn a_new_certificate_leaves_old_connections_alone() {
     let pki = TestPki::new();
     let served = Served::tls(&pki.plain()).await;
     let client = pki.client(None);
-    let shown = |stream: &tokio_rustls::client::TlsStream<TcpStream>| {
+    let presented = |stream: &tokio_rustls::client::TlsStream<TcpStream>| {
         stream.get_ref().1.peer_certificates().unwrap()[0].clone()
     };
     let mut old = grpc(served.address(), &client).await.unwrap();
     put(&mut old).await.unwrap();
-    let before = shown(&dial(served.address(), &client).await.unwrap());
+    let before = presented(&dial(served.address(), &client).await.unwrap());
     pki.write_pair("server", &pki.ca.sign(&Leaf::server().serial(2)));
-    let after = shown(&dial(served.address(), &client).await.unwrap());
+    let after = presented(&dial(served.address(), &client).await.unwrap());
     assert_ne!(before, after);
     put(&mut old).await.expect("the old connection lives on");
     served.end().await;

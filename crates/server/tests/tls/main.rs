@@ -1,5 +1,4 @@
-//! TLS towards clients: credentials out of files, handshakes that succeed and fail, listeners. Connections between members,
-//! with and without TLS.
+//! Client TLS (credentials, handshakes, listeners), and peer connections with and without TLS.
 
 mod attacks;
 mod credentials;

@@ -1,4 +1,4 @@
-//! What other tests of this crate have.
+//! Support code shared with other test binaries.
 #![allow(dead_code, reason = "shared with other tests")]
 
 #[path = "../process/running.rs"]

@@ -1,4 +1,4 @@
-//! Pings are counted where etcd counts them: not where calls share TLS with pages.
+//! As in etcd, pings are not limited on a TLS port shared by gRPC and HTTP.
 
 use meridian::serve::Traffic;
 use rustls::ClientConfig;
@@ -11,37 +11,38 @@ use crate::support::TestPki;
 const PINGS: usize = 10;
 const FRAME: usize = 17;
 
-/// Pings again and again without a call; everything that is heard until all were answered, or until
-/// the other side closes.
+/// Sends pings without a call. Returns all bytes received until the last acknowledgement or the
+/// close.
 async fn ping(address: SocketAddr, client: &ClientConfig) -> Vec<u8> {
     let mut stream = dial(address, client).await.unwrap();
-    let mut says = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
+    let mut request = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
     for _ in 0..PINGS {
-        says.extend_from_slice(b"\0\0\x08\x06\0\0\0\0\0onlyping");
+        request.extend_from_slice(b"\0\0\x08\x06\0\0\0\0\0onlyping");
     }
-    stream.write_all(&says).await.unwrap();
-    let mut heard = Vec::new();
-    let answers = |heard: &[u8]| {
-        let frames = heard.windows(FRAME);
+    stream.write_all(&request).await.unwrap();
+    let mut received = Vec::new();
+    let acks = |received: &[u8]| {
+        let frames = received.windows(FRAME);
         frames.filter(|bytes| *bytes == b"\0\0\x08\x06\x01\0\0\0\0onlyping").count()
     };
-    while answers(&heard) < PINGS {
-        match within(stream.read_buf(&mut heard)).await {
+    while acks(&received) < PINGS {
+        match within(stream.read_buf(&mut received)).await {
             Ok(more) if more > 0 => {}
             _ => break,
         }
     }
-    heard
+    received
 }
 
 #[tokio::test]
-async fn only_a_port_for_calls_alone_counts_pings_behind_tls() {
+async fn tls_port_limits_pings_only_if_grpc_only() {
     let pki = TestPki::new();
-    let doors = [Traffic::All, Traffic::Grpc].map(|traffic| (traffic, encryption(&pki.plain())));
-    let served = Served::on(doors.into()).await;
+    let endpoints =
+        [Traffic::All, Traffic::Grpc].map(|traffic| (traffic, encryption(&pki.plain())));
+    let served = Served::on(endpoints.into()).await;
     let client = pki.client(None);
-    let told = |heard: &[u8]| String::from_utf8_lossy(heard).contains("too_many_pings");
-    assert!(!told(&ping(served.addresses[0], &client).await));
-    assert!(told(&ping(served.addresses[1], &client).await));
+    let has_goaway = |received: &[u8]| String::from_utf8_lossy(received).contains("too_many_pings");
+    assert!(!has_goaway(&ping(served.addresses[0], &client).await));
+    assert!(has_goaway(&ping(served.addresses[1], &client).await));
     served.end().await;
 }

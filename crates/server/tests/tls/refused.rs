@@ -1,5 +1,4 @@
-//! The `meridian` binary over mutual TLS: who does not come in, what the log says of it, and that
-//! everyone else is served all the while.
+//! The `meridian` binary with mutual TLS: rejected clients are logged, and others are still served.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -11,11 +10,11 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::others::running::{Process, free_address};
-use crate::served::{answer, dial, grpc, rest, within};
+use crate::served::{dial, exchange, grpc, rest, within};
 use crate::support::{Ca, Leaf, Pair, TestPki, replace};
 
 /// A server with mutual TLS and a revocation list on its client, http and metrics listeners.
-struct Guarded {
+struct MutualTlsServer {
     process: Process,
     calls: SocketAddr,
     pages: SocketAddr,
@@ -23,7 +22,7 @@ struct Guarded {
     plain: SocketAddr,
 }
 
-impl Guarded {
+impl MutualTlsServer {
     fn start(pki: &TestPki) -> Self {
         let [calls, pages, metrics, plain] = std::array::from_fn(|_| free_address());
         let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
@@ -41,14 +40,14 @@ impl Guarded {
         Self { process, calls, pages, metrics, plain }
     }
 
-    /// The log's next line of a refusal that has these words.
-    async fn told(self, words: &'static [&'static str]) -> (Self, String) {
-        let told = tokio::task::spawn_blocking(move || {
+    /// Waits for the next rejection in the log that contains these strings.
+    async fn next_rejection(self, expected: &'static [&'static str]) -> (Self, String) {
+        let next_rejection = tokio::task::spawn_blocking(move || {
             let refusal = ["rejected connection on client endpoint", "remote-addr", "127.0.0.1:"];
-            let line = self.process.says(&[&refusal[..], words].concat());
+            let line = self.process.says(&[&refusal[..], expected].concat());
             (self, line)
         });
-        told.await.expect("a line")
+        next_rejection.await.expect("a line")
     }
 }
 
@@ -59,7 +58,7 @@ async fn put(address: SocketAddr, client: &ClientConfig) -> Result<(), String> {
     within(put).await.map(drop).map_err(|status| status.to_string())
 }
 
-/// A page over HTTP/1 and TLS, or why there is none.
+/// Fetches a path over HTTP/1 and TLS.
 async fn page(address: SocketAddr, client: &ClientConfig, path: &str) -> Result<String, String> {
     let mut client = client.clone();
     client.alpn_protocols.clear();
@@ -72,74 +71,74 @@ async fn page(address: SocketAddr, client: &ClientConfig, path: &str) -> Result<
     Ok(String::from_utf8_lossy(&reply).into_owned())
 }
 
-fn ours(pki: &TestPki, leaf: Leaf) -> Pair {
+fn issue(pki: &TestPki, leaf: Leaf) -> Pair {
     pki.ca.sign(&leaf)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_refused_is_in_the_log_with_the_reason() {
+async fn rejected_clients_are_logged_with_the_reason() {
     let pki = TestPki::new();
     pki.write("revoked.crl", pki.ca.revoke(&[66]));
-    let mut guarded = Guarded::start(&pki);
-    let alice = pki.client(Some(&ours(&pki, Leaf::named("alice").serial(7))));
-    put(guarded.calls, &alice).await.unwrap();
-    let strangers: [(Option<Pair>, &[&str]); 4] = [
+    let mut server = MutualTlsServer::start(&pki);
+    let alice = pki.client(Some(&issue(&pki, Leaf::named("alice").serial(7))));
+    put(server.calls, &alice).await.unwrap();
+    let rejected: [(Option<Pair>, &[&str]); 4] = [
         (None, &["no certificate", "ca.crt"]),
         (Some(Ca::new("other").sign(&Leaf::named("mallory"))), &["unknown CA", "ca.crt"]),
-        (Some(ours(&pki, Leaf::named("old").expired())), &["expired"]),
-        (Some(ours(&pki, Leaf::named("bob").serial(66))), &["revoked", "revoked.crl"]),
+        (Some(issue(&pki, Leaf::named("old").expired())), &["expired"]),
+        (Some(issue(&pki, Leaf::named("bob").serial(66))), &["revoked", "revoked.crl"]),
     ];
-    for (pair, words) in strangers {
-        put(guarded.calls, &pki.client(pair.as_ref())).await.unwrap_err();
+    for (pair, expected) in rejected {
+        put(server.calls, &pki.client(pair.as_ref())).await.unwrap_err();
         let line;
-        (guarded, line) = guarded.told(words).await;
+        (server, line) = server.next_rejection(expected).await;
         assert!(line.contains("\"server-name\":\"localhost\""), "{line}");
         assert!(line.contains("\"level\":\"warn\""), "{line}");
-        put(guarded.calls, &alice).await.expect("the others are served");
+        put(server.calls, &alice).await.expect("the others are served");
     }
-    answer(guarded.calls, b"GET /health HTTP/1.1\r\n\r\n").await;
-    (guarded, _) = guarded.told(&["plaintext on a TLS port", "https://"]).await;
-    dial(guarded.plain, &alice).await.unwrap_err();
-    (guarded, _) = guarded.told(&["TLS on a plaintext port", "http://"]).await;
-    put(guarded.calls, &alice).await.expect("the others are served");
+    exchange(server.calls, b"GET /health HTTP/1.1\r\n\r\n").await;
+    (server, _) = server.next_rejection(&["plaintext on a TLS port", "https://"]).await;
+    dial(server.plain, &alice).await.unwrap_err();
+    (server, _) = server.next_rejection(&["TLS on a plaintext port", "http://"]).await;
+    put(server.calls, &alice).await.expect("the others are served");
 }
 
-/// Pitfall w: the list counts on every listener, for gRPC alone too, and as soon as it changes.
+/// Pitfall w: the revocation list applies to every listener, and changes apply at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_certificate_is_refused_on_every_listener() {
     let pki = TestPki::new();
     pki.write("revoked.crl", pki.ca.revoke(&[66]));
-    let guarded = Guarded::start(&pki);
-    let client = |serial| pki.client(Some(&ours(&pki, Leaf::named("bob").serial(serial))));
+    let server = MutualTlsServer::start(&pki);
+    let client = |serial| pki.client(Some(&issue(&pki, Leaf::named("bob").serial(serial))));
     let (good, revoked) = (client(7), client(66));
-    let doors = [(guarded.pages, "/health"), (guarded.metrics, "/metrics")];
-    for (address, path) in doors {
+    let endpoints = [(server.pages, "/health"), (server.metrics, "/metrics")];
+    for (address, path) in endpoints {
         assert!(page(address, &good, path).await.unwrap().starts_with("HTTP/1.1 200 OK"));
         page(address, &revoked, path).await.unwrap_err();
     }
-    put(guarded.calls, &good).await.unwrap();
-    put(guarded.calls, &revoked).await.unwrap_err();
+    put(server.calls, &good).await.unwrap();
+    put(server.calls, &revoked).await.unwrap_err();
     replace(Path::new(&pki.path("revoked.crl")), pki.ca.revoke(&[66, 7]));
-    put(guarded.calls, &good).await.unwrap_err();
-    for (address, path) in doors {
+    put(server.calls, &good).await.unwrap_err();
+    for (address, path) in endpoints {
         page(address, &good, path).await.unwrap_err();
     }
-    put(guarded.calls, &client(8)).await.unwrap();
+    put(server.calls, &client(8)).await.unwrap();
 }
 
-/// SIGTERM in the middle: half a handshake, an idle connection and a call under way hold nothing up.
+/// Neither an unfinished handshake nor an idle connection delays the exit on SIGTERM.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signal_ends_it_with_connections_at_every_stage() {
+async fn sigterm_exits_with_connections_at_every_stage() {
     let pki = TestPki::new();
     pki.write("revoked.crl", pki.ca.revoke(&[66]));
-    let guarded = Guarded::start(&pki);
-    let alice = pki.client(Some(&ours(&pki, Leaf::named("alice").serial(7))));
-    let mut half = TcpStream::connect(guarded.calls).await.unwrap();
+    let server = MutualTlsServer::start(&pki);
+    let alice = pki.client(Some(&issue(&pki, Leaf::named("alice").serial(7))));
+    let mut half = TcpStream::connect(server.calls).await.unwrap();
     half.write_all(b"\x16\x03\x01").await.unwrap();
-    let idle = grpc(guarded.calls, &alice).await.unwrap();
-    put(guarded.calls, &alice).await.unwrap();
-    guarded.process.signal("TERM");
-    let ended = tokio::task::spawn_blocking(move || guarded.process.ended()).await.unwrap();
+    let idle = grpc(server.calls, &alice).await.unwrap();
+    put(server.calls, &alice).await.unwrap();
+    server.process.signal("TERM");
+    let ended = tokio::task::spawn_blocking(move || server.process.ended()).await.unwrap();
     ended.said(0, &["\"stopped\"", "SIGTERM"]);
     assert_eq!(rest(&mut half).await, b"");
     drop(idle);

@@ -1,4 +1,4 @@
-//! A store behind any listeners, and clients that come through TLS.
+//! An in-process server with arbitrary listeners, and TLS clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,7 +32,7 @@ use crate::rpc::{Client, services};
 /// Long enough for anything on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// See the module; it is shut down by [`Served::end`], and ends with the test at last.
+/// A running server, stopped by [`Served::end`] or at the end of the test.
 pub(crate) struct Served {
     pub(crate) addresses: Vec<SocketAddr>,
     shutdown: oneshot::Sender<()>,
@@ -40,11 +40,11 @@ pub(crate) struct Served {
 }
 
 impl Served {
-    /// Listeners on ports of their own.
-    pub(crate) async fn on(doors: Vec<(Traffic, Encryption)>) -> Self {
+    /// Binds each listener to a free port.
+    pub(crate) async fn on(endpoints: Vec<(Traffic, Encryption)>) -> Self {
         let mut listeners = Vec::new();
         let mut addresses = Vec::new();
-        for (traffic, encryption) in doors {
+        for (traffic, encryption) in endpoints {
             let socket = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             addresses.push(socket.local_addr().expect("an address"));
             listeners.push(Listener { socket: Socket::Tcp(socket), traffic, encryption });
@@ -58,19 +58,19 @@ impl Served {
     }
 
     pub(crate) async fn with(listeners: Vec<Listener>, addresses: Vec<SocketAddr>) -> Self {
-        Self::attended(None, listeners, addresses).await
+        Self::start(None, listeners, addresses).await
     }
 
-    /// A peer port, attended to.
-    pub(crate) async fn peers(attendant: PeerService, encryption: Encryption) -> Self {
+    /// A server with only a peer listener.
+    pub(crate) async fn peers(service: PeerService, encryption: Encryption) -> Self {
         let socket = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addresses = vec![socket.local_addr().expect("an address")];
         let listener =
             Listener { socket: Socket::Tcp(socket), traffic: Traffic::Peers, encryption };
-        Self::attended(Some(attendant), vec![listener], addresses).await
+        Self::start(Some(service), vec![listener], addresses).await
     }
 
-    async fn attended(
+    async fn start(
         peers: Option<PeerService>,
         listeners: Vec<Listener>,
         addresses: Vec<SocketAddr>,
@@ -90,10 +90,10 @@ impl Served {
         self.addresses[0]
     }
 
-    /// Shuts it down; returns when that is done.
+    /// Shuts down and waits for the server to finish.
     pub(crate) async fn end(self) {
         drop(self.shutdown);
-        within(self.serving).await.expect("no panic").expect("a good end");
+        within(self.serving).await.expect("no panic").expect("a clean shutdown");
     }
 }
 
@@ -106,7 +106,7 @@ pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("an end in time")
 }
 
-/// A handshake with `localhost` there.
+/// Connects with the server name `localhost`.
 pub(crate) async fn dial(
     address: SocketAddr,
     client: &ClientConfig,
@@ -145,18 +145,18 @@ impl tower_service::Service<Uri> for Dialer {
     }
 }
 
-/// What comes back for these bytes, until the other side closes.
-pub(crate) async fn answer(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+/// Sends the bytes and reads until the server closes.
+pub(crate) async fn exchange(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(address).await.expect("a connection");
-    socket.write_all(bytes).await.expect("somebody who reads");
+    socket.write_all(bytes).await.expect("an open connection");
     rest(&mut socket).await
 }
 
-/// What is still to come, until the other side closes or resets.
+/// Reads until the server closes or resets the connection.
 pub(crate) async fn rest(socket: &mut TcpStream) -> Vec<u8> {
-    let mut heard = Vec::new();
-    drop(within(socket.read_to_end(&mut heard)).await);
-    heard
+    let mut received = Vec::new();
+    drop(within(socket.read_to_end(&mut received)).await);
+    received
 }
 
 /// One HTTP/1 request over a stream, and the whole reply.
@@ -165,8 +165,8 @@ where
     IO: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
     let head = format!("{request} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-    stream.write_all(head.as_bytes()).await.expect("somebody who reads");
+    stream.write_all(head.as_bytes()).await.expect("an open connection");
     let mut reply = Vec::new();
-    within(stream.read_to_end(&mut reply)).await.expect("a good end");
+    within(stream.read_to_end(&mut reply)).await.expect("a clean shutdown");
     String::from_utf8(reply).expect("text")
 }

@@ -24,19 +24,18 @@ use tempfile::TempDir;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tracing_subscriber::layer::SubscriberExt;
 
-/// A CA.
 pub(crate) struct Ca {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-/// A certificate that somebody signed, and its key; both PEM.
+/// A certificate and its key in PEM.
 #[derive(Clone)]
 pub(crate) struct Pair {
     pub(crate) cert: String,
     pub(crate) key: String,
 }
 
-/// What a certificate is to say. Begin with [`Leaf::named`].
+/// A certificate template. Start with [`Leaf::named`].
 #[derive(Clone)]
 pub(crate) struct Leaf {
     common_name: String,
@@ -104,7 +103,6 @@ impl Leaf {
         self
     }
 
-    /// Signed by its own key.
     pub(crate) fn self_signed(&self) -> Pair {
         let key = KeyPair::generate_for(self.kind).expect("a key");
         let signed = self.params().self_signed(&key).expect("a certificate");
@@ -146,7 +144,7 @@ impl Ca {
         self.issuer.pem()
     }
 
-    /// Something that signs like a CA, and whose certificate is another's.
+    /// An issuer with an arbitrary certificate, which need not be a CA's.
     pub(crate) fn sign_leaf(&self, leaf: &Leaf) -> Self {
         let key = KeyPair::generate().expect("a key");
         let signed = CertifiedIssuer::signed_by(leaf.params(), key, &self.issuer);
@@ -218,7 +216,7 @@ impl TestPki {
         self.write(&format!("{name}.key"), &pair.key);
     }
 
-    /// Certificate and key alone.
+    /// Settings without client authentication.
     pub(crate) fn plain(&self) -> Tls {
         Tls {
             side: Side::Clients,
@@ -235,12 +233,12 @@ impl TestPki {
         }
     }
 
-    /// With clients that must show a certificate of our CA.
+    /// Settings that require a client certificate from `ca`.
     pub(crate) fn mutual(&self) -> Tls {
         Tls { trusted_ca_file: Some(self.path("ca.crt")), client_cert_auth: true, ..self.plain() }
     }
 
-    /// A client that trusts our CA and shows `pair`.
+    /// A client that trusts `ca` and presents `pair`.
     pub(crate) fn client(&self, pair: Option<&Pair>) -> ClientConfig {
         client(&self.ca.pem(), pair)
     }
@@ -267,7 +265,7 @@ pub(crate) fn client_of_versions(
     trusting(trusted, versions).with_no_client_auth()
 }
 
-/// A client that trusts the CA `trusted` (PEM) and shows `pair`.
+/// A client that trusts the CA `trusted` (PEM) and presents `pair`.
 pub(crate) fn client(trusted: &str, pair: Option<&Pair>) -> ClientConfig {
     let builder = trusting(trusted, rustls::ALL_VERSIONS);
     let mut config = match pair {
@@ -278,26 +276,26 @@ pub(crate) fn client(trusted: &str, pair: Option<&Pair>) -> ClientConfig {
             let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).expect("a key");
             let key = aws_lc_rs::sign::any_supported_type(&key).expect("a key that can sign");
             // Unlike `with_client_auth_cert` this does not look at the certificate.
-            let shown = CertifiedKey::new(chain.expect("a chain"), key);
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown)))
+            let presented = CertifiedKey::new(chain.expect("a chain"), key);
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(presented)))
         }
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     config
 }
 
-/// How a handshake went, as the server saw it.
+/// The result of a handshake on the server side.
 pub(crate) struct Handshake {
     pub(crate) chain: Option<Vec<CertificateDer<'static>>>,
     pub(crate) protocol: Option<Vec<u8>>,
     pub(crate) version: Option<rustls::ProtocolVersion>,
     pub(crate) suite: Option<rustls::CipherSuite>,
     pub(crate) resumed: bool,
-    /// The certificate that the server showed.
-    pub(crate) shown: Option<CertificateDer<'static>>,
+    /// The server certificate that the client received.
+    pub(crate) presented: Option<CertificateDer<'static>>,
 }
 
-/// Carries out a handshake between a server and a client.
+/// Performs a handshake in memory.
 pub(crate) async fn handshake(
     server: Arc<ServerConfig>,
     client: &Arc<ClientConfig>,
@@ -308,7 +306,7 @@ pub(crate) async fn handshake(
     let dialing = tokio::spawn(async move {
         use tokio::io::AsyncReadExt;
         let mut stream = connector.connect(name, far).await?;
-        // Tickets come behind the handshake; the server closes at its end.
+        // Session tickets follow the handshake, so read until the server closes.
         let mut rest = Vec::new();
         drop(stream.read_to_end(&mut rest).await);
         io::Result::Ok(stream.get_ref().1.peer_certificates().map(|c| c[0].clone().into_owned()))
@@ -325,22 +323,22 @@ pub(crate) async fn handshake(
         version: session.protocol_version(),
         suite: session.negotiated_cipher_suite().map(|suite| suite.suite()),
         resumed: session.handshake_kind() == Some(rustls::HandshakeKind::Resumed),
-        shown: None,
+        presented: None,
     };
     drop(stream);
-    let shown = dialing.await.expect("a client").ok().flatten();
-    Ok(Handshake { shown, ..done })
+    let presented = dialing.await.expect("a client").ok().flatten();
+    Ok(Handshake { presented, ..done })
 }
 
-/// Exchanges a file as `mv` does.
+/// Replaces a file atomically.
 pub(crate) fn replace(path: &Path, contents: impl AsRef<[u8]>) {
     let beside = path.with_extension("new");
     fs::write(&beside, contents).expect("a file");
     fs::rename(&beside, path).expect("a rename");
 }
 
-/// A handshake with the credentials of now; the reason if it fails.
-pub(crate) async fn connecting(
+/// Like [`handshake_or_reason`], with a client of `pki`.
+pub(crate) async fn connect_as(
     credentials: &Credentials,
     pki: &TestPki,
     pair: Option<&Pair>,
@@ -348,7 +346,7 @@ pub(crate) async fn connecting(
     handshake_or_reason(credentials, Arc::new(pki.client(pair))).await
 }
 
-/// A handshake with the credentials of now; the reason if it fails.
+/// A handshake with the current credentials. The error is the server's explanation.
 pub(crate) async fn handshake_or_reason(
     credentials: &Credentials,
     client: Arc<ClientConfig>,
@@ -369,10 +367,10 @@ pub(crate) fn fixture(name: &str) -> String {
 /// The warnings that `work` has logged, each with its fields.
 pub(crate) fn warnings(work: impl FnOnce()) -> Vec<String> {
     let layer = Warnings::default();
-    let told = Arc::clone(&layer.0);
+    let logged = Arc::clone(&layer.0);
     tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), work);
-    let told = told.lock();
-    told.clone()
+    let logged = logged.lock();
+    logged.clone()
 }
 
 #[derive(Default)]

@@ -91,20 +91,20 @@ impl Jwt {
 
     /// Checks the algorithm, then the signature, and only then the claims.
     fn verify(&self, token: &str, now: u64) -> Result<Verified, &'static str> {
-        let (signed, signature) = token.rsplit_once('.').ok_or("it has not three parts")?;
-        let (header, claims) = signed.split_once('.').ok_or("it has not three parts")?;
+        let (signed, signature) = token.rsplit_once('.').ok_or("it does not have three parts")?;
+        let (header, claims) = signed.split_once('.').ok_or("it does not have three parts")?;
         let header = object(header).ok_or("its header cannot be read")?;
         // The configuration chooses the algorithm, never the token.
         if header.get("alg").and_then(Value::as_str) != Some(self.method) {
-            return Err("it is signed by another method than sign-method");
+            return Err("its algorithm differs from sign-method");
         }
         let signature = BASE64.decode(signature).map_err(|_| "its signature cannot be read")?;
         if !self.key.verifies(signed.as_bytes(), &signature) {
-            return Err("its signature is not of our key");
+            return Err("its signature is invalid");
         }
         let claims = object(claims).ok_or("its claims cannot be read")?;
-        let expires = date(&claims, "exp").ok_or("its exp is no date")?.unwrap_or(u64::MAX);
-        let from = date(&claims, "nbf").ok_or("its nbf is no date")?.unwrap_or(0);
+        let expires = date(&claims, "exp").ok_or("its exp is not a date")?.unwrap_or(u64::MAX);
+        let from = date(&claims, "nbf").ok_or("its nbf is not a date")?.unwrap_or(0);
         if now >= expires {
             return Err("it has expired");
         }

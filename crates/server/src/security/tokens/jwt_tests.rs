@@ -323,7 +323,7 @@ fn cache_respects_expiry_and_is_bounded() {
     assert!(jwt.identify_at(&long, NOW).is_some());
     assert_eq!(jwt.cached(), 0);
     assert_eq!(jwt.identify_at(&format!("{short}x"), NOW), None);
-    assert_eq!(jwt.cached(), 0, "what is not good is not remembered");
+    assert_eq!(jwt.cached(), 0, "invalid tokens are not cached");
     // Enough tokens to fill every shard.
     for user in 0..8000 {
         assert!(jwt.identify_at(&token(&user.to_string(), NOW + 5), NOW).is_some());

@@ -100,7 +100,7 @@ impl KeyFile {
         if key.is_encrypted || key.label.starts_with("ENCRYPTED ") {
             return Err(self.error(
                 NOT_PEM,
-                "it is encrypted, and there is nobody to ask for the password: decrypt it with \
+                "it is encrypted, which is not supported: decrypt it with \
                  'openssl pkey -in FILE -out NEW', and protect the file by its mode",
             ));
         }
@@ -200,7 +200,7 @@ impl Family {
 
     fn invalid_key(&self, text: &KeyFile, visibility: &str) -> String {
         let summary = format!("key is not a valid {} {visibility} key", self.name());
-        text.error(&summary, &format!("sign-method asks for {}", self.requirement()))
+        text.error(&summary, &format!("sign-method requires {}", self.requirement()))
     }
 
     fn private(&self, text: &KeyFile) -> Result<Private, String> {
@@ -236,7 +236,7 @@ impl Family {
             Private::Ec(key) => self.parse(key.public_key().as_ref()),
             Private::Ed(key) => self.parse(key.public_key().as_ref()),
         };
-        public.ok_or_else(|| "the private key has no public half".to_owned())
+        public.ok_or_else(|| "cannot derive the public key from priv-key".to_owned())
     }
 
     fn parse(&self, bytes: &[u8]) -> Option<Public> {

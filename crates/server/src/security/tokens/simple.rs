@@ -172,7 +172,7 @@ fn letters() -> Result<String, Status> {
     let mut bytes = [0; LENGTH * 2];
     while generated.len() < LENGTH {
         aws_lc_rs::rand::fill(&mut bytes)
-            .map_err(|_| Status::fixed(Code::Internal, "no randomness to draw a token from"))?;
+            .map_err(|_| Status::fixed(Code::Internal, "the random number generator failed"))?;
         let letters = bytes.iter().filter_map(|byte| LETTERS.get(usize::from(byte % 64)));
         generated.extend(letters.take(LENGTH - generated.len()).map(|letter| char::from(*letter)));
     }
@@ -290,7 +290,7 @@ mod tests {
         for other in 0..100 {
             assert_eq!(machine.user_of(&tokens, &format!("aaaaaaaaaaaaaaaa.{other}")), None);
         }
-        assert_eq!(tokens.live.lock().tokens.len(), 0, "strangers are not remembered");
+        assert_eq!(tokens.live.lock().tokens.len(), 0, "unknown tokens are not stored");
         machine.sweep(&tokens);
         tokens.max_live = MAX_EXPIRED + 5;
         let refused = tokens.issue(1).unwrap_err();

@@ -1,4 +1,4 @@
-//! A client that speaks HTTP/2's frames itself: what no library would send.
+//! A raw HTTP/2 client, for frames that client libraries do not send.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(super) const GOAWAY: u8 = 7;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
-/// The headers of a call, but for those that are always the same.
+/// The variable headers of a request.
 #[derive(Clone, Copy)]
 pub(super) struct Call<'a> {
     pub(super) path: &'a str,
@@ -27,23 +27,27 @@ pub(super) struct Call<'a> {
 pub(super) const RANGE: Call<'_> =
     Call { path: "/etcdserverpb.KV/Range", authority: "localhost", encoding: "identity" };
 
-/// A connection that speaks frames.
-pub(super) struct Wire(TcpStream);
+pub(super) struct RawClient(TcpStream);
 
-impl Wire {
+impl RawClient {
     pub(super) async fn open(server: &Server) -> Self {
         let mut socket = TcpStream::connect(server.address).await.unwrap();
         socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-        let mut wire = Self(socket);
-        wire.say(SETTINGS, 0, &[]).await.unwrap();
-        wire
+        let mut raw = Self(socket);
+        raw.write_frame(SETTINGS, 0, &[]).await.unwrap();
+        raw
     }
 
-    pub(super) async fn say(&mut self, kind: u8, flags: u8, payload: &[u8]) -> std::io::Result<()> {
-        self.say_on(0, kind, flags, payload).await
+    pub(super) async fn write_frame(
+        &mut self,
+        kind: u8,
+        flags: u8,
+        payload: &[u8],
+    ) -> std::io::Result<()> {
+        self.write_on(0, kind, flags, payload).await
     }
 
-    async fn say_on(
+    async fn write_on(
         &mut self,
         stream: u8,
         kind: u8,
@@ -72,13 +76,13 @@ impl Wire {
             headers.push(u8::try_from(value.len()).unwrap());
             headers.extend_from_slice(value.as_bytes());
         }
-        self.say_on(stream, HEADERS, END_HEADERS, &headers).await.unwrap();
-        self.say_on(stream, DATA, END_STREAM, message).await.unwrap();
-        self.hear_of(HEADERS).await;
+        self.write_on(stream, HEADERS, END_HEADERS, &headers).await.unwrap();
+        self.write_on(stream, DATA, END_STREAM, message).await.unwrap();
+        self.read_frame_of(HEADERS).await;
     }
 
     /// The next frame: its kind, flags and payload; none at the end.
-    pub(super) async fn hear(&mut self) -> Option<(u8, u8, Vec<u8>)> {
+    pub(super) async fn read_frame(&mut self) -> Option<(u8, u8, Vec<u8>)> {
         let mut head = [0; 9];
         timeout(Duration::from_secs(60), self.0.read_exact(&mut head)).await.unwrap().ok()?;
         let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
@@ -87,10 +91,10 @@ impl Wire {
         Some((head[3], head[4], payload))
     }
 
-    /// The next frame of a kind; those before it are gone.
-    pub(super) async fn hear_of(&mut self, kind: u8) -> (u8, Vec<u8>) {
+    /// Skips to the next frame of this type.
+    pub(super) async fn read_frame_of(&mut self, kind: u8) -> (u8, Vec<u8>) {
         loop {
-            let (next, flags, payload) = self.hear().await.expect("not the end");
+            let (next, flags, payload) = self.read_frame().await.expect("not the end");
             if next == kind {
                 return (flags, payload);
             }

@@ -1,4 +1,4 @@
-//! Pitfall ab: nothing grows with clients that came and went.
+//! Pitfall ab: disconnected clients leak nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,20 +14,20 @@ use super::watch::create;
 
 const CLIENTS: usize = 40;
 
-/// A journal whose appends come to no end while it is stuck.
+/// A journal whose appends block while `stuck` is set.
 #[derive(Default)]
-struct Sticky {
+struct BlockingJournal {
     inner: MemoryJournal,
     stuck: watch::Sender<bool>,
 }
 
-impl Journal for Sticky {
+impl Journal for BlockingJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
         let mut stuck = self.stuck.subscribe();
-        let answer = self.inner.append(slot, nonce, body);
+        let result = self.inner.append(slot, nonce, body);
         async move {
             stuck.wait_for(|stuck| !stuck).await.expect("the journal lives");
-            answer.await
+            result.await
         }
         .boxed()
     }
@@ -57,46 +57,46 @@ impl Journal for Sticky {
     }
 }
 
-/// A client with two watchers on a stream, a keep-alive stream, and whatever it asks for next.
-async fn visitor(server: &Server) -> (Client, impl Sized) {
+/// A client with two watchers and a keep-alive stream.
+async fn streaming_client(server: &Server) -> (Client, impl Sized) {
     let mut client = server.client().await;
-    let (say, mut hear) = client.talk("/etcdserverpb.Watch/Watch").await;
+    let (requests, mut responses) = client.talk("/etcdserverpb.Watch/Watch").await;
     for _ in 0..2 {
-        say.send(create(pb::WatchCreateRequest::default())).await.unwrap();
-        let created: pb::WatchResponse = hear.message().await.unwrap().unwrap();
+        requests.send(create(pb::WatchCreateRequest::default())).await.unwrap();
+        let created: pb::WatchResponse = responses.message().await.unwrap().unwrap();
         assert!(created.created);
     }
     let (renew, mut renewed) = client.talk("/etcdserverpb.Lease/LeaseKeepAlive").await;
     renew.send(pb::LeaseKeepAliveRequest { id: 7 }).await.unwrap();
-    let answer: pb::LeaseKeepAliveResponse = renewed.message().await.unwrap().unwrap();
-    assert_eq!(answer.ttl, 60);
-    (client, (say, hear, renew, renewed))
+    let result: pb::LeaseKeepAliveResponse = renewed.message().await.unwrap().unwrap();
+    assert_eq!(result.ttl, 60);
+    (client, (requests, responses, renew, renewed))
 }
 
 #[tokio::test]
-async fn clients_that_came_and_went_leave_nothing_behind() {
-    let journal = Arc::new(Sticky::default());
-    let shared: Arc<dyn Journal> = Arc::<Sticky>::clone(&journal);
+async fn disconnected_clients_leak_nothing() {
+    let journal = Arc::new(BlockingJournal::default());
+    let shared: Arc<dyn Journal> = Arc::<BlockingJournal>::clone(&journal);
     let request_timeout = Duration::from_secs(600);
     let options = engine::Options { request_timeout, ..engine::Options::default() };
     let server = Server::over(shared, options).await;
-    let mut stays = server.client().await;
+    let mut remaining = server.client().await;
     let grant = pb::LeaseGrantRequest { ttl: 60, id: 7 };
     let path = "/etcdserverpb.Lease/LeaseGrant";
-    stays.call::<_, pb::LeaseGrantResponse>(path, grant).await.unwrap();
+    remaining.call::<_, pb::LeaseGrantResponse>(path, grant).await.unwrap();
     journal.stuck.send_replace(true);
-    let mut held = stays.clone();
+    let mut held = remaining.clone();
     let held = tokio::spawn(async move { held.put("held", "v").await });
     let engine = server.engine.clone();
     eventually("one put is on its way", || engine.status().pending == 1).await;
     let tasks = tokio::runtime::Handle::current().metrics();
     let before = tasks.num_alive_tasks();
 
-    let mut visitors = Vec::new();
+    let mut clients = Vec::new();
     for _ in 0..CLIENTS {
-        visitors.push(visitor(&server).await);
+        clients.push(streaming_client(&server).await);
     }
-    let asked: Vec<_> = visitors
+    let puts: Vec<_> = clients
         .iter()
         .map(|(client, _)| {
             let mut client = client.clone();
@@ -108,11 +108,11 @@ async fn clients_that_came_and_went_leave_nothing_behind() {
     assert_eq!((counts.streams, counts.watchers), (CLIENTS, 2 * CLIENTS));
     assert!(tasks.num_alive_tasks() > before + CLIENTS);
 
-    for put in &asked {
+    for put in &puts {
         put.abort();
     }
-    drop(future::join_all(asked).await);
-    drop(visitors);
+    drop(future::join_all(puts).await);
+    drop(clients);
     eventually("no stream, no watcher, no task is left", || {
         let counts = engine.watch_counts();
         (counts.streams, counts.watchers) == (0, 0) && tasks.num_alive_tasks() <= before
@@ -121,6 +121,6 @@ async fn clients_that_came_and_went_leave_nothing_behind() {
     journal.stuck.send_replace(false);
     assert_eq!(held.await.unwrap().header.unwrap().revision, 2);
     eventually("no request is left", || engine.status().pending == 0).await;
-    let listed = stays.range(everything()).await.unwrap();
-    assert_eq!((listed.header.unwrap().revision, listed.count), (2, 1), "they went unheard");
+    let listed = remaining.range(everything()).await.unwrap();
+    assert_eq!((listed.header.unwrap().revision, listed.count), (2, 1), "canceled puts ran");
 }
