@@ -98,7 +98,7 @@ pub async fn serve(
     let drain = parts.drain;
     let sweeper = tokio::spawn(parts.services.clone().sweep_tokens());
     let shared = Arc::new(Shared {
-        services: parts.services,
+        services: parts.services.clone(),
         peers: parts.peers,
         settings: parts.settings,
         access: Arc::new(parts.access),
@@ -119,6 +119,7 @@ pub async fn serve(
     stop.send_replace(true);
     while acceptors.join_next().await.is_some() {}
     sweeper.abort();
+    parts.services.flush_audit_log().await;
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
 mod bucket;
+mod audit;
 mod cluster;
 mod cosmos;
 mod directory;
@@ -145,6 +146,7 @@ pub async fn start(
         .into());
     }
     let authentication = authentication(config)?;
+    let audit_policy = audit::policy(config)?;
     let bound = listen::bind_all(config)?;
     if config.enable_pprof {
         tracing::info!(path = "/debug/pprof", "pprof is enabled");
@@ -156,6 +158,7 @@ pub async fn start(
     };
     // --auto-tls writes to the data directory, so this comes after the directory is opened.
     let peer_credentials = cluster::credentials(config)?;
+    let audit_log = audit::open(audit_policy)?;
     let listeners = listen::into_listeners(config, bound, peer_credentials.as_ref())?;
     let mut metrics = Services::metrics(metrics_settings(config));
     let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
@@ -190,7 +193,8 @@ pub async fn start(
         metrics,
         authentication,
         shared_journal: opened.shared,
-    });
+    })
+    .with_audit_log(audit_log);
     let access =
         Access::new(&config.host_whitelist, &config.cors).with_profiles(config.enable_pprof);
     let gateway = config.enable_grpc_gateway;

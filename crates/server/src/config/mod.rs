@@ -173,6 +173,8 @@ pub struct Config {
     pub auth_token: AuthToken,
     /// Cost factor for password hashes.
     pub bcrypt_cost: u32,
+    /// The policy file of the audit log.
+    pub audit_policy: Option<PathBuf>,
     /// Client TLS settings, if any listener uses TLS.
     pub tls: Option<Tls>,
 }

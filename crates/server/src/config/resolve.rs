@@ -125,6 +125,7 @@ fn build(
             .unwrap_or_default(),
         auth_token,
         bcrypt_cost,
+        audit_policy: flags.path("audit-policy"),
         tls: None,
     })
 }

@@ -101,6 +101,7 @@ const MERIDIAN: &[Flag] = &[
          database if empty.",
     ),
     used(CONFIG_FILE, Path, "", "Read all settings from this file."),
+    used("audit-policy", Path, "", "Write an audit log by the rules in this file."),
     used("version", Bool, "false", "Print the version and exit."),
 ];
 

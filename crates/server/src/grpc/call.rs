@@ -89,7 +89,7 @@ async fn unary<S: Service, W: Web>(
     let span = meter.span();
     let work =
         |context, message| spans::within(span, shared.service.unary(method, context, message));
-    single_request(shared, request, meter, work)
+    single_request(shared, method, request, meter, work)
         .await
         .map(|(payload, _)| CallResponse::Unary(payload))
 }
@@ -101,7 +101,7 @@ async fn server_stream<S: Service, W: Web>(
     meter: &mut Meter,
 ) -> Result<CallResponse, Status> {
     let work = |context, message| shared.service.server_stream(method, context, message);
-    single_request(shared, request, meter, work)
+    single_request(shared, method, request, meter, work)
         .await
         .map(|(messages, deadline)| CallResponse::Stream(messages, deadline))
 }
@@ -109,6 +109,7 @@ async fn server_stream<S: Service, W: Web>(
 /// Receives the single request message and runs `work` within the deadline, which is also returned.
 async fn single_request<S: Service, W: Web, T, F: Future<Output = Result<T, Status>>>(
     shared: &Shared<S, W>,
+    method: S::Method,
     request: Request<Incoming>,
     meter: &mut Meter,
     work: impl FnOnce(Context, Bytes) -> F,
@@ -118,9 +119,12 @@ async fn single_request<S: Service, W: Web, T, F: Future<Output = Result<T, Stat
     // Keep the receiver until the response is ready: dropping it resets the stream if the client
     // has not half-closed yet.
     let mut receiver = Receiver::new(body, shared.decoder(&head.headers)?);
-    let context = Context { metadata: head.headers, peer: shared.peer.clone() };
+    let context = Context { metadata: head.headers, peer: shared.peer.clone(), gateway: false };
     let work = async {
-        let message = receiver.single_request().await?;
+        let message = receiver
+            .single_request()
+            .await
+            .inspect_err(|status| shared.service.rejected(method, &context, status))?;
         meter.received(message.len());
         work(context, message).await
     };
@@ -136,7 +140,7 @@ fn bidirectional<S: Service, W: Web>(
     let (head, body) = request.into_parts();
     let deadline = deadline::from_headers(&head.headers)?;
     let receiver = Receiver::new(body, shared.decoder(&head.headers)?);
-    let context = Context { metadata: head.headers, peer: shared.peer.clone() };
+    let context = Context { metadata: head.headers, peer: shared.peer.clone(), gateway: false };
     let requests = receiver.into_requests(meter.counter());
     let messages = shared.service.bidirectional(method, context, requests)?;
     Ok(CallResponse::Stream(messages, deadline))

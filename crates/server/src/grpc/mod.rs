@@ -40,7 +40,7 @@ pub use crate::wire::grpc::{Code, Kind, PREFIX, Status, frame, frame_with};
 
 use crate::observe::metrics::Meter;
 use crate::observe::spans::CallSpan;
-use crate::security::Caller;
+use crate::security::ClientCertificate;
 
 /// A response stream. Each message has its five-byte prefix.
 pub type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
@@ -62,7 +62,15 @@ pub struct Peer {
     /// `None` on a unix socket.
     pub address: Option<SocketAddr>,
     /// `None` without TLS, or if the listener requests no client certificate.
-    pub caller: Caller,
+    pub certificate: Option<Arc<ClientCertificate>>,
+}
+
+impl Peer {
+    /// The common name of the client certificate, which may be empty.
+    #[must_use]
+    pub fn common_name(&self) -> Option<&Arc<str>> {
+        self.certificate.as_ref().map(|certificate| &certificate.common_name)
+    }
 }
 
 /// The metadata and origin of a request.
@@ -72,6 +80,8 @@ pub struct Context {
     pub metadata: HeaderMap,
     /// The client.
     pub peer: Peer,
+    /// The request came through the JSON gateway.
+    pub gateway: bool,
 }
 
 /// A set of gRPC methods. Cancellation drops the call's future or stream, which must stop all work
@@ -93,6 +103,9 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn follow(&self, _: Self::Method, _: &HeaderMap) -> Option<Arc<CallSpan>> {
         None
     }
+
+    /// Reports a call that the transport rejected, for an oversized or malformed message.
+    fn rejected(&self, _: Self::Method, _: &Context, _: &Status) {}
 
     /// Handles a unary call.
     fn unary(

@@ -20,6 +20,9 @@ pub(super) fn metrics(services: &Services) -> String {
     watches(services, &mut out);
     always_zero(&mut out);
     services.metrics.expose(&mut out);
+    if let Some(log) = services.audit_log() {
+        log.expose(&mut out);
+    }
     process::expose(&mut out, services.metrics.started);
     out.finish()
 }

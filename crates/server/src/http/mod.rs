@@ -99,10 +99,11 @@ impl Pages {
     async fn route(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         let path = without_beta(request.uri().path()).into_owned();
         if cleaned(&path).is_none() && self.is_for_gateway(&path) {
-            if self.services.counts_on_certificate(&self.peer.caller) {
+            let gateway = Gateway { services: self.services.clone(), peer: self.peer.clone() };
+            if self.services.counts_on_certificate(&self.peer) {
+                gateway.report_certificate(&path, COMMON_NAME_IGNORED);
                 return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(ReplyBody::plain);
             }
-            let gateway = Gateway { services: self.services.clone(), peer: self.peer.clone() };
             return gateway.answer(&path, request).await;
         }
         let query = request.uri().query().unwrap_or_default();

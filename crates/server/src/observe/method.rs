@@ -1,6 +1,6 @@
 //! The name of a gRPC method in metrics and spans.
 
-use crate::grpc::Kind;
+use crate::wire::grpc::Kind;
 
 /// The metric labels of a gRPC method.
 #[derive(Clone, Copy, Debug)]

@@ -15,7 +15,7 @@ use super::peers::PeerMetrics;
 use super::process::Started;
 use super::spans::Spans;
 use super::store::StoreMetrics;
-use crate::grpc::{Code, Kind};
+use crate::wire::grpc::{Code, Kind};
 
 mod meter;
 pub use meter::Meter;

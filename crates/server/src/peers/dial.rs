@@ -14,8 +14,8 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
 use crate::config::{Scheme, Url};
+use crate::grpc::ByteStream;
 use crate::security::Credentials;
-use crate::serve::ByteStream;
 
 /// TCP keep-alive for firewalls and NAT. Pings detect a dead peer.
 const KEEPALIVE: Duration = Duration::from_secs(5);

@@ -10,8 +10,8 @@ use http::{HeaderMap, HeaderValue};
 use state::{Auth, Command, Identity, KeyRange, LeaseId, Refusal, Txn};
 
 use super::{Method, ServerState};
-use crate::grpc::{Context, Status};
-use crate::security::Caller;
+use crate::grpc::{Context, Peer, Status};
+
 use crate::security::tokens::fingerprint;
 
 /// Metadata keys of the token: that of gRPC clients, then that of the gateway.
@@ -136,16 +136,26 @@ pub(super) fn stream_identity(
     identify(server, auth, credentials.token.as_ref(), credentials.common_name.as_ref())
 }
 
+/// The authenticated user, for the audit log. An invalid token is left to the handler to report.
+pub(super) fn user_name(server: &ServerState, credentials: &StreamCredentials) -> Option<Arc<str>> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return None;
+    }
+    let Some(token) = &credentials.token else { return credentials.common_name.clone() };
+    server.authentication.tokens.identify(token_text(token), &auth)?.name().cloned()
+}
+
 /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
-pub(super) fn counts_on_certificate(server: &ServerState, caller: &Caller) -> bool {
-    let named = caller.common_name.as_ref().is_some_and(|name| !name.is_empty());
+pub(super) fn counts_on_certificate(server: &ServerState, peer: &Peer) -> bool {
+    let named = peer.common_name().is_some_and(|name| !name.is_empty());
     named && server.authentication.certificates && server.engine.auth().is_enabled()
 }
 
 fn certificate_user<'a>(server: &ServerState, context: &'a Context) -> Option<&'a Arc<str>> {
-    let applies =
-        server.authentication.certificates && !context.metadata.contains_key(GATEWAY_MARKER);
-    context.peer.caller.common_name.as_ref().filter(|_| applies)
+    // In etcd the gateway is a gRPC client itself, so the HTTP client's certificate never counts.
+    let is_direct = || !context.gateway && !context.metadata.contains_key(GATEWAY_MARKER);
+    context.peer.common_name().filter(|_| server.authentication.certificates && is_direct())
 }
 
 /// A token takes precedence over the certificate, even if it is invalid.
@@ -159,8 +169,7 @@ fn identify(
         let auth_revision = auth.revision();
         return Ok(common_name.cloned().map(|name| Identity::User { name, auth_revision }));
     };
-    let text = token.to_str().unwrap_or_default();
-    let text = text.strip_prefix("Bearer ").unwrap_or(text);
+    let text = token_text(token);
     let found = server.authentication.tokens.identify(text, auth);
     if found.is_none() {
         tracing::warn!("token-fingerprint" = fingerprint(text), "invalid auth token");
@@ -326,4 +335,9 @@ fn require_current_revision(
 
 fn token(metadata: &HeaderMap) -> Option<&HeaderValue> {
     TOKEN_KEYS.iter().find_map(|name| metadata.get(*name))
+}
+
+fn token_text(token: &HeaderValue) -> &str {
+    let text = token.to_str().unwrap_or_default();
+    text.strip_prefix("Bearer ").unwrap_or(text)
 }

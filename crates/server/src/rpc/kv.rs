@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use state::{Command, KeyValue, Op, Outcome, Refusal, Reply, Revision, Txn, TxnReply};
+use state::{Command, KeyValue, Op, Outcome, Reply, Revision, Txn, TxnReply};
 
 use super::{ServerState, authorize, decode, range, reply, translate, unexpected_reply};
 use crate::grpc::{Context, Payload, Status};

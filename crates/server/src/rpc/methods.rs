@@ -142,6 +142,17 @@ impl Method {
         })
     }
 
+    /// The method's unique name in audit records and policies.
+    #[must_use]
+    pub const fn audit_name(self) -> &'static str {
+        match self {
+            Self::HealthCheck => "HealthCheck",
+            Self::HealthList => "HealthList",
+            Self::HealthWatch => "HealthWatch",
+            other => other.name().method,
+        }
+    }
+
     /// The internal error for a method dispatched to the wrong handler.
     #[must_use]
     pub fn misrouted(self) -> Status {

@@ -1,6 +1,7 @@
 //! etcd's gRPC services, one file each. `services.rs` dispatches a request to its handler, which
 //! validates and translates it and calls the engine through [`ServerState`].
 
+mod audit;
 mod auth;
 mod authorize;
 mod claim;

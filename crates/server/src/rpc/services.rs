@@ -8,16 +8,17 @@ use bytes::Bytes;
 use engine::Engine;
 use http::HeaderMap;
 
+use super::audit::Auditor;
 use super::server::{Authentication, Identity, Limits, ServerState};
 use super::snapshot::SnapshotLimit;
 use super::{
     Method, auth, authorize, cluster, decode, downgrade, election, health, kv, leader, lease, lock,
     maintenance, range, reply, slow, snapshot, status, watch,
 };
-use crate::grpc::{Context, Kind, Messages, Payload, Requests, Service, Status};
+use crate::audit::AuditLog;
+use crate::grpc::{Context, Kind, Messages, Payload, Peer, Requests, Service, Status};
 use crate::observe::metrics::{Meter, Metrics, Settings};
 use crate::observe::spans::CallSpan;
-use crate::security::Caller;
 use crate::wire::etcdserverpb as pb;
 
 /// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
@@ -26,6 +27,7 @@ use crate::wire::etcdserverpb as pb;
 pub struct Services {
     server: Arc<ServerState>,
     snapshots: SnapshotLimit,
+    auditor: Option<Arc<Auditor>>,
 }
 
 impl Services {
@@ -41,7 +43,25 @@ impl Services {
     /// Services without an audit log.
     #[must_use]
     pub fn of(server: ServerState) -> Self {
-        Self { server: Arc::new(server), snapshots: SnapshotLimit::default() }
+        Self { server: Arc::new(server), snapshots: SnapshotLimit::default(), auditor: None }
+    }
+
+    /// Records requests in `log`, if there is one.
+    #[must_use]
+    pub fn with_audit_log(self, log: Option<AuditLog>) -> Self {
+        let auditor = log.map(|log| Arc::new(Auditor::new(Arc::clone(&self.server), log)));
+        Self { auditor, ..self }
+    }
+
+    pub(crate) fn audit_log(&self) -> Option<&AuditLog> {
+        self.auditor.as_ref().map(|auditor| &*auditor.log)
+    }
+
+    /// Writes the remaining audit records, within a time limit. Call it after connections have closed.
+    pub(crate) async fn flush_audit_log(&self) {
+        if let Some(auditor) = &self.auditor {
+            auditor.flush().await;
+        }
     }
 
     /// Creates the metrics, with counters for every method.
@@ -56,8 +76,68 @@ impl Services {
     }
 
     /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
-    pub(crate) fn counts_on_certificate(&self, caller: &Caller) -> bool {
-        authorize::counts_on_certificate(self, caller)
+    pub(crate) fn counts_on_certificate(&self, peer: &Peer) -> bool {
+        authorize::counts_on_certificate(self, peer)
+    }
+
+    async fn handle_unary(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        self.check_learner(method, &message)?;
+        self.intercept(method, context)?;
+        let started = Instant::now();
+        let result = self.dispatch(method, context, message.clone()).await;
+        let took = started.elapsed();
+        if took > self.limits.warn_request_after {
+            slow::log_slow_request(method, context.peer.address, took, &message, &result);
+        }
+        result
+    }
+
+    async fn handle_server_stream(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Messages, Status> {
+        self.check_learner(method, &message)?;
+        self.intercept(method, context)?;
+        authorize::check_method(self, method, context)?;
+        match method {
+            Method::RangeStream => range::range_stream(self, context, decode(message)?).await,
+            Method::Observe => {
+                Ok(election::observe(&self.server, context.clone(), &decode(message)?))
+            }
+            Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
+            Method::HealthWatch => Ok(health::watch(&decode(message)?)),
+            other => Err(other.misrouted()),
+        }
+    }
+
+    fn handle_bidirectional(
+        &self,
+        method: Method,
+        context: &Context,
+        requests: Requests,
+    ) -> Result<Messages, Status> {
+        self.check_learner(method, &Bytes::new())?;
+        self.intercept(method, context)?;
+        match method {
+            Method::Watch => Ok(leader::require_for_stream(
+                self,
+                context,
+                watch::watch(&self.server, context, requests),
+            )),
+            Method::LeaseKeepAlive => Ok(leader::require_for_stream(
+                self,
+                context,
+                lease::keep_alive(&self.server, context, requests),
+            )),
+            other => Err(other.misrouted()),
+        }
     }
 
     /// As in etcd, a learner serves only serializable ranges, status and snapshots.
@@ -201,21 +281,23 @@ impl Service for Services {
         self.metrics.spans.as_ref()?.begin(method.name(), headers)
     }
 
+    fn rejected(&self, method: Method, context: &Context, status: &Status) {
+        if let Some(auditor) = &self.auditor {
+            auditor.rejected(method, context, status);
+        }
+    }
+
     async fn unary(
         &self,
         method: Method,
         context: Context,
         message: Bytes,
     ) -> Result<Payload, Status> {
-        self.check_learner(method, &message)?;
-        self.intercept(method, &context)?;
-        let started = Instant::now();
-        let result = self.dispatch(method, &context, message.clone()).await;
-        let took = started.elapsed();
-        if took > self.limits.warn_request_after {
-            slow::log_slow_request(method, context.peer.address, took, &message, &result);
-        }
-        result
+        let Some(auditor) = &self.auditor else {
+            return self.handle_unary(method, &context, message).await;
+        };
+        let handler = self.handle_unary(method, &context, message.clone());
+        Box::pin(auditor.unary(method, &context, message, handler)).await
     }
 
     async fn server_stream(
@@ -224,16 +306,11 @@ impl Service for Services {
         context: Context,
         message: Bytes,
     ) -> Result<Messages, Status> {
-        self.check_learner(method, &message)?;
-        self.intercept(method, &context)?;
-        authorize::check_method(self, method, &context)?;
-        match method {
-            Method::RangeStream => range::range_stream(self, &context, decode(message)?).await,
-            Method::Observe => Ok(election::observe(&self.server, context, &decode(message)?)),
-            Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
-            Method::HealthWatch => Ok(health::watch(&decode(message)?)),
-            other => Err(other.misrouted()),
-        }
+        let Some(auditor) = &self.auditor else {
+            return self.handle_server_stream(method, &context, message).await;
+        };
+        let handler = self.handle_server_stream(method, &context, message.clone());
+        Box::pin(auditor.server_stream(method, &context, message, handler)).await
     }
 
     fn bidirectional(
@@ -242,20 +319,10 @@ impl Service for Services {
         context: Context,
         requests: Requests,
     ) -> Result<Messages, Status> {
-        self.check_learner(method, &Bytes::new())?;
-        self.intercept(method, &context)?;
-        match method {
-            Method::Watch => Ok(leader::require_for_stream(
-                self,
-                &context,
-                watch::watch(&self.server, &context, requests),
-            )),
-            Method::LeaseKeepAlive => Ok(leader::require_for_stream(
-                self,
-                &context,
-                lease::keep_alive(&self.server, &context, requests),
-            )),
-            other => Err(other.misrouted()),
+        let handler = |requests| self.handle_bidirectional(method, &context, requests);
+        match &self.auditor {
+            Some(auditor) => auditor.bidirectional(method, &context, requests, handler),
+            None => handler(requests),
         }
     }
 }

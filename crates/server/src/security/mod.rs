@@ -4,7 +4,7 @@
 //! the rustls configuration of new connections. Authorization is part of the state machine.
 
 mod addresses;
-mod caller;
+mod client_certificate;
 mod client_config;
 mod configuration;
 mod credentials;
@@ -22,7 +22,7 @@ pub mod tokens;
 mod verifier;
 
 pub(crate) use addresses::check as check_address;
-pub use caller::Caller;
+pub use client_certificate::ClientCertificate;
 pub(crate) use client_config::from_environment as calling_from_environment;
 pub use credentials::{Credentials, CredentialsError};
 pub use passwords::{Password, Passwords};

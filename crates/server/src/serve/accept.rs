@@ -16,7 +16,7 @@ use crate::grpc::{self, ConnectionError, Peer, PrefixedStream, serve_connection}
 use crate::http::{Access, Pages};
 use crate::peers::PeerService;
 use crate::rpc::Services;
-use crate::security::Caller;
+use crate::security::ClientCertificate;
 
 /// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -107,9 +107,9 @@ impl Acceptor {
             _ = stopping.wait_for(|stop| *stop) => return,
         };
         let ended = match open {
-            Ok((stream, caller)) => {
+            Ok((stream, certificate)) => {
                 let shutdown = async move { drop(stopping.wait_for(|stop| *stop).await) };
-                self.serve_stream(stream, Peer { address, caller }, shutdown).await
+                self.serve_stream(stream, Peer { address, certificate }, shutdown).await
             }
             Err(rejection) => Err(rejection),
         };
@@ -124,16 +124,13 @@ impl Acceptor {
         &self,
         raw: RawStream,
         permit: Option<Permit>,
-    ) -> Result<(Stream, Caller), Rejection> {
+    ) -> Result<(Stream, Option<Arc<ClientCertificate>>), Rejection> {
         let either = matches!(self.encryption, Encryption::Either(_));
         match (&self.encryption, permit) {
             (Encryption::Tls(credentials) | Encryption::Either(credentials), Some(permit)) => {
                 handshake::accept(raw, credentials, either, permit).await
             }
-            _ => Ok((
-                Stream::Plain(PrefixedStream::new(bytes::Bytes::new(), raw)),
-                Caller::default(),
-            )),
+            _ => Ok((Stream::Plain(PrefixedStream::new(bytes::Bytes::new(), raw)), None)),
         }
     }
 

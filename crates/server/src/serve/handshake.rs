@@ -15,7 +15,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use super::rejections::Rejection;
 use super::socket::{RawStream, Stream};
 use crate::grpc::{PrefixedStream, looks_like_tls};
-use crate::security::{Caller, Credentials, check_address, with_reason};
+use crate::security::{ClientCertificate, Credentials, check_address, with_reason};
 
 /// Measured from accept, as in etcd.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -102,7 +102,7 @@ pub(super) async fn accept(
     credentials: &Credentials,
     plaintext: bool,
     mut permit: Permit,
-) -> Result<(Stream, Caller), Rejection> {
+) -> Result<(Stream, Option<Arc<ClientCertificate>>), Rejection> {
     let mut server_name = String::new();
     let ended = tokio::select! {
         ended = tokio::time::timeout(
@@ -138,7 +138,7 @@ async fn negotiate(
     credentials: &Credentials,
     plaintext: bool,
     server_name: &mut String,
-) -> Result<(Stream, Caller), Failure> {
+) -> Result<(Stream, Option<Arc<ClientCertificate>>), Failure> {
     let first = match first_bytes(&mut raw).await {
         Ok(first) if first.is_empty() => return Err((closed(), None)),
         Ok(first) => first,
@@ -146,7 +146,7 @@ async fn negotiate(
     };
     if !looks_like_tls(&first) {
         if plaintext {
-            return Ok((Stream::Plain(PrefixedStream::new(first, raw)), Caller::default()));
+            return Ok((Stream::Plain(PrefixedStream::new(first, raw)), None));
         }
         return Err((reject_plaintext(&first, &mut raw).await, Some(raw)));
     }
@@ -164,12 +164,12 @@ async fn negotiate(
         Ok(stream) => {
             let (raw, session) = stream.get_ref();
             let chain = session.peer_certificates();
-            let caller = Caller::of(chain);
+            let certificate = ClientCertificate::from_chain(chain);
             if let Some(from) = raw.inner().peer().filter(|_| credentials.compares_addresses()) {
                 let compared = check_address(chain, from).await;
                 compared.map_err(|why| (address_mismatch(why), None))?;
             }
-            Ok((Stream::tls(stream), caller))
+            Ok((Stream::tls(stream), certificate))
         }
         Err((error, io)) => Err((failed(credentials, &error), Some(io.into_inner()))),
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use meridian::grpc::{Context, Peer, Service, Settings, Status, serve_connection};
 use meridian::http::Pages;
 use meridian::rpc::{Authentication, Method, Services};
-use meridian::security::Caller;
+use meridian::security::ClientCertificate;
 use meridian::wire::etcdserverpb as pb;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,8 +17,10 @@ use tonic::Code;
 use crate::support::{AuthServer, READ_WRITE, disable, put_of, simple, token};
 
 fn context(common_name: Option<&str>, metadata: &[(&'static str, &str)]) -> Context {
-    let caller = Caller { common_name: common_name.map(Arc::from) };
-    let mut context = Context { peer: Peer { caller, ..Peer::default() }, ..Context::default() };
+    let certificate = common_name
+        .map(|name| Arc::new(ClientCertificate { common_name: name.into(), ..Default::default() }));
+    let mut context =
+        Context { peer: Peer { certificate, ..Peer::default() }, ..Context::default() };
     for (name, value) in metadata {
         context.metadata.insert(*name, value.parse().unwrap());
     }
@@ -60,6 +62,8 @@ async fn common_name_is_the_user() {
     // The certificate of a grpc-gateway identifies no user.
     let through = context(Some("alice"), &[("grpcgateway-accept", "application/json")]);
     assert_eq!(outcome(put(services, through).await), no_user);
+    let built_in = Context { gateway: true, ..context(Some("alice"), &[]) };
+    assert_eq!(outcome(put(services, built_in).await), no_user);
 }
 
 /// As in etcd, such a client is authenticated but is not a user.
@@ -68,8 +72,8 @@ async fn certificate_without_a_name_has_no_permissions() {
     let mut parameters = rcgen::CertificateParams::default();
     parameters.distinguished_name = rcgen::DistinguishedName::new();
     let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
-    let caller = Caller::of(Some(&[certificate.der().clone()]));
-    assert_eq!(caller.common_name.as_deref(), Some(""));
+    let caller = ClientCertificate::from_chain(Some(&[certificate.der().clone()]));
+    assert_eq!(&*caller.unwrap().common_name, "");
     let fixture = fixture(true).await;
     let call = async |method, message: Vec<u8>| {
         let services = &fixture.server.services;

@@ -1,5 +1,6 @@
 //! Authentication and authorization with the server in this process, at the lowest bcrypt cost.
 
+mod audit;
 mod certificates;
 mod others;
 mod permissions;

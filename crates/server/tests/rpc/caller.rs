@@ -13,7 +13,7 @@ use meridian::grpc::{
 use meridian::http::Pages;
 use meridian::observe::metrics::Meter;
 use meridian::rpc::{Method, Services};
-use meridian::security::Caller;
+use meridian::security::ClientCertificate;
 use meridian::wire::etcdserverpb as pb;
 use tokio::net::TcpListener;
 
@@ -40,7 +40,7 @@ impl Service for WhoAmI {
         context: Context,
         _: Bytes,
     ) -> impl Future<Output = Result<Payload, Status>> + Send {
-        let name = context.peer.caller.common_name.as_deref().unwrap_or("nobody").to_owned();
+        let name = context.peer.common_name().map_or("anonymous", |name| name).to_owned();
         let reply = pb::StatusResponse { version: name, ..Default::default() };
         std::future::ready(Ok(Payload::Whole(frame(&reply))))
     }
@@ -59,13 +59,13 @@ impl Service for WhoAmI {
     }
 }
 
-async fn name_seen_for(caller: Caller) -> String {
+async fn name_seen_for(certificate: Option<ClientCertificate>) -> String {
     let (_, services) = services(Arc::new(MemoryJournal::default()), Options::default()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         let (socket, from) = listener.accept().await.unwrap();
-        let peer = Peer { address: Some(from), caller };
+        let peer = Peer { address: Some(from), certificate: certificate.map(Arc::new) };
         let (pages, settings) = (Pages::new(services.clone()), Settings::default());
         drop(serve_connection(socket, peer, WhoAmI(services), pages, settings, pending()).await);
     });
@@ -77,6 +77,7 @@ async fn name_seen_for(caller: Caller) -> String {
 
 #[tokio::test]
 async fn service_sees_the_client_certificate() {
-    assert_eq!(name_seen_for(Caller { common_name: Some("alice".into()) }).await, "alice");
-    assert_eq!(name_seen_for(Caller::default()).await, "nobody");
+    let alice = ClientCertificate { common_name: "alice".into(), ..Default::default() };
+    assert_eq!(name_seen_for(Some(alice)).await, "alice");
+    assert_eq!(name_seen_for(None).await, "anonymous");
 }

@@ -4,6 +4,7 @@ mod cycles;
 mod dependencies;
 mod pages;
 mod sizes;
+mod types;
 
 use std::fs;
 use std::path::{Path, PathBuf};

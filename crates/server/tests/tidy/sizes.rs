@@ -68,7 +68,7 @@ fn functions(text: &str) -> Vec<(usize, String, usize)> {
     found
 }
 
-fn function_name(line: &str) -> Option<String> {
+pub(crate) fn function_name(line: &str) -> Option<String> {
     let before = line.split("fn ").next()?;
     let words = ["pub", "pub(crate)", "pub(super)", "const", "async", "unsafe", ""];
     let is_function = line.contains("fn ") && before.split(' ').all(|word| words.contains(&word));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meridian::config::{AllowedClients, Tls, TlsVersions};
-use meridian::security::{Caller, Credentials};
+use meridian::security::{ClientCertificate, Credentials};
 use rcgen::{
     PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_ED25519,
     PKCS_RSA_SHA256,
@@ -20,8 +20,8 @@ async fn trusted_client_is_accepted_and_identified() {
     let pair = pki.ca.sign(&Leaf::named("alice"));
     let done = connect_as(&credentials, &pki, Some(&pair)).await.unwrap();
     assert_eq!(done.protocol.as_deref(), Some(&b"h2"[..]));
-    let caller = Caller::of(done.chain.as_deref());
-    assert_eq!(caller.common_name.as_deref(), Some("alice"));
+    let caller = ClientCertificate::from_chain(done.chain.as_deref());
+    assert_eq!(&*caller.unwrap().common_name, "alice");
 }
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn any_client_is_accepted_without_client_auth() {
     let untrusted = Ca::new("other").sign(&Leaf::named("mallory"));
     for pair in [None, Some(&untrusted)] {
         let done = connect_as(&credentials, &pki, pair).await.unwrap();
-        assert_eq!(Caller::of(done.chain.as_deref()), Caller::default());
+        assert_eq!(ClientCertificate::from_chain(done.chain.as_deref()), None);
     }
 }
 

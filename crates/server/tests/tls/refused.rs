@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::others::running::{Process, free_address};
-use crate::served::{dial, exchange, grpc, rest, within};
+use crate::served::{dial, exchange, grpc, http1, rest, within};
 use crate::support::{Ca, Leaf, Pair, TestPki, replace};
 
 /// A server with mutual TLS and a revocation list on its client, http and metrics listeners.
@@ -24,6 +24,10 @@ struct MutualTlsServer {
 
 impl MutualTlsServer {
     fn start(pki: &TestPki) -> Self {
+        Self::with_flags(pki, &[])
+    }
+
+    fn with_flags(pki: &TestPki, flags: &[&str]) -> Self {
         let [calls, pages, metrics, plain] = std::array::from_fn(|_| free_address());
         let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
         let file = |name: &str| pki.path(name).to_str().expect("text").to_owned();
@@ -35,7 +39,7 @@ impl MutualTlsServer {
         command.args(["--listen-client-http-urls", &format!("https://{pages}")]);
         command.args(["--listen-metrics-urls", &format!("https://{metrics}")]);
         command.stdin(std::process::Stdio::null()).stdout(std::process::Stdio::null());
-        command.stderr(std::process::Stdio::piped());
+        command.args(flags).stderr(std::process::Stdio::piped());
         let process = Process::run(command, calls);
         Self { process, calls, pages, metrics, plain }
     }
@@ -142,4 +146,28 @@ async fn sigterm_exits_with_connections_at_every_stage() {
     ended.said(0, &["\"stopped\"", "SIGTERM"]);
     assert_eq!(rest(&mut half).await, b"");
     drop(idle);
+}
+
+/// Kubernetes uses client certificates without enabling etcd's authentication.
+#[tokio::test]
+async fn audit_log_selects_and_names_client_certificates() {
+    let pki = TestPki::new();
+    pki.write("revoked.crl", pki.ca.revoke(&[]));
+    let log = pki.path("audit.log");
+    let policy = format!("output: {log:?}\nrules: [{{level: metadata, users: alice}}]");
+    let policy = pki.write("policy.yaml", policy);
+    let server = MutualTlsServer::with_flags(&pki, &["--audit-policy", policy.to_str().unwrap()]);
+    for name in ["alice", "bob"] {
+        let mut client = pki.client(Some(&issue(&pki, Leaf::named(name).serial(0x1234))));
+        put(server.calls, &client).await.unwrap();
+        client.alpn_protocols.clear();
+        http1(dial(server.pages, &client).await.unwrap(), "POST /v3/maintenance/status").await;
+    }
+    let text = std::fs::read_to_string(log).unwrap();
+    assert_eq!(text.lines().count(), 2, "{text}");
+    for line in text.lines() {
+        let record: serde_json::Value = serde_json::from_str(line).unwrap();
+        assert_eq!(record["certificate"]["subject"], "CN=alice");
+        assert_eq!(record["certificate"]["serial"], "1234");
+    }
 }

@@ -108,6 +108,18 @@ impl Gateway {
         }
     }
 
+    /// Records in the audit log that a request for `path` was rejected for its certificate.
+    pub(super) fn report_certificate(&self, path: &str, message: &'static str) {
+        let Ok(target) = target(path) else { return };
+        let context = Context { peer: self.peer.clone(), gateway: true, ..Context::default() };
+        self.report(target, &context, &Status::fixed(Code::Unauthenticated, message));
+    }
+
+    /// Records a request that does not reach its service in the audit log.
+    fn report(&self, target: Target, context: &Context, status: &Status) {
+        self.services.rejected(target.method, context, status);
+    }
+
     async fn dispatch(&self, call: Call) -> Response<ReplyBody> {
         match call.target.method.name().kind {
             Kind::Unary => self.unary(call).await,
@@ -125,11 +137,8 @@ impl Gateway {
     ) -> Result<Call, Status> {
         let timeout = metadata::timeout(headers)?;
         let metadata = metadata::metadata(headers, host, &self.peer)?;
-        // Drop the TLS identity. In etcd the gateway makes the gRPC call, so the client's
-        // certificate does not authenticate it.
-        let peer = Peer { address: self.peer.address, ..Peer::default() };
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-        let context = Context { metadata, peer };
+        let context = Context { metadata, peer: self.peer.clone(), gateway: true };
         Ok(Call { target, context, deadline, values, keeps_sending: false })
     }
 
@@ -143,7 +152,10 @@ impl Gateway {
 
     /// Reads the request message and checks the deadline.
     async fn read_request(&self, call: &mut Call) -> Result<Bytes, Status> {
-        let message = self.read_single_message(call).await?;
+        let message = self
+            .read_single_message(call)
+            .await
+            .inspect_err(|status| self.report(call.target, &call.context, status))?;
         if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(EXCEEDED);
         }
@@ -157,7 +169,8 @@ impl Gateway {
         };
         let mut meter = self.services.meter(call.target.method);
         let work = async {
-            check_size(self.max_message(), message.len())?;
+            check_size(self.max_message(), message.len())
+                .inspect_err(|status| self.report(call.target, &call.context, status))?;
             meter.received(message.len());
             self.services.unary(call.target.method, call.context, message).await
         };
@@ -177,7 +190,8 @@ impl Gateway {
         };
         let mut meter = self.services.meter(call.target.method);
         let work = async {
-            check_size(self.max_message(), message.len())?;
+            check_size(self.max_message(), message.len())
+                .inspect_err(|status| self.report(call.target, &call.context, status))?;
             meter.received(message.len());
             self.services.server_stream(call.target.method, call.context, message).await
         };

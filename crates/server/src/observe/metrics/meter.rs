@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::{Counters, Metrics};
-use crate::grpc::{Code, Status};
 use crate::observe::spans::CallSpan;
+use crate::wire::grpc::{Code, Status};
 
 /// Records the metrics and span of one call. If dropped without [`Meter::ended`], the call counts
 /// as canceled.

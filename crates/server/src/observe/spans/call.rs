@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use rand::Rng;
 
 use super::Spans;
-use crate::grpc::{Code, Status};
 use crate::observe::method::MethodName;
+use crate::wire::grpc::{Code, Status};
 
 /// Limit on stages per call. A call that reads repeatedly keeps only its first stages.
 const MAX_STAGES: usize = 16;

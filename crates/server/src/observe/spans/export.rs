@@ -19,7 +19,7 @@ use super::Counts;
 use super::call::Finished;
 use super::message;
 use crate::config::Tracing;
-use crate::grpc::{PREFIX, frame};
+use crate::wire::grpc::{PREFIX, frame};
 use crate::wire::otlp::{ExportTraceServiceResponse, Resource};
 
 /// Calls in one batch.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::call::{Finished, Stage};
 use crate::config::Tracing;
-use crate::grpc::Code;
+use crate::wire::grpc::Code;
 use crate::wire::otlp::{
     AnyValue, ExportTraceServiceRequest, InstrumentationScope, KeyValue, Resource, ResourceSpans,
     ScopeSpans, Span, Status, any_value::Value,

@@ -1,0 +1,143 @@
+//! An audit record and its JSON form.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
+use serde_json::{Value, json};
+use state::KeyRange;
+
+use crate::grpc::{Code, Peer, Status};
+use crate::observe::timestamp::timestamp;
+
+/// Keys listed for an invalid request, to which no limit on operations has been applied.
+const MAX_INVALID_KEYS: usize = 128;
+
+/// The groups of methods that a rule can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestKind {
+    Read,
+    Write,
+    Watch,
+    Lease,
+    Auth,
+    Admin,
+    Status,
+}
+
+/// One key or range that a request reads or writes.
+#[derive(Debug)]
+pub(crate) struct KeyAccess {
+    pub(crate) op: &'static str,
+    /// In a transaction each operation has its own kind.
+    pub(crate) kind: RequestKind,
+    pub(crate) range: KeyRange,
+    /// The value that the client sent.
+    pub(crate) value: Option<Bytes>,
+    /// The operation is in a branch of a transaction that was not taken.
+    pub(crate) skipped: bool,
+}
+
+/// The parts of a request that may be logged. It never holds a password or token.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) method: &'static str,
+    pub(crate) kind: RequestKind,
+    pub(crate) keys: Vec<KeyAccess>,
+    /// Other arguments and results: a JSON object, or null.
+    pub(crate) details: Value,
+}
+
+/// One request with its origin and result.
+#[derive(Debug)]
+pub(crate) struct Record {
+    pub(crate) received: SystemTime,
+    pub(crate) member: u64,
+    pub(crate) user: Option<Arc<str>>,
+    pub(crate) peer: Peer,
+    pub(crate) gateway: bool,
+    pub(crate) request: Request,
+    pub(crate) revision: i64,
+    pub(crate) status: Status,
+}
+
+impl Record {
+    /// The name that rules match: the user, else the certificate's common name, else empty.
+    pub(super) fn principal(&self) -> &str {
+        let common_name = self.peer.certificate.as_ref().map(|it| &*it.common_name);
+        self.user.as_deref().or(common_name).unwrap_or_default()
+    }
+
+    /// Formats the record as one line. `shows_value` selects the keys whose values are included.
+    pub(super) fn to_line(&self, shows_value: impl Fn(&KeyAccess) -> bool) -> Vec<u8> {
+        let Request { method, keys, details, .. } = &self.request;
+        let is_invalid = self.status.code == Code::InvalidArgument;
+        let limit = if is_invalid { MAX_INVALID_KEYS } else { keys.len() };
+        let listed: Vec<_> =
+            keys.iter().take(limit).map(|key| key.to_json(shows_value(key))).collect();
+        let omitted = keys.len() - listed.len();
+        let certificate = self.peer.certificate.as_ref();
+        let certificate =
+            certificate.map(|it| json!({ "subject": it.subject, "serial": it.serial }));
+        json_line([
+            ("time", timestamp(self.received).into()),
+            ("member", format!("{:x}", self.member).into()),
+            ("user", self.user.as_deref().into()),
+            ("certificate", certificate.into()),
+            ("address", self.peer.address.map(|address| address.to_string()).into()),
+            ("gateway", self.gateway.then_some(true).into()),
+            ("request", (*method).into()),
+            ("keys", (!listed.is_empty()).then_some(listed).into()),
+            ("keys_omitted", (omitted > 0).then_some(omitted).into()),
+            ("details", details.clone()),
+            ("revision", self.revision.into()),
+            ("result", self.status.code.name().into()),
+            ("error", (self.status.code != Code::Ok).then_some(&*self.status.message).into()),
+        ])
+    }
+}
+
+impl KeyAccess {
+    fn to_json(&self, shows_value: bool) -> Value {
+        let mut object = json!({ "op": self.op });
+        insert_bytes(&mut object, "key", &self.range.key);
+        if !self.range.is_point() {
+            insert_bytes(&mut object, "range_end", &self.range.range_end);
+        }
+        if let Some(value) = self.value.as_ref().filter(|_| shows_value) {
+            insert_bytes(&mut object, "value", value);
+        }
+        if self.skipped {
+            object["skipped"] = true.into();
+        }
+        object
+    }
+}
+
+/// Stores UTF-8 as the field `name`, and any other bytes as `name_base64`.
+pub(crate) fn insert_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => object[name] = text.into(),
+        Err(_) => object[format!("{name}_base64")] = BASE64.encode(bytes).into(),
+    }
+}
+
+/// The line that marks a gap of `dropped` records.
+pub(super) fn gap_line(dropped: u64) -> Vec<u8> {
+    json_line([("time", timestamp(SystemTime::now()).into()), ("dropped", dropped.into())])
+}
+
+/// A JSON object with the non-null fields in the given order. The first field must not be null.
+fn json_line<const N: usize>(fields: [(&str, Value); N]) -> Vec<u8> {
+    let mut line = Vec::with_capacity(256);
+    for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
+        line.extend_from_slice(if line.is_empty() { b"{\"" } else { b",\"" });
+        line.extend_from_slice(name.as_bytes());
+        line.extend_from_slice(b"\":");
+        serde_json::to_writer(&mut line, value).expect("writing to memory cannot fail");
+    }
+    line.extend_from_slice(b"}\n");
+    line
+}

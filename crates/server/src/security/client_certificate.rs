@@ -1,0 +1,31 @@
+//! The identity in a verified client certificate.
+
+use std::sync::Arc;
+
+use rustls::pki_types::CertificateDer;
+use tls::Certificate;
+
+/// The fields of a client certificate that authentication and the audit log use. Extracted once
+/// after the handshake and shared by all requests of the connection.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ClientCertificate {
+    /// The user name under `--client-cert-auth`; empty if the subject has no common name.
+    pub common_name: Arc<str>,
+    /// The subject's distinguished name.
+    pub subject: String,
+    /// The serial number in hexadecimal.
+    pub serial: String,
+}
+
+impl ClientCertificate {
+    /// Reads the leaf of a verified chain. `None` if the client presented no certificate.
+    #[must_use]
+    pub fn from_chain(chain: Option<&[CertificateDer<'_>]>) -> Option<Arc<Self>> {
+        let leaf = Certificate::parse(chain?.first()?).ok()?;
+        Some(Arc::new(Self {
+            common_name: leaf.subject().common_name().unwrap_or_default().into(),
+            subject: leaf.subject().to_string(),
+            serial: leaf.serial().iter().map(|byte| format!("{byte:02x}")).collect(),
+        }))
+    }
+}

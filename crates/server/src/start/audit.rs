@@ -1,0 +1,18 @@
+//! Loads the audit policy and opens its log.
+
+use super::StartError;
+use crate::audit::{AuditLog, Policy};
+use crate::config::Config;
+use crate::rpc::Method;
+
+/// Called before anything is created, so that an invalid policy leaves no files behind.
+pub(super) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {
+    let Some(path) = &config.audit_policy else { return Ok(None) };
+    let methods: Vec<_> = Method::ALL.iter().map(|method| method.audit_name()).collect();
+    Policy::load(path, &methods).map(Some).map_err(StartError)
+}
+
+/// Called after the data directory is opened, because the log may be inside it.
+pub(super) fn open(policy: Option<Policy>) -> Result<Option<AuditLog>, StartError> {
+    policy.map(AuditLog::open).transpose().map_err(StartError)
+}
