@@ -66,7 +66,7 @@ fn certificates(
 ) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = text::read_bytes(path).map_err(|error| error.to_string())?;
     let found = read(&text).map_err(|why| format!("cannot use {}: {why}", path.display()))?;
-    for what in found.passed_over {
+    for what in found.ignored {
         tracing::warn!(file = %path.display(), what, "a part of the file has no effect");
     }
     Ok(found.all)
@@ -126,7 +126,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Conne
 
 /// Names the certificate, and the setting to look at.
 fn explained(error: io::Error) -> io::Error {
-    match tls::refusal(&error) {
+    match tls::verify_error(&error) {
         Some(refusal) => io::Error::new(
             error.kind(),
             format!("the server's {refusal}; see sslrootcert and sslmode"),

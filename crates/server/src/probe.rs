@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::security::calling_from_environment;
+use crate::security::client_config_from_env;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit on the response size.
@@ -66,7 +66,7 @@ fn fetch(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<St
 }
 
 fn connect_tls(host: &str) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
-    let config = calling_from_environment()?;
+    let config = client_config_from_env()?;
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
     let name = ServerName::try_from(bare.to_owned()).map_err(|error| error.to_string())?;

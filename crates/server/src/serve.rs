@@ -25,7 +25,7 @@ use crate::rpc::Services;
 use crate::security::Credentials;
 use accept::{Acceptor, Shared};
 pub use grpc::ByteStream;
-pub use socket::{Arrival, Arrivals, Socket, UnixSocket};
+pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
 
 /// File descriptors reserved for files, as in etcd.
 const RESERVED_DESCRIPTORS: u64 = 150;

@@ -186,7 +186,7 @@ pub async fn start(
     }
     let rotation = encrypted.rotation(config, &engine, &metrics).await;
     let peers = shared_dir.as_ref().map(|_| cluster::peer_service(config, &engine, &metrics.peers));
-    let services = Services::of(rpc::Parts {
+    let services = Services::of(rpc::ServerState {
         engine: engine.clone(),
         identity: identity(config, ids),
         limits: limits(config),

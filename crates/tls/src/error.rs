@@ -69,7 +69,7 @@ impl From<VerifyError> for Error {
 
 /// Extracts the verification error from a failed connection, if this side rejected the certificate.
 #[must_use]
-pub fn refusal(error: &io::Error) -> Option<&VerifyError> {
+pub fn verify_error(error: &io::Error) -> Option<&VerifyError> {
     match error.get_ref()?.downcast_ref::<Error>()? {
         Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
         _ => None,

@@ -32,7 +32,7 @@ pub struct Certificates {
     /// In the order of the file.
     pub all: Vec<CertificateDer<'static>>,
     /// A log message for each ignored block.
-    pub passed_over: Vec<String>,
+    pub ignored: Vec<String>,
 }
 
 /// Reads a certificate chain, leaf first.
@@ -67,14 +67,14 @@ fn select(
 ) -> Result<Certificates, String> {
     let mut pem = Pem::parse(text);
     let mut found = Certificates::default();
-    found.passed_over.extend(pem.malformed.iter().map(ToString::to_string));
+    found.ignored.extend(pem.malformed.iter().map(ToString::to_string));
     for block in &mut pem.blocks {
         if block.label == TRUSTED_CERTIFICATE {
             block.contents = first_element(&block.contents);
         }
         match choose(block) {
             Some(Ok(())) => found.all.push(std::mem::take(&mut block.contents).into()),
-            Some(Err(why)) => found.passed_over.push(why),
+            Some(Err(why)) => found.ignored.push(why),
             None => {}
         }
     }

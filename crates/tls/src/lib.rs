@@ -32,7 +32,7 @@ mod uri;
 
 pub use certificate::{Certificate, Seconds};
 pub use chain::Roots;
-pub use error::{Cause, VerifyError, format_time, refusal};
+pub use error::{Cause, VerifyError, format_time, verify_error};
 pub use extensions::Purpose;
 pub use files::{Certificates, authorities, certificates, private_key};
 pub use handshake::{schemes, verify_tls12, verify_tls13};

@@ -60,7 +60,7 @@ impl Store {
         let tasks = tokio::spawn(engine::run(tasks));
         let authentication =
             Authentication { passwords: Passwords::new(4), ..Authentication::default() };
-        let services = Services::of(meridian::rpc::Parts {
+        let services = Services::of(meridian::rpc::ServerState {
             engine: engine.clone(),
             identity: Identity::default(),
             limits: Limits::default(),

@@ -11,8 +11,8 @@ use meridian::http::Access;
 use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::observe::store::StoreMetrics;
 use meridian::peers::{Dialer, PeerClient, PeerService};
-use meridian::rpc::maintenance::VERSION;
-use meridian::rpc::{Authentication, Identity, Limits, Parts as ServiceParts, Services};
+use meridian::rpc::VERSION;
+use meridian::rpc::{Authentication, Identity, Limits, ServerState, Services};
 use meridian::serve::{self, Encryption, Listener, Socket, Traffic};
 use parking_lot::Mutex;
 use state::{Level, MemberId, Timestamp};
@@ -151,7 +151,7 @@ impl Spec {
             tokio::spawn(single.check(engine.clone()));
         }
         state.lock().engine = Some(engine.clone());
-        let services = Services::of(ServiceParts {
+        let services = Services::of(ServerState {
             engine: engine.clone(),
             identity: self.identity(&engine),
             limits: Limits::default(),

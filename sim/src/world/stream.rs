@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use futures::FutureExt;
 use futures::future::{BoxFuture, poll_fn};
 use meridian::peers::Network;
-use meridian::serve::{Arrival, Arrivals, ByteStream};
+use meridian::serve::{ByteStream, VirtualConnection, VirtualListener};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Node;
@@ -95,8 +95,8 @@ impl fmt::Debug for Port {
     }
 }
 
-impl Arrivals for Port {
-    fn next(&self) -> BoxFuture<'_, io::Result<Arrival>> {
+impl VirtualListener for Port {
+    fn next(&self) -> BoxFuture<'_, io::Result<VirtualConnection>> {
         poll_fn(|cx| {
             let accepted = self.net.0.lock().accept(self.node, self.port, cx.waker());
             let Some((end, from)) = accepted else { return Poll::Pending };

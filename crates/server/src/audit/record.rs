@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use state::KeyRange;
 
 use crate::grpc::{Code, Peer, Status};
-use crate::observe::timestamp::timestamp;
+use crate::observe::logs::timestamp;
 
 /// Keys listed for an invalid request, to which no limit on operations has been applied.
 const MAX_INVALID_KEYS: usize = 128;

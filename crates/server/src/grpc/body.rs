@@ -11,7 +11,7 @@ use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::deadline::EXCEEDED;
+use super::deadline::DEADLINE_EXCEEDED;
 use super::pings::OpenCall;
 use super::{Messages, Payload};
 use crate::observe::metrics::Meter;
@@ -21,7 +21,7 @@ use crate::wire::grpc::Status;
 const MAX_BATCH_BYTES: usize = 64 << 10;
 
 /// The chunks of a streamed non-gRPC body. Dropped when the client disconnects.
-pub type Growing = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
+pub type Chunks = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
 
 /// The body of any response, gRPC or plain HTTP. A streamed gRPC body owns the call's meter.
 pub struct ReplyBody(State);
@@ -31,7 +31,7 @@ enum State {
     /// A body that is not gRPC.
     Plain(Bytes),
     /// A streamed body that is not gRPC.
-    Growing(Growing),
+    Chunks(Chunks),
     /// A unary response, then trailers.
     Message(Bytes),
     /// An incrementally encoded unary response, then trailers.
@@ -64,8 +64,8 @@ impl ReplyBody {
 
     /// A streamed body that is not gRPC.
     #[must_use]
-    pub fn growing(parts: Growing) -> Self {
-        Self(State::Growing(parts))
+    pub fn chunked(parts: Chunks) -> Self {
+        Self(State::Chunks(parts))
     }
 
     /// The response to a successful unary call.
@@ -104,11 +104,11 @@ impl Body for ReplyBody {
         let (frame, next) = match std::mem::replace(&mut self.0, State::Done) {
             State::Done => return Poll::Ready(None),
             State::Plain(bytes) => (Frame::data(bytes), State::Done),
-            State::Growing(mut parts) => match parts.as_mut().poll_next(cx) {
-                Poll::Ready(Some(part)) => (Frame::data(part), State::Growing(parts)),
+            State::Chunks(mut parts) => match parts.as_mut().poll_next(cx) {
+                Poll::Ready(Some(part)) => (Frame::data(part), State::Chunks(parts)),
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending => {
-                    self.0 = State::Growing(parts);
+                    self.0 = State::Chunks(parts);
                     return Poll::Pending;
                 }
             },
@@ -163,7 +163,7 @@ impl Streaming {
         if let Some(deadline) = &mut self.deadline
             && deadline.as_mut().poll(cx).is_ready()
         {
-            return Poll::Ready(Err(EXCEEDED));
+            return Poll::Ready(Err(DEADLINE_EXCEEDED));
         }
         let first = match self.poll_one(cx) {
             Poll::Ready(Ok(message)) => message,

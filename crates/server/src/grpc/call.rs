@@ -11,7 +11,7 @@ use super::body::ReplyBody;
 use super::compression::{GRPC_ENCODING, GZIP, compressed_messages, compressed_payload, is_gzip};
 use super::deadline;
 use super::decoder::Decoder;
-use super::handler::Web;
+use super::handler::HttpHandler;
 use super::pings::OpenCalls;
 use super::receive::Receiver;
 use super::settings::Settings;
@@ -25,7 +25,7 @@ const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 /// State shared by all requests of one connection.
 pub(super) struct Shared<S, W> {
     pub(super) service: S,
-    pub(super) web: W,
+    pub(super) http: W,
     pub(super) settings: Settings,
     pub(super) peer: Peer,
     pub(super) calls: OpenCalls,
@@ -37,12 +37,12 @@ impl<S, W> Shared<S, W> {
     }
 }
 
-pub(super) async fn handle<S: Service, W: Web>(
+pub(super) async fn handle<S: Service, W: HttpHandler>(
     shared: Arc<Shared<S, W>>,
     request: Request<Incoming>,
 ) -> Response<ReplyBody> {
     if !shared.settings.grpc || !is_grpc(&request) {
-        return Box::pin(shared.web.answer(request)).await;
+        return Box::pin(shared.http.handle(request)).await;
     }
     let (method, kind) = match shared.service.route(request.uri().path()) {
         Ok(route) => route,
@@ -51,7 +51,7 @@ pub(super) async fn handle<S: Service, W: Web>(
     let gzip = is_gzip(request.headers()) == Ok(true);
     let open = shared.calls.begin();
     let mut meter = shared.service.meter(method);
-    meter.follow(shared.service.follow(method, request.headers()));
+    meter.follow(shared.service.start_span(method, request.headers()));
     let result = match kind {
         Kind::Unary => unary(&shared, method, request, &mut meter).await,
         Kind::ServerStream => Box::pin(server_stream(&shared, method, request, &mut meter)).await,
@@ -80,7 +80,7 @@ enum CallResponse {
     Stream(super::Messages, Option<Instant>),
 }
 
-async fn unary<S: Service, W: Web>(
+async fn unary<S: Service, W: HttpHandler>(
     shared: &Shared<S, W>,
     method: S::Method,
     request: Request<Incoming>,
@@ -94,7 +94,7 @@ async fn unary<S: Service, W: Web>(
         .map(|(payload, _)| CallResponse::Unary(payload))
 }
 
-async fn server_stream<S: Service, W: Web>(
+async fn server_stream<S: Service, W: HttpHandler>(
     shared: &Shared<S, W>,
     method: S::Method,
     request: Request<Incoming>,
@@ -107,7 +107,7 @@ async fn server_stream<S: Service, W: Web>(
 }
 
 /// Receives the single request message and runs `work` within the deadline, which is also returned.
-async fn single_request<S: Service, W: Web, T, F: Future<Output = Result<T, Status>>>(
+async fn single_request<S: Service, W: HttpHandler, T, F: Future<Output = Result<T, Status>>>(
     shared: &Shared<S, W>,
     method: S::Method,
     request: Request<Incoming>,
@@ -128,10 +128,10 @@ async fn single_request<S: Service, W: Web, T, F: Future<Output = Result<T, Stat
         meter.received(message.len());
         work(context, message).await
     };
-    deadline::bound(deadline, work).await.map(|response| (response, deadline))
+    deadline::with_deadline(deadline, work).await.map(|response| (response, deadline))
 }
 
-fn bidirectional<S: Service, W: Web>(
+fn bidirectional<S: Service, W: HttpHandler>(
     shared: &Shared<S, W>,
     method: S::Method,
     request: Request<Incoming>,

@@ -19,7 +19,7 @@ use super::authority::AuthorityFilter;
 use super::body::ReplyBody;
 use super::call::{Shared, handle};
 use super::half_close::{HalfClose, HalfCloseStream};
-use super::handler::{Afterwards, Web};
+use super::handler::{HttpHandler, UpgradeTask};
 use super::io::{CoalescingStream, PrefixedStream};
 use super::pings::{OpenCalls, PingLimitedStream};
 use super::settings::Settings;
@@ -73,11 +73,11 @@ impl From<hyper::Error> for ConnectionError {
 ///
 /// # Errors
 /// The connection ended abnormally.
-pub async fn serve_connection<IO, S: Service, W: Web>(
+pub async fn serve_connection<IO, S: Service, W: HttpHandler>(
     mut io: IO,
     peer: Peer,
     service: S,
-    web: W,
+    http: W,
     settings: Settings,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), ConnectionError>
@@ -106,7 +106,7 @@ where
     let limited = PingLimitedStream::new(filtered, pings_apart, calls.clone());
     let io = HalfCloseStream::new(limited, half_close.clone());
     let io = TokioIo::new(CoalescingStream::new(io));
-    let shared = Arc::new(Shared { service, web, settings, peer, calls });
+    let shared = Arc::new(Shared { service, http, settings, peer, calls });
     if is_http2 {
         let connection = http2_builder(&settings).serve_connection(
             io,
@@ -119,7 +119,7 @@ where
         }
         return Ok(connection.await?);
     }
-    let upgrade = Afterwards::default();
+    let upgrade = UpgradeTask::default();
     let next = upgrade.clone();
     let service = service_fn(move |request| {
         infallible(handle_http1(Arc::clone(&shared), request, half_close.clone(), next.clone()))
@@ -147,16 +147,16 @@ pub(crate) fn looks_like_tls(first: &[u8]) -> bool {
     first.first() == Some(&0x16) && first.get(1).is_none_or(|major| *major == 3)
 }
 
-async fn handle_http1<S: Service, W: Web>(
+async fn handle_http1<S: Service, W: HttpHandler>(
     shared: Arc<Shared<S, W>>,
     request: Request<Incoming>,
     half_close: HalfClose,
-    next: Afterwards,
+    next: UpgradeTask,
 ) -> Response<ReplyBody> {
-    half_close.ignore(!shared.web.gone_when_silent(&request));
-    let mut response = shared.web.answer(request).await;
+    half_close.ignore(!shared.http.cancels_on_half_close(&request));
+    let mut response = shared.http.handle(request).await;
     half_close.ignore(false);
-    if let Some(upgrade) = response.extensions_mut().remove::<Afterwards>() {
+    if let Some(upgrade) = response.extensions_mut().remove::<UpgradeTask>() {
         next.put(upgrade);
     }
     response

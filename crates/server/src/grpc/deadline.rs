@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::wire::grpc::{Code, Status};
 
 /// The status of a call whose deadline has passed.
-pub(crate) const EXCEEDED: Status =
+pub(crate) const DEADLINE_EXCEEDED: Status =
     Status::fixed(Code::DeadlineExceeded, "context deadline exceeded");
 
 /// A longer timeout counts as none (gRPC allows 99,999,999 hours).
@@ -26,14 +26,14 @@ pub(super) fn from_headers(headers: &HeaderMap) -> Result<Option<Instant>, Statu
 }
 
 /// Runs `work`, and cancels it at `deadline`.
-pub(crate) async fn bound<T>(
+pub(crate) async fn with_deadline<T>(
     deadline: Option<Instant>,
     work: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
     let work = pin!(work);
     match deadline {
         None => work.await,
-        Some(deadline) => timeout_at(deadline, work).await.unwrap_or(Err(EXCEEDED)),
+        Some(deadline) => timeout_at(deadline, work).await.unwrap_or(Err(DEADLINE_EXCEEDED)),
     }
 }
 
@@ -72,7 +72,7 @@ mod tests {
     async fn work_is_canceled_at_the_deadline() {
         let deadline = Some(Instant::now() + Duration::from_millis(5));
         let never = std::future::pending::<Result<(), Status>>();
-        assert_eq!(bound(deadline, never).await, Err(EXCEEDED));
-        assert_eq!(bound(deadline, async { Ok(1) }).await, Ok(1));
+        assert_eq!(with_deadline(deadline, never).await, Err(DEADLINE_EXCEEDED));
+        assert_eq!(with_deadline(deadline, async { Ok(1) }).await, Ok(1));
     }
 }

@@ -10,24 +10,24 @@ use parking_lot::Mutex;
 use super::body::ReplyBody;
 
 /// Handles requests that are not gRPC.
-pub trait Web: Clone + Send + Sync + 'static {
+pub trait HttpHandler: Clone + Send + Sync + 'static {
     /// Handles one request. The future or response body is dropped when the client disconnects.
-    fn answer(
+    fn handle(
         &self,
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<ReplyBody>> + Send;
 
     /// Returns true if an HTTP/1 half-close cancels this request. Otherwise the response is still
     /// sent.
-    fn gone_when_silent(&self, request: &Request<Incoming>) -> bool;
+    fn cancels_on_half_close(&self, request: &Request<Incoming>) -> bool;
 }
 
 /// A response extension with the task that serves an upgraded HTTP/1 connection. The task is
 /// dropped with the connection.
 #[derive(Clone, Default)]
-pub struct Afterwards(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
+pub struct UpgradeTask(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
 
-impl Afterwards {
+impl UpgradeTask {
     /// Wraps the task that serves the new protocol.
     #[must_use]
     pub fn new(other: BoxFuture<'static, ()>) -> Self {

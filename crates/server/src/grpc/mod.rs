@@ -25,12 +25,12 @@ use bytes::Bytes;
 use futures::Stream;
 use http::HeaderMap;
 
-pub use body::{Growing, ReplyBody};
+pub use body::{Chunks, ReplyBody};
 pub(crate) use connection::looks_like_tls;
 pub use connection::{ConnectionError, serve_connection};
-pub(crate) use deadline::{EXCEEDED, bound};
+pub(crate) use deadline::{DEADLINE_EXCEEDED, with_deadline};
 pub use decoder::Decoder;
-pub use handler::{Afterwards, Web};
+pub use handler::{HttpHandler, UpgradeTask};
 pub use io::ByteStream;
 pub(crate) use io::PrefixedStream;
 pub use settings::Settings;
@@ -100,7 +100,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn meter(&self, method: Self::Method) -> Meter;
 
     /// Starts a trace span if the call is sampled.
-    fn follow(&self, _: Self::Method, _: &HeaderMap) -> Option<Arc<CallSpan>> {
+    fn start_span(&self, _: Self::Method, _: &HeaderMap) -> Option<Arc<CallSpan>> {
         None
     }
 

@@ -10,7 +10,7 @@ use crate::observe::exposition::{Exposition, Labels};
 use crate::observe::histogram::Histogram;
 use crate::observe::process;
 use crate::rpc::Services;
-use crate::rpc::maintenance::{ETCD_VERSION, SMALLEST_SIZE};
+use crate::rpc::{ETCD_VERSION, MIN_DB_SIZE};
 
 pub(super) fn metrics(services: &Services) -> String {
     let mut out = Exposition::default();
@@ -136,7 +136,7 @@ fn server_status(services: &Services, out: &mut Exposition) {
         (
             "etcd_mvcc_db_total_size_in_bytes",
             "Total size of the underlying database physically allocated in bytes.",
-            status.allocated_bytes.max(SMALLEST_SIZE),
+            status.allocated_bytes.max(MIN_DB_SIZE),
         ),
         (
             "etcd_mvcc_db_total_size_in_use_in_bytes",

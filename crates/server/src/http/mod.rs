@@ -17,10 +17,10 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 use state::ClusterVersion;
 
-use crate::grpc::{Peer, ReplyBody, Web};
+use crate::grpc::{HttpHandler, Peer, ReplyBody};
 use crate::observe::process;
+use crate::rpc::ETCD_VERSION;
 use crate::rpc::Services;
-use crate::rpc::maintenance::ETCD_VERSION;
 pub use access::Access;
 use compression::compress;
 use gateway::Gateway;
@@ -100,11 +100,11 @@ impl Pages {
         let path = without_beta(request.uri().path()).into_owned();
         if cleaned(&path).is_none() && self.is_for_gateway(&path) {
             let gateway = Gateway { services: self.services.clone(), peer: self.peer.clone() };
-            if self.services.counts_on_certificate(&self.peer) {
+            if self.services.authenticates_by_certificate(&self.peer) {
                 gateway.report_certificate(&path, COMMON_NAME_IGNORED);
                 return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(ReplyBody::plain);
             }
-            return gateway.answer(&path, request).await;
+            return gateway.handle(&path, request).await;
         }
         let query = request.uri().query().unwrap_or_default();
         let lacks_slash = self.gateway && path == "/v3";
@@ -120,7 +120,7 @@ impl Pages {
     }
 
     /// Serves a metrics listener: only metrics and health, without Host or CORS handling.
-    pub(crate) async fn answer_metrics(&self, request: Request<Incoming>) -> Response<ReplyBody> {
+    pub(crate) async fn handle_metrics(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         match request.uri().path() {
             "/metrics" | "/health" => self.route(request).await,
             path if health::find(path).is_some() || cleaned(path).is_some() => {
@@ -131,7 +131,7 @@ impl Pages {
     }
 
     /// Serves HTTP on a peer listener: only `/version`.
-    pub(crate) async fn answer_peers(&self, request: Request<Incoming>) -> Response<ReplyBody> {
+    pub(crate) async fn handle_peers(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         match request.uri().path() {
             "/version" => self.route(request).await,
             _ => error(StatusCode::NOT_FOUND, "404 page not found").map(ReplyBody::plain),
@@ -162,8 +162,8 @@ impl Pages {
     }
 }
 
-impl Web for Pages {
-    async fn answer(&self, request: Request<Incoming>) -> Response<ReplyBody> {
+impl HttpHandler for Pages {
+    async fn handle(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         let refusal = if self.secure { None } else { self.access.refusal(&request) };
         if let Some(refusal) = refusal {
             return refusal.map(ReplyBody::plain);
@@ -181,7 +181,7 @@ impl Web for Pages {
         response
     }
 
-    fn gone_when_silent(&self, request: &Request<Incoming>) -> bool {
+    fn cancels_on_half_close(&self, request: &Request<Incoming>) -> bool {
         self.is_for_gateway(&without_beta(request.uri().path()))
     }
 }

@@ -147,7 +147,7 @@ pub(super) fn user_name(server: &ServerState, credentials: &StreamCredentials) -
 }
 
 /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
-pub(super) fn counts_on_certificate(server: &ServerState, peer: &Peer) -> bool {
+pub(super) fn authenticates_by_certificate(server: &ServerState, peer: &Peer) -> bool {
     let named = peer.common_name().is_some_and(|name| !name.is_empty());
     named && server.authentication.certificates && server.engine.auth().is_enabled()
 }

@@ -7,15 +7,14 @@ use state::{AlarmAction, AlarmType, Command, MemberId, Reply, Revision};
 
 use tokio::time::timeout;
 
-use super::version::version_of;
-pub use super::version::{ETCD_VERSION, VERSION};
+use super::version::{ETCD_VERSION, version_of};
 use super::{ServerState, authorize, cluster, range, status, translate, unexpected_reply};
 use crate::grpc::{Context, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::alarm_request::AlarmAction as Action;
 
 /// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
-pub(crate) const SMALLEST_SIZE: u64 = 4096;
+pub(crate) const MIN_DB_SIZE: u64 = 4096;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
@@ -30,7 +29,7 @@ pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
     pb::StatusResponse {
         header: Some(server.current_header()),
         version: ETCD_VERSION.to_owned(),
-        db_size: signed(status.allocated_bytes.max(SMALLEST_SIZE)),
+        db_size: signed(status.allocated_bytes.max(MIN_DB_SIZE)),
         leader: status.leader.0,
         raft_index: status.durable.0,
         raft_term: status.epoch.0,

@@ -14,7 +14,7 @@ mod kv;
 mod leader;
 mod lease;
 mod lock;
-pub mod maintenance;
+mod maintenance;
 mod methods;
 mod range;
 mod server;
@@ -30,9 +30,11 @@ mod watch;
 
 use bytes::Bytes;
 
+pub(crate) use maintenance::MIN_DB_SIZE;
 pub use methods::Method;
-pub use server::{Authentication, Identity, Limits, ServerState, ServerState as Parts};
+pub use server::{Authentication, Identity, Limits, ServerState};
 pub use services::Services;
+pub use version::{ETCD_VERSION, VERSION};
 
 use crate::grpc::{Code, Payload, Status, frame};
 

@@ -76,8 +76,8 @@ impl Services {
     }
 
     /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
-    pub(crate) fn counts_on_certificate(&self, peer: &Peer) -> bool {
-        authorize::counts_on_certificate(self, peer)
+    pub(crate) fn authenticates_by_certificate(&self, peer: &Peer) -> bool {
+        authorize::authenticates_by_certificate(self, peer)
     }
 
     async fn handle_unary(
@@ -277,7 +277,7 @@ impl Service for Services {
         Meter::start(&self.metrics, method as usize)
     }
 
-    fn follow(&self, method: Method, headers: &HeaderMap) -> Option<Arc<CallSpan>> {
+    fn start_span(&self, method: Method, headers: &HeaderMap) -> Option<Arc<CallSpan>> {
         self.metrics.spans.as_ref()?.begin(method.name(), headers)
     }
 

@@ -10,7 +10,7 @@ use super::{Method, translate};
 use crate::config::go_duration;
 use crate::grpc::{PREFIX, Payload, Status};
 use crate::observe::request;
-use crate::observe::timestamp::timestamp;
+use crate::observe::logs::timestamp;
 use crate::wire::etcdserverpb as pb;
 
 /// The fields that etcd logs for methods without statistics.

@@ -85,7 +85,7 @@ fn certificates(
     read: fn(&[u8]) -> Result<Certificates, String>,
 ) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = read(&decoded(source, bytes)?).map_err(|why| source.error(&why))?;
-    for what in found.passed_over {
+    for what in found.ignored {
         tracing::warn!(file = %source, what, "ignoring part of the file");
     }
     Ok(found.all)

@@ -23,7 +23,7 @@ mod verifier;
 
 pub(crate) use addresses::check as check_address;
 pub use client_certificate::ClientCertificate;
-pub(crate) use client_config::from_environment as calling_from_environment;
+pub(crate) use client_config::from_environment as client_config_from_env;
 pub use credentials::{Credentials, CredentialsError};
 pub use passwords::{Password, Passwords};
 pub use tokens::Tokens;

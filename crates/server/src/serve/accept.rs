@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::handshake::{self, HandshakeLimit, Permit};
-use super::pages::ListenerPages;
+use super::pages::ListenerHttp;
 use super::rejections::{Rejection, RejectionLog};
 use super::socket::{RawStream, Socket, Stream};
 use super::{Encryption, Traffic};
@@ -148,7 +148,7 @@ impl Acceptor {
         let pages = Pages::new(services.clone())
             .guarded(Arc::clone(&self.shared.access), secure)
             .of_peer(peer.clone(), self.shared.gateway);
-        let pages = ListenerPages::new(self.traffic, pages);
+        let pages = ListenerHttp::new(self.traffic, pages);
         let mut settings = self.shared.settings;
         settings.grpc = matches!(self.traffic, Traffic::All | Traffic::Grpc);
         settings.http1 = self.traffic != Traffic::Grpc;
@@ -169,7 +169,7 @@ impl Acceptor {
     ) -> Result<(), Rejection> {
         let Some(service) = self.shared.peers.clone() else { return Ok(()) };
         let pages = Pages::new(self.shared.services.clone()).of_peer(peer.clone(), false);
-        let pages = ListenerPages::new(self.traffic, pages);
+        let pages = ListenerHttp::new(self.traffic, pages);
         let address = peer.address;
         let settings = PeerService::settings();
         let ended = serve_connection(stream, peer, service, pages, settings, shutdown).await;

@@ -5,19 +5,19 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 
 use super::Traffic;
-use crate::grpc::{Code, ReplyBody, Status, Web};
+use crate::grpc::{Code, HttpHandler, ReplyBody, Status};
 use crate::http::Pages;
 
 /// Handles the non-gRPC requests of one listener.
 #[derive(Clone)]
-pub(super) enum ListenerPages {
+pub(super) enum ListenerHttp {
     All(Pages),
     Metrics(Pages),
     Peers(Pages),
     None,
 }
 
-impl ListenerPages {
+impl ListenerHttp {
     pub(super) fn new(traffic: Traffic, pages: Pages) -> Self {
         match traffic {
             Traffic::All | Traffic::Http => Self::All(pages),
@@ -28,19 +28,19 @@ impl ListenerPages {
     }
 }
 
-impl Web for ListenerPages {
-    async fn answer(&self, request: Request<Incoming>) -> Response<ReplyBody> {
+impl HttpHandler for ListenerHttp {
+    async fn handle(&self, request: Request<Incoming>) -> Response<ReplyBody> {
         match self {
-            Self::All(pages) => pages.answer(request).await,
-            Self::Metrics(pages) => pages.answer_metrics(request).await,
-            Self::Peers(pages) => pages.answer_peers(request).await,
+            Self::All(pages) => pages.handle(request).await,
+            Self::Metrics(pages) => pages.handle_metrics(request).await,
+            Self::Peers(pages) => pages.handle_peers(request).await,
             Self::None => not_grpc(&request).map(ReplyBody::plain),
         }
     }
 
-    fn gone_when_silent(&self, request: &Request<Incoming>) -> bool {
+    fn cancels_on_half_close(&self, request: &Request<Incoming>) -> bool {
         match self {
-            Self::All(pages) => pages.gone_when_silent(request),
+            Self::All(pages) => pages.cancels_on_half_close(request),
             Self::Metrics(_) | Self::Peers(_) | Self::None => false,
         }
     }

@@ -29,16 +29,16 @@ pub enum Socket {
     /// A unix domain socket.
     Unix(UnixSocket),
     /// A simulated listener.
-    Other(Box<dyn Arrivals>),
+    Other(Box<dyn VirtualListener>),
 }
 
 /// A stream, and the address of its other end.
-pub type Arrival = (Box<dyn ByteStream>, Option<SocketAddr>);
+pub type VirtualConnection = (Box<dyn ByteStream>, Option<SocketAddr>);
 
 /// A listener that is not an operating system socket, as in the simulator.
-pub trait Arrivals: fmt::Debug + Send + Sync {
+pub trait VirtualListener: fmt::Debug + Send + Sync {
     /// Accepts the next connection.
-    fn next(&self) -> BoxFuture<'_, io::Result<Arrival>>;
+    fn next(&self) -> BoxFuture<'_, io::Result<VirtualConnection>>;
 }
 
 /// A unix listener. Dropping it removes the socket file, unless that was replaced.
@@ -85,8 +85,8 @@ impl Socket {
                 Ok((RawStream::Tcp(stream), Some(peer)))
             }
             Self::Unix(socket) => Ok((RawStream::Unix(socket.listener.accept().await?.0), None)),
-            Self::Other(arrivals) => {
-                let (stream, peer) = arrivals.next().await?;
+            Self::Other(listener) => {
+                let (stream, peer) = listener.next().await?;
                 Ok((RawStream::Other { stream, peer }, peer))
             }
         }

@@ -13,7 +13,7 @@ use super::{StartError, texts};
 use crate::config::Config;
 use crate::observe::peers::PeerMetrics;
 use crate::peers::{Dialer, PeerClient, PeerService};
-use crate::rpc::maintenance::VERSION;
+use crate::rpc::VERSION;
 use crate::security::Credentials;
 
 /// Loads the peer TLS files, if peer TLS is configured.

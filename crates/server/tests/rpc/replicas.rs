@@ -14,8 +14,8 @@ use meridian::observe::journal::SharedJournal;
 use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::observe::store::StoreMetrics;
 use meridian::peers::{Dialer, PeerClient, PeerService};
-use meridian::rpc::maintenance::VERSION;
-use meridian::rpc::{Authentication, Identity, Limits, Parts as ServiceParts, Services};
+use meridian::rpc::VERSION;
+use meridian::rpc::{Authentication, Identity, Limits, ServerState, Services};
 use meridian::serve::{self, Encryption, Listener, Socket, Traffic};
 use state::MemberId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -139,7 +139,7 @@ pub(crate) async fn start_with<J: Journal>(
         client_urls: vec![client_url],
         peer_urls: vec![peer_url.clone()],
     };
-    let services = Services::of(ServiceParts {
+    let services = Services::of(ServerState {
         engine: engine.clone(),
         identity,
         limits,

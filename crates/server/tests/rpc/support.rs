@@ -12,7 +12,7 @@ use meridian::grpc::{Peer, Settings, serve_connection};
 use meridian::http::{Access, Pages};
 use meridian::observe::metrics::{Metrics, Settings as MetricsSettings};
 use meridian::observe::store::StoreMetrics;
-use meridian::rpc::{Authentication, Identity, Limits, Parts as ServiceParts, Services};
+use meridian::rpc::{Authentication, Identity, Limits, ServerState, Services};
 use meridian::wire::etcdserverpb as pb;
 use prost::Message;
 use state::MemberId;
@@ -147,7 +147,7 @@ async fn services_with(
         peer_urls: vec!["http://127.0.0.1:2380".to_owned()],
     };
     let limits = Limits::default();
-    let parts = ServiceParts {
+    let parts = ServerState {
         engine: engine.clone(),
         identity,
         limits,

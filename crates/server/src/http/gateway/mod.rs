@@ -25,7 +25,8 @@ use percent_encoding::percent_decode_str;
 use tokio::time::Instant;
 
 use crate::grpc::{
-    Code, Context, EXCEEDED, Kind, Peer, ReplyBody, Requests, Service, Status, bound,
+    Code, Context, DEADLINE_EXCEEDED, Kind, Peer, ReplyBody, Requests, Service, Status,
+    with_deadline,
 };
 use crate::observe::metrics::Meter;
 use crate::rpc::{Method, Services};
@@ -82,7 +83,7 @@ struct Call {
 
 impl Gateway {
     /// Answers a request whose path is under `/v3/`.
-    pub(super) async fn answer(
+    pub(super) async fn handle(
         &self,
         path: &str,
         request: Request<Incoming>,
@@ -157,7 +158,7 @@ impl Gateway {
             .await
             .inspect_err(|status| self.report(call.target, &call.context, status))?;
         if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
-            return Err(EXCEEDED);
+            return Err(DEADLINE_EXCEEDED);
         }
         Ok(message)
     }
@@ -174,7 +175,7 @@ impl Gateway {
             meter.received(message.len());
             self.services.unary(call.target.method, call.context, message).await
         };
-        match bound(call.deadline, work).await {
+        match with_deadline(call.deadline, work).await {
             Ok(payload) => reply::unary(call.target.reply, payload, meter),
             Err(status) => {
                 meter.ended(&status);
@@ -195,7 +196,7 @@ impl Gateway {
             meter.received(message.len());
             self.services.server_stream(call.target.method, call.context, message).await
         };
-        match bound(call.deadline, work).await {
+        match with_deadline(call.deadline, work).await {
             Ok(messages) => {
                 reply::streamed(call.target.reply, messages, call.deadline, meter).await
             }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::routes::{ROUTES, Route};
 use super::schema::{Field, Kind, Message, SCHEMA};
 use crate::grpc;
-use crate::rpc::maintenance::ETCD_VERSION;
+use crate::rpc::ETCD_VERSION;
 
 /// The name of the error schema.
 const STATUS: &str = "Status";

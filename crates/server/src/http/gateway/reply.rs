@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 use super::encode;
 use super::pieces::Pieces;
 use super::schema::SCHEMA;
-use crate::grpc::{Code, EXCEEDED, Growing, Messages, PREFIX, Payload, ReplyBody, Status};
+use crate::grpc::{Chunks, Code, DEADLINE_EXCEEDED, Messages, PREFIX, Payload, ReplyBody, Status};
 use crate::observe::metrics::Meter;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -22,7 +22,7 @@ pub(super) fn unary(message: usize, payload: Payload, mut meter: Meter) -> Respo
         Payload::Whole(framed) => framed,
         Payload::Pieces(pieces) => {
             let parts = stream::iter(Pieces::new(&SCHEMA, message, pieces, meter));
-            return response(StatusCode::OK, ReplyBody::growing(Box::pin(parts)), true);
+            return response(StatusCode::OK, ReplyBody::chunked(Box::pin(parts)), true);
         }
     };
     match json(message, framed.get(PREFIX..).unwrap_or_default()) {
@@ -103,8 +103,8 @@ pub(super) async fn streamed(
     let mut lines = Lines { message, messages, deadline, meter };
     match lines.next().await {
         None => {
-            let nothing: Growing = Box::pin(stream::empty());
-            Response::new(ReplyBody::growing(nothing))
+            let nothing: Chunks = Box::pin(stream::empty());
+            Response::new(ReplyBody::chunked(nothing))
         }
         Some(Ok(line)) => {
             let first = stream::once(std::future::ready(line));
@@ -115,7 +115,7 @@ pub(super) async fn streamed(
                     Err(status) => Some((error_line(&status), None)),
                 }
             });
-            response(StatusCode::OK, ReplyBody::growing(Box::pin(first.chain(rest))), true)
+            response(StatusCode::OK, ReplyBody::chunked(Box::pin(first.chain(rest))), true)
         }
         Some(Err(status)) => stream_error(&status),
     }
@@ -124,7 +124,7 @@ pub(super) async fn streamed(
 /// Builds the response for a stream that failed before its first message.
 pub(super) fn stream_error(status: &Status) -> Response<ReplyBody> {
     let line = stream::once(std::future::ready(error_line(status)));
-    response(http_code(status.code), ReplyBody::growing(Box::pin(line)), false)
+    response(http_code(status.code), ReplyBody::chunked(Box::pin(line)), false)
 }
 
 /// The JSON lines of a stream. Dropping the response drops them and cancels the call.
@@ -155,9 +155,9 @@ impl Lines {
     async fn receive(&mut self) -> Option<Result<Bytes, Status>> {
         match self.deadline {
             None => self.messages.next().await,
-            Some(deadline) => {
-                timeout_at(deadline, self.messages.next()).await.unwrap_or(Some(Err(EXCEEDED)))
-            }
+            Some(deadline) => timeout_at(deadline, self.messages.next())
+                .await
+                .unwrap_or(Some(Err(DEADLINE_EXCEEDED))),
         }
     }
 

@@ -21,7 +21,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::values::ObjectReader;
 use super::{Gateway, NOT_ALLOWED, reply, target};
-use crate::grpc::{Afterwards, Kind, ReplyBody};
+use crate::grpc::{Kind, ReplyBody, UpgradeTask};
 
 /// The GUID of the RFC 6455 handshake.
 const HANDSHAKE_GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -81,7 +81,7 @@ pub(super) fn accept(
             Err(error) => tracing::debug!(%error, "websocket upgrade failed"),
         }
     };
-    response.extensions_mut().insert(Afterwards::new(Box::pin(other)));
+    response.extensions_mut().insert(UpgradeTask::new(Box::pin(other)));
     response
 }
 
