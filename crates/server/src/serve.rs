@@ -24,7 +24,6 @@ use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Credentials;
 use accept::{Acceptor, Shared};
-pub use grpc::ByteStream;
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
 
 /// File descriptors reserved for files, as in etcd.

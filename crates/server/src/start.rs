@@ -1,7 +1,7 @@
 //! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
-mod bucket;
 mod audit;
+mod bucket;
 mod cluster;
 mod cosmos;
 mod directory;
@@ -137,14 +137,7 @@ pub async fn start(
     keys: &Encryption,
     commit_runtime: Handle,
 ) -> Result<Member, StartFailure> {
-    let max = if config.journal.is_shared() { MAX_SHARED_REQUEST_BYTES } else { MAX_REQUEST_BYTES };
-    if config.max_request_bytes.0 > max {
-        return Err(StartError(format!(
-            "--max-request-bytes {} does not fit a journal entry; the maximum is {max}",
-            config.max_request_bytes.0
-        ))
-        .into());
-    }
+    check_request_limit(config)?;
     let authentication = authentication(config)?;
     let audit_policy = audit::policy(config)?;
     let bound = listen::bind_all(config)?;
@@ -228,6 +221,17 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     Ok((repair.map_err(|why| StartError(why.to_string()))?, lock))
 }
 
+fn check_request_limit(config: &Config) -> Result<(), StartError> {
+    let max = if config.journal.is_shared() { MAX_SHARED_REQUEST_BYTES } else { MAX_REQUEST_BYTES };
+    if config.max_request_bytes.0 > max {
+        return Err(StartError(format!(
+            "--max-request-bytes {} does not fit a journal entry; the maximum is {max}",
+            config.max_request_bytes.0
+        )));
+    }
+    Ok(())
+}
+
 fn identity(config: &Config, ids: Ids) -> Identity {
     Identity {
         cluster_id: ids.cluster_id,
@@ -273,7 +277,7 @@ fn settings(config: &Config) -> grpc::Settings {
         max_concurrent_streams: config.max_concurrent_streams,
         ..grpc::Settings::default()
     };
-    settings.pings_apart = Some(config.grpc_keepalive_min_time);
+    settings.min_ping_interval = Some(config.grpc_keepalive_min_time);
     settings.keepalive_interval = config.grpc_keepalive.map(|keepalive| keepalive.interval);
     if let Some(keepalive) = config.grpc_keepalive {
         settings.keepalive_timeout = keepalive.timeout;

@@ -8,8 +8,9 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, poll_fn};
+use meridian::grpc::ByteStream;
 use meridian::peers::Network;
-use meridian::serve::{ByteStream, VirtualConnection, VirtualListener};
+use meridian::serve::{VirtualConnection, VirtualListener};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Node;

@@ -86,7 +86,7 @@ where
 {
     let mut shutdown = pin!(shutdown);
     let first = tokio::select! {
-        first = tokio::time::timeout(settings.first_bytes_within, first_bytes(&mut io)) => {
+        first = tokio::time::timeout(settings.header_timeout, first_bytes(&mut io)) => {
             first.map_err(|_| ConnectionError::Timeout)?.map_err(|error| ConnectionError::Other(error.into()))?
         }
         () = &mut shutdown => return Ok(()),
@@ -101,9 +101,9 @@ where
     }
     let half_close = HalfClose::default();
     let calls = OpenCalls::default();
-    let pings_apart = settings.pings_apart.filter(|_| is_http2);
+    let min_ping_interval = settings.min_ping_interval.filter(|_| is_http2);
     let filtered = AuthorityFilter::new(PrefixedStream::new(first, io), is_http2);
-    let limited = PingLimitedStream::new(filtered, pings_apart, calls.clone());
+    let limited = PingLimitedStream::new(filtered, min_ping_interval, calls.clone());
     let io = HalfCloseStream::new(limited, half_close.clone());
     let io = TokioIo::new(CoalescingStream::new(io));
     let shared = Arc::new(Shared { service, http, settings, peer, calls });
@@ -184,10 +184,7 @@ fn http2_builder(settings: &Settings) -> http2::Builder<TokioExecutor> {
 
 fn http1_builder(settings: &Settings) -> http1::Builder {
     let mut builder = http1::Builder::new();
-    builder
-        .timer(TokioTimer::new())
-        .header_read_timeout(settings.first_bytes_within)
-        .half_close(false);
+    builder.timer(TokioTimer::new()).header_read_timeout(settings.header_timeout).half_close(false);
     builder
 }
 

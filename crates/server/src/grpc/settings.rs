@@ -14,9 +14,9 @@ pub struct Settings {
     /// Time limit for the acknowledgement of a ping.
     pub keepalive_timeout: Duration,
     /// Minimum interval between pings from a client with open calls; `None` disables the limit.
-    pub pings_apart: Option<Duration>,
+    pub min_ping_interval: Option<Duration>,
     /// Time limit for the first bytes of a connection, and for each HTTP/1 request header.
-    pub first_bytes_within: Duration,
+    pub header_timeout: Duration,
     /// Serve HTTP/1.
     pub http1: bool,
     /// Serve HTTP/2.
@@ -32,8 +32,8 @@ impl Default for Settings {
             max_concurrent_streams: u32::MAX,
             keepalive_interval: Some(Duration::from_secs(2 * 3600)),
             keepalive_timeout: Duration::from_secs(20),
-            pings_apart: Some(Duration::from_secs(5)),
-            first_bytes_within: Duration::from_secs(60),
+            min_ping_interval: Some(Duration::from_secs(5)),
+            header_timeout: Duration::from_secs(60),
             http1: true,
             http2: true,
             grpc: true,

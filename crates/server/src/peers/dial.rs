@@ -76,7 +76,7 @@ impl Dialer {
             "it is reached by https, and this member has no peer TLS: set --peer-cert-file, \
              --peer-key-file and --peer-trusted-ca-file",
         )?;
-        credentials.dialing()
+        credentials.client_config()
     }
 }
 

@@ -67,7 +67,7 @@ impl PeerService {
             max_concurrent_streams: 16,
             keepalive_interval: Some(PING_INTERVAL),
             keepalive_timeout: PING_TIMEOUT,
-            pings_apart: None,
+            min_ping_interval: None,
             ..Settings::default()
         }
     }

@@ -9,8 +9,8 @@ use prost::Message;
 use super::{Method, translate};
 use crate::config::go_duration;
 use crate::grpc::{PREFIX, Payload, Status};
-use crate::observe::request;
 use crate::observe::logs::timestamp;
+use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
 
 /// The fields that etcd logs for methods without statistics.

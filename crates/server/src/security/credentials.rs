@@ -96,7 +96,7 @@ impl Credentials {
     ///
     /// # Errors
     /// The client certificate, its key or the CAs are unusable.
-    pub(crate) fn dialing(&self) -> Result<Arc<ClientConfig>, String> {
+    pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, String> {
         drop(self.current());
         let own = sources::client_identity(&self.tls)?;
         let loaded = self.loaded.lock();

@@ -155,7 +155,8 @@ impl Acceptor {
         // Without TLS, HTTP endpoints need HTTP/1: etcd tells them from gRPC by the HTTP version.
         settings.http2 = settings.grpc || secure;
         // On a TLS port shared with HTTP, etcd uses Go's HTTP/2 server, which does not limit pings.
-        settings.pings_apart = settings.pings_apart.filter(|_| !secure || !settings.http1);
+        settings.min_ping_interval =
+            settings.min_ping_interval.filter(|_| !secure || !settings.http1);
         let address = peer.address;
         let ended = serve_connection(stream, peer, services, pages, settings, shutdown).await;
         ended.or_else(|error| self.connection_failed(address, &error))

@@ -34,7 +34,7 @@ async fn the_fourth_ping_without_a_call_is_one_too_many() {
 
 #[tokio::test]
 async fn pings_are_unlimited_without_a_minimum_interval() {
-    let server = serve(Settings { pings_apart: None, ..Settings::default() }).await;
+    let server = serve(Settings { min_ping_interval: None, ..Settings::default() }).await;
     let mut raw = RawClient::open(&server).await;
     for n in 0..20 {
         raw.write_frame(PING, 0, &[n; 8]).await.unwrap();
@@ -43,8 +43,9 @@ async fn pings_are_unlimited_without_a_minimum_interval() {
 }
 
 /// Returns true if a watch whose client pings every 50 ms is closed before `within` elapses.
-async fn pinging_client_is_disconnected(pings_apart: Duration, within: Duration) -> bool {
-    let server = serve(Settings { pings_apart: Some(pings_apart), ..Settings::default() }).await;
+async fn pinging_client_is_disconnected(min_ping_interval: Duration, within: Duration) -> bool {
+    let server =
+        serve(Settings { min_ping_interval: Some(min_ping_interval), ..Settings::default() }).await;
     let endpoint = Endpoint::from_shared(format!("http://{}", server.address)).unwrap();
     let endpoint = endpoint.http2_keep_alive_interval(Duration::from_millis(50));
     let mut client = Client::over(endpoint.connect().await.unwrap());
