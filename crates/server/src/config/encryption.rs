@@ -8,7 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use percent_encoding::percent_decode_str;
 
 use super::node::{Document, Entry, Node};
-use super::{duration, json, scalar};
+use super::{duration, json, node};
 
 const PROVIDERS: [&str; 5] = ["aesgcm", "aescbc", "secretbox", "kms", "identity"];
 /// The resource patterns that include Secrets.
@@ -207,7 +207,7 @@ impl<'a> Field<'a> {
     }
 
     fn text(self) -> Result<String, String> {
-        let text = scalar::to_text(self.value).ok().filter(|text| !text.is_empty());
+        let text = node::to_text(self.value).ok().filter(|text| !text.is_empty());
         text.ok_or_else(|| self.error("must be a text that is not empty"))
     }
 }
