@@ -194,8 +194,8 @@ async fn check_password(
     Err(Refusal::AuthFailed.into())
 }
 
-/// Issues a token for a user whose password was verified at `auth_revision`. Returns `None` if
-/// the auth revision has changed since.
+/// Issues a token for a user whose password was verified at `auth_revision`. Returns `None` if the
+/// auth revision has changed since.
 async fn issue_token(
     server: &ServerState,
     name: &str,

@@ -178,8 +178,7 @@ fn identify(
     Ok(found)
 }
 
-/// Runs a permission check against the current auth state. Passes if authentication is
-/// disabled.
+/// Runs a permission check against the current auth state. Passes if authentication is disabled.
 fn check(
     server: &ServerState,
     context: &Context,
@@ -198,8 +197,7 @@ pub(super) fn may_administer(server: &ServerState, context: &Context) -> Result<
     check(server, context, Auth::may_administer)
 }
 
-/// Checks read permission. Call it after taking the view, so that permissions are at least as
-/// new.
+/// Checks read permission. Call it after taking the view, so that permissions are at least as new.
 pub(super) fn may_read(
     server: &ServerState,
     context: &Context,
@@ -230,8 +228,8 @@ pub(super) fn may_read_keys(
     check(server, context, |auth, caller| auth.may_read_keys(caller, keys.iter().map(|key| &**key)))
 }
 
-/// Attaches the caller's identity to a command. An anonymous command is rejected here, because
-/// the state machine would reject it anyway.
+/// Attaches the caller's identity to a command. An anonymous command is rejected here, because the
+/// state machine would reject it anyway.
 pub(super) fn as_caller(
     server: &ServerState,
     context: &Context,
@@ -240,8 +238,8 @@ pub(super) fn as_caller(
     as_caller_within_size(server, context, command, 0)
 }
 
-/// Like [`as_caller`], and checks the request size. etcd reports an invalid token first, then
-/// the size, then a missing user.
+/// Like [`as_caller`], and checks the request size. etcd reports an invalid token first, then the
+/// size, then a missing user.
 pub(super) fn as_caller_within_size(
     server: &ServerState,
     context: &Context,

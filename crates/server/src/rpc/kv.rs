@@ -43,8 +43,8 @@ pub(super) async fn delete_range(
     reply(&translate::delete_response(server.header(revision), deleted, prev_kvs))
 }
 
-/// Commits a delete request of `size` bytes. Returns the revision, the number of deleted keys
-/// and, if requested, their previous values.
+/// Commits a delete request of `size` bytes. Returns the revision, the number of deleted keys and,
+/// if requested, their previous values.
 pub(super) async fn delete(
     server: &ServerState,
     context: &Context,
