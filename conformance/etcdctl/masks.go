@@ -41,8 +41,8 @@ var masks = []beside.Mask{
 // known are the differences that are no fault.
 var known = []beside.Known{
 	{
-		Request: "^learner: member (add two|list)", Got: `a journal in a file has one member|^exit|^MEMBER, started|^\(no line\)$|^$`,
-		Reason: "a journal in a file has one member, so MemberAdd is refused with the way to replicas; " +
+		Request: "^learner: member (add two|list)", Got: `a file journal supports only one member|^exit|^MEMBER, started|^\(no line\)$|^$`,
+		Reason: "a file journal supports only one member, so MemberAdd is refused with the way to replicas; " +
 			"etcd adds a learner that never starts",
 	},
 	{
