@@ -11,24 +11,37 @@ use crate::store::{Blob, Condition};
 /// Concurrent creates of one key, of which at most one may succeed.
 const CONTENDERS: u8 = 4;
 
-/// Writes, reads, lists and deletes one object with a random name.
+/// A store is refused if concurrent creates overwrite each other this many times in a row. A rarer race is only logged,
+/// because a start that fails by chance would succeed when it is repeated.
+const RACES: usize = 3;
+
+/// Writes, reads, lists and deletes an object with a random name.
 pub(crate) async fn check(bucket: &Bucket) -> Result<(), Error> {
     let bucket = bucket.with_retries();
     // S3 answers 403 instead of 404 for a missing key unless listing is permitted.
     bucket.list("~probe/").await?;
-    let key = format!("~probe-{:032x}", rand::random::<u128>());
-    let checked = check_conditions(&bucket, &key).await;
-    checked.and(bucket.delete(&key).await)
+    for _ in 0..RACES {
+        let key = format!("~probe-{:032x}", rand::random::<u128>());
+        let (winners, deleted) = (check_conditions(&bucket, &key).await, bucket.delete(&key).await);
+        if winners? <= 1 {
+            return deleted;
+        }
+        let store = bucket.store_name();
+        tracing::warn!(store, "conditional writes are not atomic: this store can lose data");
+    }
+    Err(unsafe_store(&bucket, "ignores the condition of concurrent creates"))
 }
 
+/// Returns the number of concurrent creates that succeeded.
+///
 /// A repeated write may fail its own condition, so only a success or the stored content proves a fault.
-async fn check_conditions(bucket: &Bucket, key: &str) -> Result<(), Error> {
+async fn check_conditions(bucket: &Bucket, key: &str) -> Result<u8, Error> {
     let put = |content: u8, condition| bucket.put(key, Bytes::from(vec![content]), condition);
     let created = join_all((0..CONTENDERS).map(|content| put(content, Condition::Absent))).await;
     let winners = created.into_iter().map(|won| won.map(u8::from)).sum::<Result<u8, _>>()?;
     let first = read(bucket, key).await?;
     let overwritten = put(CONTENDERS, Condition::Absent).await?;
-    if winners > 1 || overwritten || read(bucket, key).await?.bytes != first.bytes {
+    if overwritten || read(bucket, key).await?.bytes != first.bytes {
         return Err(unsafe_store(bucket, "ignores the condition of a create (If-None-Match)"));
     }
     put(CONTENDERS + 1, Condition::Version(first.version.clone())).await?;
@@ -38,7 +51,7 @@ async fn check_conditions(bucket: &Bucket, key: &str) -> Result<(), Error> {
     if read(bucket, key).await?.bytes[..] != [CONTENDERS + 1] {
         return Err(unsafe_store(bucket, "does not return the result of a conditional update"));
     }
-    Ok(())
+    Ok(winners)
 }
 
 async fn read(bucket: &Bucket, key: &str) -> Result<Blob, Error> {

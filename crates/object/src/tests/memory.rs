@@ -20,6 +20,8 @@ use crate::store::{Blob, Condition, Store};
 pub(super) enum Defect {
     IgnoresAbsent,
     IgnoresVersion,
+    /// Checks the condition and writes in two steps.
+    NotAtomic,
     /// Answers every write with this status.
     Rejects(u16),
 }
@@ -88,6 +90,10 @@ impl State {
 #[async_trait]
 impl Store for MemoryStore {
     async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<(), Error> {
+        if self.0.lock().defect == Some(Defect::NotAtomic) && self.get(key, None).await.is_err() {
+            tokio::task::yield_now().await;
+            self.0.lock().objects.remove(key);
+        }
         let (mut state, write) = (self.0.lock(), Write { key: key.into(), bytes, condition });
         if let Some(late) = state.late.take() {
             drop(state.write(late));

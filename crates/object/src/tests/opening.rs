@@ -30,6 +30,7 @@ async fn an_unsuitable_store_is_refused_and_stays_empty() {
     for (defect, words) in [
         (Defect::IgnoresAbsent, "memory (TestStore) ignores the condition of a create"),
         (Defect::IgnoresVersion, "memory (TestStore) ignores the condition of an update"),
+        (Defect::NotAtomic, "ignores the condition of concurrent creates"),
         (Defect::Rejects(501), "must support conditional writes"),
         (Defect::Rejects(403), "cannot put in s3://b/p: access denied"),
         (Defect::Rejects(404), "the bucket does not exist"),
