@@ -42,6 +42,7 @@ const (
 	controllers  = "build-kubernetes.sh kube-apiserver kube-controller-manager kube-scheduler"
 	controlPlane = controllers + " kubectl"
 	database     = "postgres/install.sh"
+	seaweedFS    = "objectstore/install.sh seaweedfs"
 	kine         = "build-module.sh github.com/k3s-io/kine@v0.17.5"
 	kwok         = "build-module.sh sigs.k8s.io/kwok/cmd/kwok@v0.8.0"
 )
@@ -80,6 +81,9 @@ var areas = []area{
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
 	{"postgres-kubernetes", "5 min", "3 min", "a control plane on three members; the leader killed, PostgreSQL failed over", with(apiServer, database), with(controlPlane), kubernetes.OnPostgres},
 	{"cosmos-kubernetes", "5 min", "3 min", "a control plane on them; the leader killed, the write region moved", with(apiServer), with(controlPlane), kubernetes.OnCosmos},
+	{"postgres-repair", "4 min", "3 min", "running API servers and informers end up right after an asynchronous failover and `meridian repair`", with(apiServer), with(controlPlane), kubernetes.AfterRepair},
+	{"bucket", "20 min", "5 min", "three members on Azurite, moto, SeaweedFS and fake-gcs-server with faults; refusals; SIGTERM", with(seaweedFS + " azurite moto gcs"), nil, onBucket},
+	{"bucket-kubernetes", "5 min", "3 min", "a control plane on a bucket 20 ms away; the leader and the store killed", with(apiServer, seaweedFS), with(controlPlane), kubernetes.OnBucket},
 	{"cosmos-contract", "2 min", "2 min", "the backend's own tests of what every journal promises, on the emulated account", nil, nil, contract},
 	{"cosmos-account", "", "", "starts an emulated account to try Meridian on, prints its address and waits", nil, nil, cosmos.Serve},
 	{"planted", "5 min", "5 min", "the judges themselves: each fault planted in what they judge is found", with(tools), nil, planted},
@@ -90,5 +94,6 @@ var areas = []area{
 	{"bench-idle", "5 min", "1 min", "what a hundred thousand idle streams cost", with(etcd), nil, bench.Idle},
 	{"bench-cluster", "18 min", "4 min", "the load of a Kubernetes cluster of 1,000 nodes, on etcd and on Meridian", with(etcd, controllers, kwok), nil, controlplane.Main},
 	{"bench-postgres", "20 min", "3 min", "members on PostgreSQL beside three etcds, kine and a bare INSERT", with(etcd, database, kine), nil, bench.OnPostgres},
+	{"bench-bucket", "8 min", "2 min", "members on a bucket: latency, throughput, billed requests", with(seaweedFS), nil, bench.OnBucket},
 	{"bench-cosmos", "8 min", "2 min", "members on the emulated account: latency, throughput, request units", nil, nil, bench.OnCosmos},
 }

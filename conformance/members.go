@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"conformance/client"
+	"conformance/cluster"
 	"conformance/cosmos"
 	"conformance/differential"
 	"conformance/kill"
+	"conformance/must"
 	"conformance/options"
 	"conformance/postgres"
 	"conformance/postgres/faults"
@@ -47,6 +49,13 @@ func onCosmos(ctx context.Context) error {
 		requests, struck, rounds = 1_000, 400, 0
 	}
 	if err := differentialOnCosmos(ctx, common, *account, requests, struck, rounds); err != nil || *account != "" {
+		return err
+	}
+	err := onAccount(ctx, common, "", cosmos.Options{}, func(service *cosmos.Service, journal string) error {
+		silence := func() { must.Do(service.Strike(cosmos.Strike{Kind: cosmos.Silent})) }
+		return cluster.CheckShutdown(ctx, common.Meridian, journal, silence, func() int64 { return int64(service.Struck()) })
+	})
+	if err != nil {
 		return err
 	}
 	const quick = "leader killed -9|replies to creates lost|the write region moves"

@@ -126,6 +126,11 @@ func (s *Server) Launch() error {
 	return nil
 }
 
+// Run runs a subcommand with the server's flags and returns its output.
+func (s *Server) Run(ctx context.Context, command ...string) (string, error) {
+	return process.Run(ctx, s.options.Binary, append(command, s.flags()...)...)
+}
+
 // Process is the newest one; nil if none was started.
 func (s *Server) Process() *process.Process {
 	s.mu.Lock()

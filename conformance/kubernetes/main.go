@@ -43,6 +43,9 @@ func OnPostgres(ctx context.Context) error { return conduct(ctx, clustered, onPo
 // OnCosmos is the area cosmos-kubernetes: the same on an emulated account.
 func OnCosmos(ctx context.Context) error { return conduct(ctx, clustered, onCosmos) }
 
+// OnBucket is the area bucket-kubernetes: the same on SeaweedFS with 20 ms of latency, which is killed and started again.
+func OnBucket(ctx context.Context) error { return conduct(ctx, clustered, onBucket) }
+
 // conduct runs everything once; every child is gone when it returns.
 func conduct(ctx context.Context, kind trait, journal string) error {
 	common := options.Parse(nil)
@@ -75,6 +78,8 @@ const (
 	alone trait = 1 << iota
 	moving
 	clustered
+	// repaired is a run on three members whose database loses entries.
+	repaired
 	// vital marks a phase after whose failure nothing else makes sense.
 	vital
 	// whole marks what needs more of Kubernetes than kube-apiserver, or long: a quick run leaves it out.
@@ -88,9 +93,11 @@ var phases = []struct {
 	do     func(*run)
 	traits trait
 }{
-	{"bootstrap", (*run).bootstrap, always | vital},
+	{"bootstrap", (*run).bootstrap, always | repaired | vital},
 	{"who is let in", (*run).access, alone},
-	{"create objects", (*run).createObjects, always | vital},
+	{"create objects", (*run).createObjects, always | repaired | vital},
+	{"failover, repair --keep=database", failOverAndRepair("database", "127.0.0.2"), repaired | vital},
+	{"failover, repair --keep=member", failOverAndRepair("member", "127.0.0.3"), repaired | vital},
 	{"pages while others write", (*run).pages, always},
 	{"a page is held", (*run).holdPages, alone | clustered},
 	{"resource versions", throughBoth((*run).resourceVersions), alone | clustered},

@@ -10,20 +10,25 @@ import (
 	"conformance/cluster"
 	"conformance/cosmos"
 	"conformance/must"
+	"conformance/objectstore"
 	"conformance/postgres"
 	"conformance/process"
 )
 
-// members is a store of three members, and the database that their journal is in: one of the two, or none for a real etcd.
+// members is a store of three members, and the database that their journal is in: one of these, or none for a real etcd.
 type members struct {
 	*cluster.Cluster
 	database *postgres.Database
 	account  *cosmos.Service
+	bucket   *objectstore.Store
+	standbys standbys
 }
 
 const (
 	onPostgres = "PostgreSQL"
 	onCosmos   = "Azure Cosmos DB"
+	onBucket   = "SeaweedFS"
+	onStandbys = "PostgreSQL with asynchronous standbys"
 	// onEtcd is three members of an etcd, by which this is judged itself.
 	onEtcd = "etcd"
 
@@ -39,6 +44,14 @@ func (r *run) startMembers() {
 	case onPostgres:
 		m.database = must.Get(postgres.Start(r.ctx, postgres.Options{}))
 		options.Journal = m.database.URL()
+	case onStandbys:
+		m.standbys = standbys(fmt.Sprint(must.Get(process.FreePorts(1))[0]))
+		m.standbys.run("start")
+		options.Journal = fmt.Sprintf("postgres://postgres@127.0.0.1:%s,127.0.0.2:%[1]s,127.0.0.3:%[1]s/meridian?sslmode=disable", m.standbys)
+	case onBucket:
+		m.bucket = must.Get(objectstore.Start(objectstore.SeaweedFS, r.dir))
+		m.bucket.SetFaults(objectstore.Faults{Delay: 20 * time.Millisecond})
+		options.Journal = m.bucket.URL("kubernetes")
 	case onCosmos:
 		m.account = must.Get(cosmos.Start(cosmos.Options{Consistency: cosmos.Strong,
 			Delay: accountDelay}, r.dir))
@@ -57,6 +70,12 @@ func (m *members) stop() {
 	}
 	if m.account != nil {
 		m.account.Stop()
+	}
+	if m.bucket != nil {
+		m.bucket.Stop()
+	}
+	if m.standbys != "" {
+		m.standbys.run("stop")
 	}
 }
 
@@ -79,13 +98,19 @@ func (r *run) leaderKilled() {
 	}, func() { r.checkEvents("on leases survive the death of the leader") })
 }
 
-// databaseFails has the primary of PostgreSQL killed, or the write region of the account moved. An etcd has no database.
+// databaseFails kills the object store or the primary of PostgreSQL, or moves the write region. An etcd has no database.
 func (r *run) databaseFails() {
 	m := r.members
 	if r.journal == onEtcd {
 		return
 	}
 	r.endure("failover", func(*writers) {
+		if m.bucket != nil {
+			m.bucket.Kill()
+			process.Pause(r.ctx, r.away)
+			must.Do(m.bucket.Restart())
+			return
+		}
 		if m.account != nil {
 			all := m.account.Regions()
 			must.Do(m.account.MoveWrites(all[len(all)-1].Name, regionAway, cosmos.WriteForbidden))

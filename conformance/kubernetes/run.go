@@ -61,7 +61,7 @@ func (r *run) prepare() {
 	}
 	must.Do(IssueAll(r.authority, r.cached.url))
 	must.Do(r.authority.Revoke())
-	if r.kind == clustered {
+	if r.journal != "" {
 		r.members = &members{}
 		r.startMembers()
 		r.cached.etcd, r.plain.etcd = r.members.endpoints(0), r.members.endpoints(1)

@@ -7,6 +7,8 @@
 #   server.sh pid PORT                     the postmaster's
 #   server.sh pooler PORT LISTEN MODE      starts a PgBouncer before it (session, transaction or statement mode) and prints its address
 #   server.sh standby PORT ADDRESS         starts a standby of it on another address of loopback (127.0.0.2) and the same port
+#   server.sh lagging PORT ADDRESS         the same, but the standby receives nothing after its base backup
+#   server.sh promote PORT ADDRESS         crashes the primary and puts that standby in its place
 #   server.sh age PORT                     restarts it 30 million transactions before its ids run out: each new one warns
 #   server.sh certs PORT                   the folder with ca.pem, meridian_cert.pem and meridian_cert.key
 #
@@ -14,7 +16,7 @@
 set -euo pipefail
 user=${POSTGRES_USER:-postgres} base=${POSTGRES_BASE:-/var/tmp}
 die() { echo "server.sh: $*" >&2; exit 1; }
-[ $# -ge 2 ] || die "usage: server.sh start|stop|psql|pid|pooler|standby|age|certs PORT"
+[ $# -ge 2 ] || die "usage: server.sh start|stop|psql|pid|pooler|standby|lagging|promote|age|certs PORT"
 what=$1 port=$2; shift 2
 dir=$base/meridian-postgres-$port
 
@@ -89,16 +91,25 @@ pooler)
   for _ in $(seq 100); do "$(bin)/pg_isready" -q -h 127.0.0.1 -p "$1" && break; sleep 0.1; done
   echo "postgres://postgres@127.0.0.1:$1/meridian?sslmode=disable"
   ;;
-standby)
+standby | lagging)
   [ $# = 1 ] || die "usage: server.sh standby PORT ADDRESS"
   to=$dir/standby-$1
   [ ! -e "$to" ] || as "$(bin)/pg_ctl" -D "$to" -m immediate stop >/dev/null || true
   rm -rf "$to"
-  as "$(bin)/pg_basebackup" -D "$to" -R -c fast -d "host=$dir port=$port user=postgres application_name=$1"
+  as "$(bin)/pg_basebackup" -D "$to" -R -c fast -d "host=$(cat "$dir/primary" 2>/dev/null || echo "$dir") port=$port user=postgres application_name=$1"
+  [ "$what" = standby ] || echo "primary_conninfo = ''" | as tee -a "$to/postgresql.auto.conf" >/dev/null
   # A configuration file's last line for a setting counts.
   printf '%s\n' "listen_addresses = '$1'" "unix_socket_directories = ''" | as tee -a "$to/postgresql.conf" >/dev/null
   as "$(bin)/pg_ctl" -D "$to" -l "$to/log" -w start >/dev/null || die "$(as tail -20 "$to/log")"
   echo "postgres://postgres@$1:$port/meridian?sslmode=disable"
+  ;;
+promote)
+  [ $# = 1 ] || die "usage: server.sh promote PORT ADDRESS"
+  old=$dir/data
+  [ ! -e "$dir/primary" ] || old=$dir/standby-$(cat "$dir/primary")
+  as "$(bin)/pg_ctl" -D "$old" -m immediate stop >/dev/null
+  as "$(bin)/pg_ctl" -D "$dir/standby-$1" -w promote >/dev/null
+  echo "$1" >"$dir/primary"
   ;;
 age)
   # The oldest id is 3, and ids are compared modulo 2^32. Their state stands in files of 32 pages, 32768 ids a page.

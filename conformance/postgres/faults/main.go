@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"conformance/cluster"
+	"conformance/objectstore"
 	"conformance/options"
 )
 
@@ -26,6 +27,8 @@ type settings struct {
 	draw int
 	// cosmos is the consistency of an account of Azure Cosmos DB to run on; it is PostgreSQL if empty.
 	cosmos string
+	// store is an object store to run on instead.
+	store *objectstore.Store
 	// beside starts PostgreSQL beside a real etcd too.
 	beside bool
 	// args are every member's; roll is the binary that members become, held and before are arguments of it and of the first.
@@ -79,7 +82,7 @@ func (s settings) wants(f fault) bool {
 
 // equipped tells that proxies, disks and clocks of this program's own are needed for what is asked for.
 func (s settings) equipped() bool {
-	if s.roll != "" || s.cosmos != "" {
+	if s.roll != "" || s.cosmos != "" || s.store != nil {
 		return false
 	}
 	return s.draw > 0 || slices.ContainsFunc(faults, func(f fault) bool { return f.needs >= proxied && s.wants(f) })

@@ -108,6 +108,8 @@ func (r *run) bringUp() {
 			o.Journals = append(o.Journals, r.account.Journal(region))
 		}
 		must.Do(r.account.Init(r.ctx, r.binary))
+	case r.store != nil:
+		o.Journal = r.store.URL("faults")
 	case !r.real || r.beside:
 		r.database = must.Get(postgres.Start(r.ctx, database))
 		if o.Proxies {
@@ -160,6 +162,8 @@ func (r *run) episodes() (all [][]*injection) {
 		possible = rolling(r.settings)
 	case r.cosmos != "":
 		possible = append(slices.DeleteFunc(possible, func(f fault) bool { return f.needs != anything }), cosmosFaults...)
+	case r.store != nil:
+		possible = append(slices.DeleteFunc(possible, func(f fault) bool { return f.needs != anything }), bucketFaults...)
 	}
 	possible = slices.DeleteFunc(possible, func(f fault) bool {
 		if !r.wants(f) {

@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"conformance/must"
+	"conformance/process"
+)
+
+// shutdownLimit is Meridian's promise. A timer of the server keeps it, whatever the speed of the machine.
+const shutdownLimit = 10 * time.Second
+
+// CheckShutdown sends SIGTERM to a member whose journal does not answer: while a put waits for it, and then while the start
+// does. fail begins the outage; requests counts what has arrived at the journal.
+func CheckShutdown(ctx context.Context, binary, journal string, fail func(), requests func() int64) (err error) {
+	defer must.Return(&err)
+	server := must.Get(StartServer(ServerOptions{Binary: binary, Args: []string{"--journal=" + journal}}))
+	defer server.Remove()
+	conn := must.Get(server.Dial())
+	defer conn.Close()
+	terminate := func(during string, begin func()) {
+		before := requests()
+		begin()
+		must.Do(process.Await(ctx, time.Minute, "a request to the journal", func(context.Context) (bool, string) {
+			return requests() > before, ""
+		}, server.Process()))
+		began := time.Now()
+		must.Do(server.Process().Stop(shutdownLimit))
+		fmt.Printf("SIGTERM during %s, with the journal away: exit after %.1f s\n", during, time.Since(began).Seconds())
+	}
+	fail()
+	terminate("a put", func() { go pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k")}) })
+	terminate("the start", func() { must.Do(server.Launch()) })
+	return nil
+}
