@@ -109,6 +109,7 @@ impl Driver {
             Action::Enqueue(id, command) => node.backlog.push(command, Some(id)),
             Action::Respond { number, result } => node.backlog.complete_forwarded(number, result),
             Action::Retry { number, command } => node.backlog.retry_forwarded(number, command),
+            Action::Apply { .. } if node.stopped => {}
             Action::Apply { slot, nonce, body } => {
                 self.decode_and_apply(node, Stored { slot, nonce, body: &body })
             }

@@ -1,8 +1,10 @@
 //! Decides when a member reads the journal, and which entries of other members it applies.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use journal::{JournalError, Slot};
+use bytes::Bytes;
+use journal::{JournalError, Nonce, Slot};
 use state::Position;
 
 use super::event::{Action, Step};
@@ -17,6 +19,9 @@ pub(super) const FAST_POLL: Duration = Duration::from_millis(50);
 const REACHABLE_FOR: Duration = SLOW_POLL.saturating_add(Duration::from_millis(500));
 /// How long a read waits for an entry before the member looks for it in the journal.
 const DELIVERY_DELAY: Duration = Duration::from_millis(10);
+/// The limits for entries that wait behind a gap. The oldest go first, and are read from the journal.
+const MAX_EARLY_ENTRIES: usize = 256;
+const MAX_EARLY_BYTES: usize = 16 << 20;
 
 /// The member's reads of the journal, at most one at a time.
 pub(super) struct CatchUp {
@@ -27,11 +32,20 @@ pub(super) struct CatchUp {
     reachable_since: Option<Duration>,
     /// The newest entry that a linearizable read waits for.
     wanted: Position,
+    /// Entries that the leader delivered after a gap. Without them a follower would hardly gain on a busy leader if
+    /// reads take as long as appends.
+    early: BTreeMap<Slot, (Option<Nonce>, Bytes)>,
 }
 
 impl CatchUp {
     pub(super) fn new(now: Duration) -> Self {
-        Self { reading: false, last_read: now, reachable_since: None, wanted: Position::default() }
+        Self {
+            reading: false,
+            last_read: now,
+            reachable_since: None,
+            wanted: Position::default(),
+            early: BTreeMap::new(),
+        }
     }
 
     /// Reads the entries after the applied ones. An append in flight finds out by itself what its slot holds.
@@ -53,9 +67,25 @@ impl CatchUp {
         let Stored { slot, nonce, body } = stored;
         let next = Slot(step.applied().0).next();
         if slot > next {
+            self.keep_early(stored);
             self.read(step);
         } else if slot == next && !step.local.appending {
             step.push(Action::Apply { slot, nonce, body: body.clone() });
+            self.early.retain(|early, _| *early > slot);
+            for slot in (slot.0 + 1..).map(Slot) {
+                let Some((nonce, body)) = self.early.remove(&slot) else { break };
+                step.push(Action::Apply { slot, nonce, body });
+            }
+        }
+    }
+
+    fn keep_early(&mut self, stored: Stored<'_>) {
+        self.early.insert(stored.slot, (stored.nonce, stored.body.clone()));
+        let mut bytes: usize = self.early.values().map(|(_, body)| body.len()).sum();
+        while (self.early.len() > MAX_EARLY_ENTRIES || bytes > MAX_EARLY_BYTES)
+            && let Some((_, (_, body))) = self.early.pop_first()
+        {
+            bytes -= body.len();
         }
     }
 

@@ -11,8 +11,6 @@ mod follower;
 mod forwarding;
 mod leader;
 mod leases;
-#[cfg(test)]
-mod tests;
 
 use std::time::Duration;
 
@@ -213,3 +211,6 @@ impl Protocol {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -240,7 +240,9 @@ impl Cluster {
             Action::ReadJournal(from) => {
                 let entries = self.journal[from.0 as usize - 1..].to_vec();
                 for (slot, entry) in (from.0..).map(Slot).zip(&entries) {
-                    self.print(id, format!("reads slot {slot} from the journal"));
+                    if slot.0 > self.member(id).state.position().0 {
+                        self.print(id, format!("reads slot {slot} from the journal"));
+                    }
                     self.step(
                         id,
                         Event::Entry(Stored { slot, nonce: None, body: &entry.encode() }),
