@@ -7,7 +7,7 @@ use text::Cause;
 
 use super::flags::Flags;
 use super::notice::Notice;
-use super::table::{self, CONFIG_FILE};
+use super::table::{self, CONFIG_FILE, Flag};
 use super::{Config, environment, file, resolve};
 
 /// Completes the command-line `flags` from `env` or the configuration file, and validates the result.
@@ -30,8 +30,7 @@ pub(crate) fn load(
     Ok((config, notices))
 }
 
-/// Reads the file and ignores all other sources, as etcd does. `--journal` is honored from any
-/// source, because silently using a different journal would lose data.
+/// Reads the file and, as etcd does, ignores etcd's flags from all other sources.
 fn load_file(
     mut command_line: Flags,
     env: &[(OsString, OsString)],
@@ -43,21 +42,8 @@ fn load_file(
         None => format!("{}: {cause}", path.display()),
     })?;
     let mut flags = file::read(path, &text)?;
-    let in_arguments = command_line.remove("journal");
-    let in_env = environment::lookup(env, "journal");
-    let sources = [in_arguments.is_some(), in_env.is_some(), flags.is_set("journal")];
-    if sources.iter().filter(|given| **given).count() > 1 {
-        return Err(
-            "the journal is given twice: keep only one of --journal, MERIDIAN_JOURNAL and the \
-             file's key 'journal'"
-                .to_owned(),
-        );
-    }
-    if let Some(journal) = in_env {
-        flags.set_os("journal", journal).map_err(|why| format!("MERIDIAN_JOURNAL: {why}"))?;
-    }
-    if let (Some(journal), Some(flag)) = (in_arguments, table::find("journal")) {
-        flags.set(flag, journal);
+    for flag in table::all().filter(|flag| table::is_meridian_only(flag.name)) {
+        merge_own_flag(flag, &mut flags, &mut command_line, env)?;
     }
     let ignored: Vec<_> = command_line.given().filter(|name| *name != CONFIG_FILE).collect();
     let mut message = "loaded server configuration, other configuration command line flags and \
@@ -68,4 +54,33 @@ fn load_file(
     }
     flags.note(Notice::info(&path.display().to_string(), &message));
     Ok(flags)
+}
+
+/// Honors one of Meridian's own flags next to a configuration file. Ignoring it would silently
+/// select another journal, or turn off encryption or backups. A key in the file takes precedence,
+/// except that two journals are an error.
+fn merge_own_flag(
+    flag: &'static Flag,
+    file: &mut Flags,
+    command_line: &mut Flags,
+    env: &[(OsString, OsString)],
+) -> Result<(), String> {
+    let (name, variable) = (flag.name, environment::variable(flag.name));
+    if file.is_set(name) && name != "journal" {
+        return Ok(());
+    }
+    match (file.is_set(name), command_line.remove(name), environment::lookup(env, name)) {
+        (_, None, None) => {}
+        (false, Some(value), None) => file.set(flag, value),
+        (false, None, Some(text)) => {
+            file.set_os(name, text).map_err(|why| format!("{variable}: {why}"))?
+        }
+        _ => {
+            return Err(format!(
+                "the {name} is given twice: keep only one of --{name}, {variable} and the file's \
+                 key '{name}'"
+            ));
+        }
+    }
+    Ok(())
 }

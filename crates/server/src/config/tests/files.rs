@@ -233,3 +233,14 @@ fn journal_flag_is_honored_with_a_file_unless_given_twice() {
         assert!(refusal(twice).1.starts_with("the journal is given twice"));
     }
 }
+
+#[test]
+fn own_flags_are_honored_with_a_file_that_does_not_set_them() {
+    let args = ["--config-file=/c.yml", "--encryption-config=/keys"];
+    let env = [("MERIDIAN_HOLD_LEVEL", "1")];
+    let (config, _) = served(run(&args, &env, Some(("/c.yml", "name: a"))));
+    assert_eq!((config.encryption_config, config.level.0), (Some("/keys".into()), 1));
+    let (config, notices) = served(run(&args, &[], Some(("/c.yml", "encryption-config: /other"))));
+    assert_eq!(config.encryption_config, Some("/other".into()));
+    assert!(notices[0].text.ends_with("; ignored: encryption-config"));
+}

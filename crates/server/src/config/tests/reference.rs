@@ -15,7 +15,7 @@ The flags are etcd 3.7.1's, plus Meridian's own in the first table.
 
 * Write `--name=x` or `--name x`, with one dash or two; a boolean takes only `=`. Lists are comma-separated.
 * Every flag but `--version` has an environment variable: `--data-dir` is `ETCD_DATA_DIR`. Meridian's own flags use another prefix: `MERIDIAN_JOURNAL`. Setting both forms is an error.
-* `--config-file` (`ETCD_CONFIG_FILE`) names a YAML or JSON file. As in etcd, other flags and variables are then ignored, except `--journal`. \
+* `--config-file` (`ETCD_CONFIG_FILE`) names a YAML or JSON file. As in etcd, other flags and variables are then ignored, except Meridian's own that the file does not set. \
 Durations are in nanoseconds, lists are YAML lists, URLs are one comma-separated string. An unknown key is logged with its line. Text files may be UTF-8 or UTF-16.
 * An unknown flag or invalid value exits with 2, conflicting flags with 1.
 * **shared** flags have no effect with a file journal.
