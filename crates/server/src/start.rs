@@ -1,6 +1,7 @@
 //! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
 mod audit;
+mod backend;
 mod bucket;
 mod cluster;
 mod cosmos;
@@ -157,7 +158,7 @@ pub async fn start(
     let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
     metrics.spans = spans;
     let metrics = Arc::new(metrics);
-    let mut opened = journal::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
+    let mut opened = backend::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
     let encrypted = Encrypted::wrap(&mut opened, keys);
     let engine = engine::Parts {
         journal: opened.journal,
@@ -211,7 +212,7 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     let lock = directory::open_shared(config)?.lock;
     let store = Arc::clone(&Services::metrics(metrics_settings(config)).store);
     let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
-    let mut opened = journal::open(config, store, Handle::current()).await?;
+    let mut opened = backend::open(config, store, Handle::current()).await?;
     let encryption = Encrypted::wrap(&mut opened, &keys).encryption;
     let Some(objects) = opened.objects else {
         return Err(StartError("the journal has no checkpoint storage".to_owned()));

@@ -61,9 +61,9 @@ impl Peer {
 
 /// Counts a peer connection as active until dropped.
 #[derive(Debug)]
-pub struct Standing(pub Arc<Peer>);
+pub struct ActiveConnection(pub Arc<Peer>);
 
-impl Standing {
+impl ActiveConnection {
     /// Marks a connection to `peer` as active.
     #[must_use]
     pub fn with(peer: Arc<Peer>) -> Self {
@@ -72,7 +72,7 @@ impl Standing {
     }
 }
 
-impl Drop for Standing {
+impl Drop for ActiveConnection {
     fn drop(&mut self) {
         self.0.disconnects.fetch_add(1, Relaxed);
         self.0.connections.fetch_sub(1, Relaxed);

@@ -37,7 +37,7 @@ pub(super) fn log_slow_batch(took: Duration, expected: Duration, commands: &[Com
 }
 
 /// Logs a read that exceeded `--warning-apply-duration`.
-pub fn warn_of_slow_read(
+pub fn log_slow_read(
     took: Duration,
     expected: Duration,
     prefix: &str,

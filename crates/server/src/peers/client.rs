@@ -30,7 +30,7 @@ use super::{
 use super::{PING_INTERVAL, PING_TIMEOUT, message};
 use crate::config::Url;
 use crate::grpc::Decoder;
-use crate::observe::peers::{Peer, PeerMetrics, Standing};
+use crate::observe::peers::{ActiveConnection, Peer, PeerMetrics};
 
 /// The HTTP/2 receive window.
 const WINDOW: u32 = 8 << 20;
@@ -149,7 +149,7 @@ async fn open(
         None => return Err("the connection closed before its first message".to_owned()),
     }
     peer.answered(began.elapsed());
-    let active = Standing::with(Arc::clone(peer));
+    let active = ActiveConnection::with(Arc::clone(peer));
     let (queue, from_leader) = Queue::new(MAX_QUEUED_MESSAGES, MAX_QUEUED_BYTES);
     tokio::spawn(async move {
         let why = receive(incoming, queue).await;

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::grpc::{Code, Context, Kind, Messages, Payload, Requests, Service, Settings, Status};
 use crate::observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
-use crate::observe::peers::{Peer, PeerMetrics, Standing};
+use crate::observe::peers::{ActiveConnection, Peer, PeerMetrics};
 
 /// Accepts the peer connections of one cluster's followers and passes their messages to the engine.
 #[derive(Clone)]
@@ -97,7 +97,7 @@ impl PeerService {
         if open.send(()).is_err() {
             return Ok(());
         }
-        let active = Standing::with(peer);
+        let active = ActiveConnection::with(peer);
         let broken = tokio::select! {
             ended = &mut following => return ended.map_err(Status::from),
             ended = receive(requests, queue, &active.0) => ended,

@@ -95,7 +95,7 @@ pub(super) fn record_read(
     store.range[usize::from(success)].observe(took);
     if took > store.warn_after {
         store.slow_applies.fetch_add(1, Relaxed);
-        request::warn_of_slow_read(took, store.warn_after, prefix, &request(), &response());
+        request::log_slow_read(took, store.warn_after, prefix, &request(), &response());
     }
 }
 

@@ -1,13 +1,12 @@
-//! Opens the journal backend that `--journal` selects.
+//! Opens the file journal, and the checkpoint storage that the shared backends have in common.
 
 use std::sync::Arc;
 
 use journal::file::{Disk, RealDisk, UnsyncedDisk};
 use journal::{Archive, FileJournal, FileOptions, FolderObjects, Journal, Objects};
-use tokio::runtime::Handle;
 
-use super::{StartError, bucket, cosmos, postgres};
-use crate::config::{ArchivePlace, Config, JournalPlace};
+use super::StartError;
+use crate::config::{ArchivePlace, Config};
 use crate::observe::journal::SharedJournal;
 use crate::observe::store::StoreMetrics;
 
@@ -20,20 +19,7 @@ pub(super) struct Opened {
     pub(super) objects: Option<Arc<dyn Objects>>,
 }
 
-pub(super) async fn open(
-    config: &Config,
-    store: Arc<StoreMetrics>,
-    commit_runtime: Handle,
-) -> Result<Opened, StartError> {
-    match &config.journal {
-        JournalPlace::File => file(config, store),
-        JournalPlace::Postgres(address) => postgres::open(config, address, commit_runtime).await,
-        JournalPlace::Bucket(address) => bucket::open(config, address).await,
-        JournalPlace::Cosmos(address) => cosmos::open(config, address, commit_runtime).await,
-    }
-}
-
-fn file(config: &Config, store: Arc<StoreMetrics>) -> Result<Opened, StartError> {
+pub(super) fn file(config: &Config, store: Arc<StoreMetrics>) -> Result<Opened, StartError> {
     let options = FileOptions {
         on_fault: Arc::new(exit_on_disk_failure),
         on_flush: Arc::new(move |flush| store.flushed(flush)),

@@ -11,9 +11,6 @@ use std::path::Path;
 
 use crate::{is_test, root, sources};
 
-/// The crates that still have a cycle. No crate may be added, and one without a cycle must be removed.
-const CYCLIC: [&str; 1] = ["server"];
-
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {
     let mut report = String::new();
@@ -21,12 +18,7 @@ fn modules_do_not_import_each_other_in_a_cycle() {
         let folder = folder.expect("a crate").path();
         let name = folder.file_name().and_then(|name| name.to_str()).expect("a name");
         let cycles = Modules::read(&folder.join("src")).cycles();
-        let is_listed = CYCLIC.contains(&name);
-        if is_listed && cycles.is_empty() {
-            writeln!(report, "{name} has no cycle any more: remove it from CYCLIC").unwrap();
-        } else if !is_listed {
-            cycles.iter().for_each(|cycle| writeln!(report, "{name}: {cycle}").unwrap());
-        }
+        cycles.iter().for_each(|cycle| writeln!(report, "{name}: {cycle}").unwrap());
     }
     assert!(report.is_empty(), "\n{report}");
 }

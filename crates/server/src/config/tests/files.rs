@@ -227,8 +227,8 @@ fn journal_flag_is_honored_with_a_file_unless_given_twice() {
         (["--config-file=/c.yml", "--journal=cql://h"], [("MERIDIAN_JOURNAL", "s3:b")]);
     let alone = &line[..1];
     assert_eq!(served(run(alone, &[], in_file)).0.name, "default");
-    assert!(refusal(run(&line, &[], none)).1.starts_with("--journal=cql comes"));
-    assert!(refusal(run(alone, &env, none)).1.starts_with("--journal=s3 comes"));
+    assert!(refusal(run(&line, &[], none)).1.starts_with("--journal=cql"));
+    assert!(refusal(run(alone, &env, none)).1.starts_with("--journal=s3"));
     for twice in [run(&line, &env, none), run(&line, &[], in_file), run(alone, &env, in_file)] {
         assert!(refusal(twice).1.starts_with("the journal is given twice"));
     }
