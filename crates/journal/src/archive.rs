@@ -1,6 +1,5 @@
-//! An archive: objects that are listed beside the journal, and whose bytes may stand elsewhere. The list is
-//! the journal's, so it is as durable and as old as the journal is, and a replica that has another archive
-//! than the others finds that what is listed is not there.
+//! Shared checkpoints that are listed in the journal's database while their contents may be in a folder. The list is as
+//! durable and as current as the journal, so a member with another folder than the others notices missing objects.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -14,52 +13,56 @@ use rand::Rng;
 
 use crate::{JournalError, Object, Objects, Pieces};
 
-/// Begins what is listed in the place of an object.
+/// Objects whose names begin with this always stay in the database.
+pub const INLINE_PREFIX: &str = "archive.";
+/// So do the members' reports about encryption keys.
+const INLINE: [&str; 2] = [INLINE_PREFIX, "keys."];
+/// The beginning of a pointer, which the database holds in place of an object.
 const MAGIC: &str = "meridian: this object is kept in an archive\n";
-/// No pointer is larger.
+/// The maximum size of a pointer.
 const MAX_POINTER: u64 = 1 << 10;
-/// Ends the name under which something is listed that is on its way to another place.
+/// The suffix of the marker for an upload in progress.
 const PENDING: &str = ".pending";
-/// What is on its way for so long was broken off.
-const BROKEN_OFF: Duration = Duration::from_secs(24 * 3600);
+/// An upload of this age was interrupted.
+const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// Another place for an object's bytes.
+/// The external store for the contents of objects.
 #[derive(Clone)]
-struct Place {
+struct External {
     objects: Arc<dyn Objects>,
-    /// As it was named, for messages.
+    /// Its URL, for messages.
     name: String,
 }
 
-/// Objects that are listed in one place and may be kept in another.
+/// Objects that are listed in one store and whose contents may be in another.
 #[derive(Clone)]
 pub struct Archive {
     list: Arc<dyn Objects>,
-    place: Option<Place>,
+    place: Option<External>,
 }
 
 impl Archive {
-    /// All stands where it is listed; what was kept elsewhere cannot be read.
+    /// Stores contents in `list` itself. Objects in an external store cannot be read.
     #[must_use]
     pub fn beside(list: Arc<dyn Objects>) -> Self {
         Self { list, place: None }
     }
 
-    /// What is put from now on is kept in `place`, whose name is for messages.
+    /// Stores the contents of new objects in `place`. `name` is its URL, for messages.
     #[must_use]
     pub fn elsewhere(list: Arc<dyn Objects>, place: Arc<dyn Objects>, name: String) -> Self {
-        Self { list, place: Some(Place { objects: place, name }) }
+        Self { list, place: Some(External { objects: place, name }) }
     }
 
-    /// Whether everything that is listed can be found.
+    /// Checks that the contents of all listed objects exist.
     ///
     /// # Errors
-    /// What is missing, and why that may be; or that it cannot be learnt now.
+    /// An object is missing, or a store is unavailable.
     pub async fn check(&self) -> Result<(), JournalError> {
         self.pointers().await.map(drop)
     }
 
-    /// What is listed and kept elsewhere. Every one of them must be there.
+    /// All pointers. Fails if the target of one is missing.
     async fn pointers(&self) -> Result<Vec<Pointer>, JournalError> {
         let held = match &self.place {
             Some(place) => place.objects.list().await?,
@@ -69,9 +72,9 @@ impl Archive {
         for listed in self.list.list().await?.into_iter().filter(|object| !is_pending(object)) {
             let Some(pointer) = self.pointer(&listed).await? else { continue };
             let there = held.iter().any(|object| object.name == pointer.name);
-            // Kept after we looked, it is there now; deleted meanwhile, it is not listed any more.
+            // The object may have been written or deleted since the listing.
             if !there && self.missing(&listed, &pointer).await? {
-                return Err(self.elsewhere_than(&listed.name));
+                return Err(self.not_found(&listed.name));
             }
             pointers.push(pointer);
         }
@@ -96,27 +99,29 @@ impl Archive {
         Ok(Pointer::decode(&pieces.concat()))
     }
 
-    fn elsewhere_than(&self, name: &str) -> JournalError {
+    fn not_found(&self, name: &str) -> JournalError {
         JournalError::Unavailable(match &self.place {
             Some(place) => format!(
-                "{name:?} was put into an archive and is not in {}: all replicas must name the same \
+                "{name:?} was put into an archive and is not in {}: all members must name the same \
                  --archive, and it must be mounted",
                 place.name
             ),
             None => format!(
-                "{name:?} was put into an archive, and this replica has none: start it with the \
+                "{name:?} was put into an archive, and this member has none: start it with the \
                  --archive that the others have"
             ),
         })
     }
 
-    async fn keep(&self, name: &str, pieces: Pieces) -> Result<(), JournalError> {
-        let Some(place) = &self.place else { return self.list.put(name, pieces).await };
+    async fn write(&self, name: &str, pieces: Pieces) -> Result<(), JournalError> {
+        let is_inline = INLINE.iter().any(|prefix| name.starts_with(prefix));
+        let place = self.place.as_ref().filter(|_| !is_inline);
+        let Some(place) = place else { return self.list.put(name, pieces).await };
         let taken = self.list.list().await?.iter().any(|object| object.name == name);
         if taken {
-            return Err(JournalError::Occupied(format!("there is an object {name:?} already")));
+            return Err(JournalError::Occupied(format!("object {name:?} already exists")));
         }
-        // Into a wrong place nothing is put: the journal would be trimmed behind what others cannot read.
+        // Fails for a wrong folder: the journal would be trimmed behind a checkpoint that other members cannot read.
         let pointers = self.pointers().await?;
         self.sweep(place, &pointers).await?;
         let random: u64 = rand::rng().random();
@@ -137,9 +142,9 @@ impl Archive {
         listed
     }
 
-    /// Removes what was broken off long ago. Only what is listed as ours: others may use the place.
-    async fn sweep(&self, place: &Place, pointers: &[Pointer]) -> Result<(), JournalError> {
-        let oldest = now().saturating_sub(BROKEN_OFF);
+    /// Removes interrupted uploads, but only those with a marker: other clusters may use the folder.
+    async fn sweep(&self, place: &External, pointers: &[Pointer]) -> Result<(), JournalError> {
+        let oldest = now().saturating_sub(ABANDONED_AFTER);
         for object in self.list.list().await?.iter().filter(|object| is_pending(object)) {
             let kept = object.name.trim_end_matches(PENDING);
             let began = kept.rsplit('.').nth(1).map(|text| u64::from_str_radix(text, 16));
@@ -168,13 +173,13 @@ impl Archive {
         }
         let rest: Vec<Bytes> = pieces.try_collect().await?;
         first.extend(rest.concat());
-        let damaged = || JournalError::Damaged(format!("what is listed as {name:?} is no pointer"));
+        let damaged = || JournalError::Damaged(format!("the pointer {name:?} is invalid"));
         let pointer = Pointer::decode(&first).ok_or_else(damaged)?;
         let found = match &self.place {
             Some(place) => place.objects.get(&pointer.name).await?,
             None => None,
         };
-        let found = found.ok_or_else(|| self.elsewhere_than(name))?;
+        let found = found.ok_or_else(|| self.not_found(name))?;
         Ok(Some(checked(found, pointer)))
     }
 
@@ -204,7 +209,7 @@ impl Archive {
 impl Objects for Archive {
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
         let name = name.to_owned();
-        async move { self.keep(&name, pieces).await }.boxed()
+        async move { self.write(&name, pieces).await }.boxed()
     }
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
@@ -222,7 +227,7 @@ impl Objects for Archive {
     }
 }
 
-/// Where an object's bytes are, and what they come to.
+/// The name, size and checksum of an object in the external store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Pointer {
     name: String,
@@ -254,7 +259,7 @@ fn now() -> Duration {
 
 type Measured = Arc<Mutex<(u64, u32)>>;
 
-/// The same pieces, and what they come to once they are all taken.
+/// Passes the pieces through and computes their size and checksum.
 fn measure(pieces: Pieces) -> (Measured, Pieces) {
     let measured = Measured::default();
     let shared = Arc::clone(&measured);
@@ -266,12 +271,12 @@ fn measure(pieces: Pieces) -> (Measured, Pieces) {
     (measured, pieces.boxed())
 }
 
-/// The same pieces, with an error at the end if they are not what the pointer says.
+/// Passes the pieces through and ends with an error if they do not match the pointer.
 fn checked(pieces: Pieces, pointer: Pointer) -> Pieces {
     let (measured, pieces) = measure(pieces);
     let verdict = stream::once(async move {
         let right = *measured.lock() == (pointer.size, pointer.sum);
-        let what = || format!("{:?} in the archive is not what was put there", pointer.name);
+        let what = || format!("{:?} in the archive does not match its checksum", pointer.name);
         if right { Ok(Bytes::new()) } else { Err(JournalError::Damaged(what())) }
     });
     pieces.chain(verdict).boxed()

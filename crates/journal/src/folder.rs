@@ -1,18 +1,20 @@
 //! Objects as files of one folder, which may be mounted by many machines at once. Each file ends with its
 //! length and checksum, and gets its name when it is whole and synced.
 //!
-//! Files are read and written on whatever thread polls: not for a thread that must not wait.
+//! All file operations block the thread that polls.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 use futures::{FutureExt, TryStreamExt};
+use parking_lot::Mutex;
 use rand::Rng;
 
 use crate::{JournalError, Object, Objects, Pieces};
@@ -22,35 +24,51 @@ const MAGIC: [u8; 4] = *b"MRDO";
 const TRAILER: u64 = 8 + 4 + 4;
 /// Bytes that are in memory at a time.
 const PIECE: u64 = 256 << 10;
-/// Ends the name of a file that is not whole; a name of ours has no tilde.
+/// The suffix of a temporary file. In an object's file name a tilde is escaped.
 const UNFINISHED: &str = "~";
-/// One that is older was broken off.
-const BROKEN_OFF: Duration = Duration::from_secs(24 * 3600);
+/// A temporary file of this age was left by an interrupted write.
+const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
 /// The longest name a file may have.
-const LONGEST: usize = 250;
+const MAX_NAME: usize = 250;
 
 /// Objects in a folder.
 #[derive(Clone, Debug)]
 pub struct FolderObjects {
     folder: PathBuf,
+    last_sweep: Arc<Mutex<Option<Instant>>>,
 }
 
 impl FolderObjects {
-    /// Opens the folder, or makes it below one that is there: a mount that is missing is an error and not
-    /// an empty folder on the disk of this machine.
+    /// Opens or creates the folder `name` in `mounted`, which must exist: a missing mount is an error, not an empty
+    /// folder on the local disk.
     ///
     /// # Errors
-    /// When it cannot be used.
+    /// The folder cannot be created or listed.
     pub fn open(mounted: &Path, name: &str) -> Result<Self, JournalError> {
-        let folder = mounted.join(file_name(name)?);
+        let folder = Self::subfolder(mounted, name)?;
         let made = match fs::create_dir(&folder) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
             made => made.and_then(|()| sync(mounted)),
         };
         made.map_err(|error| failed(&folder, &error))?;
-        let this = Self { folder };
+        let this = Self::at(folder);
         this.entries()?;
         Ok(this)
+    }
+
+    /// A handle to a folder, which is neither checked nor created.
+    #[must_use]
+    pub fn at(folder: PathBuf) -> Self {
+        Self { folder, last_sweep: Arc::default() }
+    }
+
+    /// The path that [`FolderObjects::open`] uses.
+    ///
+    /// # Errors
+    /// The name is empty or too long.
+    pub fn subfolder(mounted: &Path, name: &str) -> Result<PathBuf, JournalError> {
+        Ok(mounted.join(file_name(name)?))
     }
 
     fn path(&self, name: &str) -> Result<PathBuf, JournalError> {
@@ -62,7 +80,7 @@ impl FolderObjects {
         listed.map_err(|error| failed(&self.folder, &error))
     }
 
-    async fn keep(&self, name: &str, mut pieces: Pieces) -> Result<(), JournalError> {
+    async fn write(&self, name: &str, mut pieces: Pieces) -> Result<(), JournalError> {
         let path = self.path(name)?;
         if path.exists() {
             return Err(taken(name));
@@ -71,33 +89,37 @@ impl FolderObjects {
         let random: u64 = rand::rng().random();
         let unfinished = self.folder.join(format!("{random:016x}{UNFINISHED}"));
         let error = |error: &io::Error| failed(&unfinished, error);
-        let mut writing = Writing::begin(&unfinished).map_err(|e| error(&e))?;
+        let mut writer = FileWriter::begin(&unfinished).map_err(|e| error(&e))?;
         let written = async {
             while let Some(piece) = pieces.try_next().await? {
-                writing.write(&piece).map_err(|e| error(&e))?;
+                writer.write(&piece).map_err(|e| error(&e))?;
             }
-            writing.finish().map_err(|e| error(&e))?;
-            name_it(&unfinished, &path).map_err(|e| match e.kind() {
+            writer.finish().map_err(|e| error(&e))?;
+            publish(&unfinished, &path).map_err(|e| match e.kind() {
                 ErrorKind::AlreadyExists => taken(name),
                 _ => failed(&path, &e),
             })
         };
         let written = written.await;
-        // After a rename it is gone; what cannot be removed now is swept later.
+        // After a rename the file is gone. After an error a later sweep removes it.
         drop(fs::remove_file(&unfinished));
         written?;
         sync(&self.folder).map_err(|error| failed(&self.folder, &error))
     }
 
-    /// Removes what was broken off long ago.
+    /// Removes abandoned temporary files, at most once in [`SWEEP_INTERVAL`].
     fn sweep(&self) -> Result<(), JournalError> {
+        if self.last_sweep.lock().is_some_and(|last| last.elapsed() < SWEEP_INTERVAL) {
+            return Ok(());
+        }
+        *self.last_sweep.lock() = Some(Instant::now());
         for entry in self.entries()? {
             let old = || {
                 let modified = entry.metadata().and_then(|found| found.modified()).ok()?;
                 SystemTime::now().duration_since(modified).ok()
             };
             let unfinished = entry.file_name().to_string_lossy().ends_with(UNFINISHED);
-            if unfinished && old().is_some_and(|age| age > BROKEN_OFF) {
+            if unfinished && old().is_some_and(|age| age > ABANDONED_AFTER) {
                 fs::remove_file(entry.path()).map_err(|error| failed(&entry.path(), &error))?;
             }
         }
@@ -121,7 +143,7 @@ impl FolderObjects {
         Ok(objects)
     }
 
-    fn removed(&self, name: &str) -> Result<(), JournalError> {
+    fn remove(&self, name: &str) -> Result<(), JournalError> {
         let path = self.path(name)?;
         match fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(failed(&path, &error)),
@@ -133,15 +155,15 @@ impl FolderObjects {
 impl Objects for FolderObjects {
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
         let name = name.to_owned();
-        async move { self.keep(&name, pieces).await }.boxed()
+        async move { self.write(&name, pieces).await }.boxed()
     }
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let path = self.path(name);
         async move {
             let path = path?;
-            match Reading::open(&path) {
-                Ok(reading) => Ok(Some(stream::iter(reading).boxed())),
+            match FileReader::open(&path) {
+                Ok(reader) => Ok(Some(stream::iter(reader).boxed())),
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
                 Err(error) if error.kind() == ErrorKind::InvalidData => Err(damaged(&path)),
                 Err(error) => Err(failed(&path, &error)),
@@ -156,18 +178,18 @@ impl Objects for FolderObjects {
 
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
         let name = name.to_owned();
-        async move { self.removed(&name) }.boxed()
+        async move { self.remove(&name) }.boxed()
     }
 }
 
-/// A file on its way.
-struct Writing {
+/// Writes a temporary file and its trailer.
+struct FileWriter {
     file: File,
     length: u64,
     sum: u32,
 }
 
-impl Writing {
+impl FileWriter {
     fn begin(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
         Ok(Self { file, length: 0, sum: 0 })
@@ -187,18 +209,18 @@ impl Writing {
     }
 }
 
-/// A file that is read; its last piece is followed by an error if it is not what was written.
-struct Reading {
+/// Reads a file in pieces. An error follows the last piece if the checksum does not match.
+struct FileReader {
     path: PathBuf,
     file: File,
     left: u64,
-    /// What the pieces have to come to, and do so far.
+    /// The checksum in the trailer.
     expected: u32,
     sum: u32,
-    over: bool,
+    finished: bool,
 }
 
-impl Reading {
+impl FileReader {
     fn open(path: &Path) -> io::Result<Self> {
         let mut file = File::open(path)?;
         let whole = file.metadata()?.len();
@@ -213,7 +235,7 @@ impl Reading {
         }
         file.seek(SeekFrom::Start(0))?;
         let expected = u32::from_le_bytes(sum);
-        Ok(Self { path: path.to_owned(), file, left, expected, sum: 0, over: false })
+        Ok(Self { path: path.to_owned(), file, left, expected, sum: 0, finished: false })
     }
 
     fn piece(&mut self) -> Result<Option<Bytes>, JournalError> {
@@ -230,21 +252,21 @@ impl Reading {
     }
 }
 
-impl Iterator for Reading {
+impl Iterator for FileReader {
     type Item = Result<Bytes, JournalError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.over {
+        if self.finished {
             return None;
         }
         let piece = self.piece().transpose();
-        self.over = !matches!(piece, Some(Ok(_)));
+        self.finished = !matches!(piece, Some(Ok(_)));
         piece
     }
 }
 
-/// Gives a file its name, unless that is taken.
-fn name_it(unfinished: &Path, path: &Path) -> io::Result<()> {
+/// Moves a file to its final name, unless that exists.
+fn publish(unfinished: &Path, path: &Path) -> io::Result<()> {
     match fs::hard_link(unfinished, path) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists && !path.exists() => {
             // Some shared folders have no links.
@@ -258,7 +280,7 @@ fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// What is no letter, digit, dot, dash or underscore becomes %XX, and so does a dot at the beginning.
+/// Escapes a leading dot and all bytes except letters, digits, `.`, `-` and `_` as %XX.
 fn file_name(name: &str) -> Result<String, JournalError> {
     let mut text = String::new();
     for (at, byte) in name.bytes().enumerate() {
@@ -269,13 +291,13 @@ fn file_name(name: &str) -> Result<String, JournalError> {
             text += &format!("%{byte:02x}");
         }
     }
-    if text.is_empty() || text.len() > LONGEST {
+    if text.is_empty() || text.len() > MAX_NAME {
         return Err(JournalError::Unavailable(format!("{name:?} cannot be an object's name")));
     }
     Ok(text)
 }
 
-/// The other way; `None` for a file that is no object.
+/// The inverse of [`file_name`]; `None` for a file that is not an object.
 fn object_name(file: &str) -> Option<String> {
     let mut bytes = Vec::new();
     let mut rest = file.as_bytes();
@@ -294,12 +316,12 @@ fn object_name(file: &str) -> Option<String> {
 }
 
 fn taken(name: &str) -> JournalError {
-    JournalError::Occupied(format!("there is an object {name:?} already"))
+    JournalError::Occupied(format!("object {name:?} already exists"))
 }
 
 fn damaged(path: &Path) -> JournalError {
     JournalError::Damaged(format!(
-        "{} is not what was written there; a checkpoint can be removed, the next one takes its place",
+        "{} is damaged: its length or checksum does not match",
         path.display()
     ))
 }

@@ -14,7 +14,7 @@ mod memory;
 mod objects;
 pub mod remote;
 
-pub use archive::Archive;
+pub use archive::{Archive, INLINE_PREFIX};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 pub use faulty::Faulty;
 pub use file::{FileJournal, FileOptions, Flush, Opening};

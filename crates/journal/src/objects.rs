@@ -1,5 +1,5 @@
-//! Immutable named objects beside the log: checkpoints that replicas share. They are streamed in
-//! both directions, so an object may be larger than memory.
+//! Immutable named objects: shared checkpoints and backups. They are streamed in both directions, so an object may be
+//! larger than memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,27 +20,26 @@ pub type Pieces = BoxStream<'static, Result<Bytes, JournalError>>;
 pub struct Object {
     /// Its name.
     pub name: String,
-    /// Bytes.
+    /// Its size in bytes.
     pub size: u64,
 }
 
-/// A place for immutable named objects.
+/// A store of immutable named objects.
 ///
-/// All methods may be called from any thread, and by many replicas at once.
+/// All methods may be called from any thread, and by many members at once.
 pub trait Objects: Send + Sync + 'static {
-    /// Keeps an object. It is there as a whole, and durable, when this returns, and not visible
-    /// before; after an error it may be there as a whole, or not at all. A name that is taken is
-    /// [`JournalError::Occupied`]; an object is never replaced.
+    /// Creates an object. It becomes visible atomically and is durable on return; after an error it is complete or absent.
+    /// An object is never replaced: an existing name is [`JournalError::Occupied`].
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>>;
 
     /// The object's bytes; `None` if there is none of this name. The stream ends with an error when
     /// the object is deleted meanwhile.
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>>;
 
-    /// All objects, by name. May lag a moment behind another replica's `put` or `delete`.
+    /// All objects, by name. May lag a moment behind another member's `put` or `delete`.
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>>;
 
-    /// Removes an object. One that is not there is none already.
+    /// Deletes an object. Succeeds if it does not exist.
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>>;
 }
 
@@ -55,7 +54,7 @@ impl Objects for MemoryObjects {
             let pieces = pieces.try_collect().await?;
             let mut held = self.0.lock();
             if held.contains_key(&name) {
-                return Err(JournalError::Occupied(format!("there is an object {name:?} already")));
+                return Err(JournalError::Occupied(format!("object {name:?} already exists")));
             }
             held.insert(name, pieces);
             Ok(())

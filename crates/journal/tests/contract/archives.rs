@@ -97,11 +97,11 @@ fn another_archive_than_the_others_is_found_out_and_nothing_is_put_there() {
         }
     };
     let theirs = archive(&list, wrong.path());
-    told(&theirs, "is not in file:///here: all replicas must name the same --archive");
+    told(&theirs, "is not in file:///here: all members must name the same --archive");
     block_on(theirs.put("two", pieces(&[5]))).expect_err("others could not read it");
     assert_eq!(block_on(folder(wrong.path()).list()), Ok(Vec::new()));
     let none = Archive::beside(Arc::new(list.clone()));
-    told(&none, "this replica has none: start it with the --archive that the others have");
+    told(&none, "this member has none: start it with the --archive that the others have");
     // Without an archive all goes on: what is put stands where it is listed, and both read it.
     block_on(none.put("three", pieces(&[7]))).expect("put");
     assert_eq!(bytes(&ours, "three").map(|held| held.len()), Some(7));
