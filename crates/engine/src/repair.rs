@@ -1,9 +1,8 @@
-//! Repair of a shared journal whose database has lost entries. What the database holds is held against what a stopped
-//! member had applied, and one of the two becomes the state that all members begin with.
+//! Repairs a shared journal whose database has lost entries. The database's state is compared with that of a stopped
+//! member, and the operator chooses the one that all members start from.
 //!
-//! The state is written as a checkpoint that the members share, at a slot behind all that any of them knows, and the
-//! journal is trimmed up to there: no member can start from anything else. Revisions jump forward, and all before is
-//! compacted, so that clients that saw the lost history list again.
+//! That state becomes the shared checkpoint of a slot after all that any member has applied, and the journal is trimmed up
+//! to it. The revision jumps forward and is compacted, so that clients that saw the lost history list again.
 
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
@@ -20,21 +19,21 @@ use crate::entries::tail;
 use crate::recover;
 use crate::restore::Unusable;
 
-/// Where the database's own state is put together, beside the checkpoints.
+/// The temporary folder for the database's state, beside the checkpoints.
 const SCRATCH: &str = "repair";
-/// Slots behind all that this member knows: others may have applied a little more.
+/// Slots to skip after this member's last: other members may have applied a few more.
 const MARGIN: u64 = 100;
-/// Entries on their way at once.
-const AT_ONCE: usize = 32;
-/// Revisions behind all that this member knows, for the same reason.
+/// Concurrent appends.
+const CONCURRENT_APPENDS: usize = 32;
+/// Revisions to skip, for the same reason.
 const JUMP: u64 = 1_000_000;
 
-/// Whose state is to count.
+/// The state to keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
-    /// What the database has: what members had applied beyond it is lost.
+    /// The database's state. Entries that only members had applied are lost.
     Database,
-    /// What the member has: what was written to the database since is lost.
+    /// The member's state. Entries that only the database has are lost.
     Member,
 }
 
@@ -49,14 +48,14 @@ pub struct Side {
     pub keys: u64,
 }
 
-/// What the two have in common, and what not.
+/// The differences between the two states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Comparison {
-    /// What the database has.
+    /// The database's state.
     pub database: Side,
-    /// What the member has.
+    /// The member's state.
     pub member: Side,
-    /// Up to which revision both have the same history.
+    /// The last revision of their common history.
     pub common: Revision,
     /// Keys that are not the same in both.
     pub differing: u64,
@@ -85,10 +84,10 @@ pub struct Repair {
     member: State,
 }
 
-/// What was made of it.
+/// The result of a repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Repaired {
-    /// The slot that all members begin behind.
+    /// The slot of the checkpoint that all members start from.
     pub position: Position,
     /// The newest revision: all before is compacted.
     pub revision: Revision,
@@ -117,7 +116,7 @@ impl Repair {
         Ok(Self { journal, objects, folder, own, encryption, database, member })
     }
 
-    /// What each choice keeps and loses.
+    /// Compares the two states.
     #[must_use]
     pub fn compare(&self) -> Comparison {
         let (database, member) = (self.database.view(), self.member.view());
@@ -134,7 +133,7 @@ impl Repair {
         }
     }
 
-    /// Makes one side the state that all members begin with. No member may run. After an interruption it is done again.
+    /// Makes one side the state that all members start from. No member may run. Can be repeated after an interruption.
     ///
     /// # Errors
     /// [`Unusable`] if a member is at work, or the database does not answer.
@@ -154,8 +153,8 @@ impl Repair {
             commands: Vec::new(),
             origins: Vec::new(),
         };
-        for from in (free.0..=last).step_by(AT_ONCE) {
-            let slots = (from..=last).take(AT_ONCE).map(Slot);
+        for from in (free.0..=last).step_by(CONCURRENT_APPENDS) {
+            let slots = (from..=last).take(CONCURRENT_APPENDS).map(Slot);
             let fill = |slot| {
                 let (journal, body) = (Arc::clone(&self.journal), nothing.encode());
                 append_until_known(journal, (slot, random_nonce()), body, self.own)

@@ -1,5 +1,4 @@
-//! An etcd's database: opened, judged, and read into a state bucket by bucket. Of the file only a page
-//! at a time is in memory.
+//! Checks an etcd database and reads it into a state, bucket by bucket. One page of the file is in memory at a time.
 
 mod transcribe;
 
@@ -18,11 +17,11 @@ use crate::checkpoint::unforeseeable_hash;
 use crate::etcd::meta::{self, Meta};
 use crate::etcd::{Malformed, STORAGE_VERSION, alarm, auth, bucket, key, lease, member};
 
-/// So many records are handed on together, or so many bytes of them.
-const TOGETHER: usize = 256;
-const TOGETHER_BYTES: usize = 1 << 20;
+/// The limits of a batch of records.
+const BATCH_RECORDS: usize = 256;
+const BATCH_BYTES: usize = 1 << 20;
 
-/// An open database that nobody writes to.
+/// An etcd database, locked against writers.
 #[derive(Debug)]
 pub struct Database {
     path: PathBuf,
@@ -33,12 +32,12 @@ pub struct Database {
     voters: BTreeSet<u64>,
 }
 
-/// A state as it was read, and what has to be said about it.
+/// A state that was read from another store.
 #[derive(Debug)]
 pub struct Loaded {
     /// The state.
     pub state: State,
-    /// For a person: what is not as it was.
+    /// The differences from the source, for the operator.
     pub notes: Vec<String>,
 }
 
@@ -103,11 +102,11 @@ impl Database {
         }
         let refused = |error| refused(path, &error);
         let bucket = self.reader.bucket(bucket::META).map_err(refused)?;
-        // Before all else, which may have another form there.
+        // The version comes first, because a newer schema may encode everything else differently.
         if let Some(bucket) = bucket
             && let Some(version) = bucket.get(meta::VERSION).map_err(refused)?
         {
-            judge_version(path, &version)?;
+            check_version(path, &version)?;
         }
         let mut meta = Meta::default();
         self.each(bucket::META, |key, value, page| {
@@ -127,8 +126,7 @@ impl Database {
         Ok(())
     }
 
-    /// Hands `each` the keys and values of a bucket, and the page they are on; none if there is no
-    /// such bucket.
+    /// Calls `each` with every key and value of a bucket and its page number. A missing bucket is empty.
     fn each(
         &self,
         bucket: &[u8],
@@ -137,7 +135,7 @@ impl Database {
         self.each_until(bucket, each)
     }
 
-    /// As [`Database::each`], with other reasons to stop.
+    /// As [`Database::each`], with another error type.
     fn each_until<E: From<Unusable>>(
         &self,
         bucket: &[u8],
@@ -162,24 +160,24 @@ impl Database {
         refused(&self.path, &bolt::Error::Damaged { page, what })
     }
 
-    fn unread(&self, page: u64, entry: &str, why: Malformed) -> Unusable {
+    fn malformed(&self, page: u64, entry: &str, why: Malformed) -> Unusable {
         self.damaged(page, &format!("{entry} cannot be read: {why}"))
     }
 
-    fn unfit(&self, page: u64, error: ImportError) -> Unusable {
+    fn invalid(&self, page: u64, error: ImportError) -> Unusable {
         self.damaged(page, &error.to_string())
     }
 
-    /// Reads all of it. The state stands before the first entry of a journal.
+    /// Reads the whole database. The state is positioned before the first entry of a journal.
     ///
     /// # Errors
-    /// [`Unusable`]: which page is damaged, or which record cannot be.
+    /// A page or a record is damaged.
     pub fn load(&self, progress: Progress<'_>) -> Result<Loaded, Unusable> {
         let (mut import, mut notes) = self.load_all_but_records()?;
         let last = self.load_records(&mut import, &mut notes, progress)?;
         let loaded = import.finish(last, self.meta.scheduled, self.meta.epoch);
-        let (state, astray) = loaded.map_err(|error| self.unfit(0, error))?;
-        note_astray(astray, &mut notes);
+        let (state, missing_leases) = loaded.map_err(|error| self.invalid(0, error))?;
+        note_missing_leases(missing_leases, &mut notes);
         progress(self.reader.bytes(), self.reader.bytes());
         Ok(Loaded { state, notes })
     }
@@ -201,15 +199,15 @@ impl Database {
     fn load_leases(&self, import: &mut Import) -> Result<(), Unusable> {
         self.each(bucket::LEASE, |key, value, page| {
             let lease = lease::decode(key, value);
-            let (id, ttl) = lease.map_err(|why| self.unread(page, "a lease", why))?;
-            import.lease(id, ttl.max(1)).map_err(|error| self.unfit(page, error))
+            let (id, ttl) = lease.map_err(|why| self.malformed(page, "a lease", why))?;
+            import.lease(id, ttl.max(1)).map_err(|error| self.invalid(page, error))
         })
     }
 
     fn load_alarms(&self, import: &mut Import, notes: &mut Vec<String>) -> Result<(), Unusable> {
         self.each(bucket::ALARM, |key, _, page| {
             let alarm = alarm::decode(key);
-            match alarm.map_err(|why| self.unread(page, "an alarm", why))? {
+            match alarm.map_err(|why| self.malformed(page, "an alarm", why))? {
                 Some(alarm) => import.alarm(alarm),
                 None => notes.push("an alarm of a kind that is not known was left out".to_owned()),
             }
@@ -225,12 +223,12 @@ impl Database {
         })?;
         self.each(bucket::AUTH_USERS, |key, value, page| {
             let user = auth::decode_user(key, value);
-            rights.users.push(user.map_err(|why| self.unread(page, "a user", why))?);
+            rights.users.push(user.map_err(|why| self.malformed(page, "a user", why))?);
             Ok(())
         })?;
         self.each(bucket::AUTH_ROLES, |key, value, page| {
             let role = auth::decode_role(key, value);
-            rights.roles.push(role.map_err(|why| self.unread(page, "a role", why))?);
+            rights.roles.push(role.map_err(|why| self.malformed(page, "a role", why))?);
             Ok(())
         })?;
         Ok(rights)
@@ -243,47 +241,47 @@ impl Database {
         notes: &mut Vec<String>,
         progress: Progress<'_>,
     ) -> Result<Revision, Unusable> {
-        let (mut last, mut nameless, mut done) = (Revision(0), 0, 0);
-        let mut some = Records::default();
+        let (mut last, mut keyless, mut done) = (Revision(0), 0, 0);
+        let mut batch = Records::default();
         self.each(bucket::KEY, |key, value, page| {
             let at = key::decode_revision(key);
-            let (at, tombstone) = at.map_err(|why| self.unread(page, "a record", why))?;
+            let (at, tombstone) = at.map_err(|why| self.malformed(page, "a record", why))?;
             last = at.main;
             done += (key.len() + value.len()) as u64;
             if value.is_empty() {
-                nameless += 1;
+                keyless += 1;
                 return Ok(());
             }
-            some.add(at, tombstone, value, page);
-            if some.is_enough() {
-                self.load_some(import, &mut some)?;
+            batch.add(at, tombstone, value, page);
+            if batch.is_full() {
+                self.load_batch(import, &mut batch)?;
                 progress(done, self.reader.bytes());
             }
             Ok(())
         })?;
-        self.load_some(import, &mut some)?;
-        note_nameless(nameless, notes);
+        self.load_batch(import, &mut batch)?;
+        note_keyless(keyless, notes);
         Ok(last)
     }
 
-    fn load_some(&self, import: &mut Import, some: &mut Records) -> Result<(), Unusable> {
-        let page = some.page;
-        let records = some.read().map_err(|(at, why)| {
-            self.unread(page, &format!("record {}_{}", at.main, at.sub), why)
+    fn load_batch(&self, import: &mut Import, batch: &mut Records) -> Result<(), Unusable> {
+        let page = batch.page;
+        let records = batch.read().map_err(|(at, why)| {
+            self.malformed(page, &format!("record {}_{}", at.main, at.sub), why)
         })?;
-        import.records(&records).map_err(|error| self.unfit(page, error))?;
+        import.records(&records).map_err(|error| self.invalid(page, error))?;
         drop(records);
-        some.clear();
+        batch.clear();
         Ok(())
     }
 }
 
-/// Records gathered to be handed on together: their bytes do not outlive the page they were on.
+/// A batch of records, copied because their pages do not stay in memory.
 #[derive(Default)]
 struct Records {
     bytes: BytesMut,
     parts: Vec<(ModRevision, bool, usize)>,
-    /// Where the first of them is.
+    /// The page of the first record.
     page: u64,
 }
 
@@ -296,8 +294,8 @@ impl Records {
         self.parts.push((at, tombstone, self.bytes.len()));
     }
 
-    fn is_enough(&self) -> bool {
-        self.parts.len() >= TOGETHER || self.bytes.len() >= TOGETHER_BYTES
+    fn is_full(&self) -> bool {
+        self.parts.len() >= BATCH_RECORDS || self.bytes.len() >= BATCH_BYTES
     }
 
     fn read(&self) -> Result<Vec<KvRef<'_>>, (ModRevision, Malformed)> {
@@ -317,7 +315,7 @@ impl Records {
     }
 }
 
-fn note_nameless(records: u64, notes: &mut Vec<String>) {
+fn note_keyless(records: u64, notes: &mut Vec<String>) {
     if records > 0 {
         notes.push(format!(
             "{records} records without a key were left out; `--bump-revision` has made them in that \
@@ -326,13 +324,13 @@ fn note_nameless(records: u64, notes: &mut Vec<String>) {
     }
 }
 
-fn note_astray(keys: u64, notes: &mut Vec<String>) {
+fn note_missing_leases(keys: u64, notes: &mut Vec<String>) {
     if keys > 0 {
         notes.push(format!("{keys} keys name a lease that is not there, in that etcd as here"));
     }
 }
 
-fn judge_version(path: &Path, version: &[u8]) -> Result<(), Unusable> {
+fn check_version(path: &Path, version: &[u8]) -> Result<(), Unusable> {
     if meta::decode_version(version) <= STORAGE_VERSION {
         return Ok(());
     }

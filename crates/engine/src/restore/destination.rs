@@ -1,39 +1,43 @@
-//! The directory that a restore makes. It has a mark until it is whole: a server does not start on
-//! one that has, and another restore begins it anew.
+//! The directory that a restore creates. It has a marker file until it is complete: no server starts on it, and another
+//! restore may take it over.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
-use journal::{FileJournal, FileOptions};
+use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Digest, Position, State};
 
 use super::Unusable;
 use crate::checkpoint::{self, AtOnce};
 
-/// The mark.
+/// The name of the marker file.
 pub const RESTORING: &str = "RESTORING";
-const EXPLAINED: &str = "a restore into this directory is under way, or was interrupted\n";
-/// What a file system puts into an empty directory by itself.
-const NOBODYS: &str = "lost+found";
+/// The folder in a data directory that binds it to its archive.
+pub const ARCHIVE: &str = "archive";
+/// The folder for objects from an archive. It survives an interruption.
+const DOWNLOADS: &str = "downloads";
+const MARKER_TEXT: &str = "a restore into this directory is under way, or was interrupted\n";
+/// A file system creates this in an empty volume.
+const LOST_AND_FOUND: &str = "lost+found";
 
-/// A directory in the making. Dropped before it is finished, it is cleared again.
+/// A locked directory that is being restored. Dropped before it is finished, it is cleared except for downloads.
 pub struct Destination {
     dir: PathBuf,
     /// Holds the directory's lock.
     journal: Option<FileJournal>,
-    /// Whether it was not there before.
+    /// The restore has created the directory.
     new: bool,
     finished: bool,
     encryption: Encryption,
 }
 
 impl Destination {
-    /// Whether `dir` could be taken; nothing is changed.
+    /// Checks that `dir` could be claimed, without changing it.
     ///
     /// # Errors
-    /// [`Unusable`] if it is not empty, or another restore is at it.
+    /// It is not empty, or another restore uses it.
     pub fn check(dir: &Path) -> Result<(), Unusable> {
         let has = contents(dir).map_err(|error| Unusable::io(dir, &error))?;
         if has.iter().any(|name| name == RESTORING) {
@@ -68,8 +72,7 @@ impl Destination {
         Ok(made)
     }
 
-    /// Writes the state; it is durable on return. `written` hears of the bytes. Returns how many
-    /// there are, and the state's digest.
+    /// Writes the state durably and reports the bytes to `written`. Returns the checkpoint's size and digest.
     ///
     /// # Errors
     /// [`Unusable`] if it cannot be written.
@@ -84,33 +87,56 @@ impl Destination {
             written,
             &self.encryption,
         );
-        done.map_err(|error| self.unwritten(&error))
+        done.map_err(|error| self.write_error(&error))
     }
 
     /// Begins a checkpoint that is given block by block.
     pub(super) fn at_once(&self, position: Position) -> Result<AtOnce, Unusable> {
         let begun = AtOnce::begin(&self.checkpoints(), position, &self.encryption);
-        begun.map_err(|error| self.unwritten(&error))
+        begun.map_err(|error| self.write_error(&error))
     }
 
-    /// Makes that durable. How many bytes it has.
+    /// Makes that checkpoint durable and returns its size.
     pub(super) fn finish_writing(&self, file: AtOnce) -> Result<u64, Unusable> {
-        file.finish().map_err(|error| self.unwritten(&error))
+        file.finish().map_err(|error| self.write_error(&error))
     }
 
-    fn checkpoints(&self) -> PathBuf {
+    /// The download cache, with the objects of an interrupted restore.
+    ///
+    /// # Errors
+    /// Its folder cannot be created.
+    pub fn downloads(&self) -> Result<FolderObjects, JournalError> {
+        FolderObjects::open(&self.dir, DOWNLOADS)
+    }
+
+    /// Deletes the download cache, if there is one.
+    ///
+    /// # Errors
+    /// It cannot be deleted.
+    pub fn remove_downloads(&self) -> Result<(), Unusable> {
+        let folder = self.dir.join(DOWNLOADS);
+        match fs::remove_dir_all(&folder) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(Unusable::io(&folder, &error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn checkpoints(&self) -> PathBuf {
         self.dir.join("checkpoints")
     }
 
-    fn unwritten(&self, error: &io::Error) -> Unusable {
+    fn write_error(&self, error: &io::Error) -> Unusable {
         Unusable::io(&self.checkpoints(), error)
     }
 
-    /// Takes the mark away: the directory is whole.
+    /// Removes the marker, after which a server can start.
     ///
     /// # Errors
     /// [`Unusable`] if that cannot be written.
     pub fn finish(mut self) -> Result<(), Unusable> {
+        self.remove_downloads()?;
         self.journal = None;
         let finish = || {
             sync(&self.dir)?;
@@ -126,8 +152,8 @@ impl Destination {
 impl Drop for Destination {
     fn drop(&mut self) {
         self.journal = None;
-        // What cannot be removed keeps its mark.
-        if !self.finished && clear(&self.dir).is_ok() {
+        // The marker stays for as long as other files do.
+        if !self.finished && clear(&self.dir).is_ok() && !self.dir.join(DOWNLOADS).exists() {
             drop(fs::remove_file(self.dir.join(RESTORING)));
             if self.new {
                 drop(fs::remove_dir(&self.dir));
@@ -136,7 +162,7 @@ impl Drop for Destination {
     }
 }
 
-/// Another restore may be at it.
+/// Fails if another restore holds the directory's lock.
 fn refuse_running(dir: &Path) -> Result<(), Unusable> {
     let Ok(lock) = File::open(dir.join("LOCK")) else { return Ok(()) };
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
@@ -155,12 +181,12 @@ fn contents(dir: &Path) -> io::Result<Vec<String>> {
     for file in files {
         names.push(file?.file_name().to_string_lossy().into_owned());
     }
-    names.retain(|name| name != NOBODYS);
+    names.retain(|name| name != LOST_AND_FOUND);
     names.sort();
     Ok(names)
 }
 
-/// Whether it was not there before.
+/// Prepares the directory and its marker. Returns whether the directory was created.
 fn make(dir: &Path) -> io::Result<bool> {
     use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
     let new = !dir.exists();
@@ -171,19 +197,21 @@ fn make(dir: &Path) -> io::Result<bool> {
         dir.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync)?;
     }
     let mut mark = File::create(dir.join(RESTORING))?;
-    mark.write_all(EXPLAINED.as_bytes())?;
+    mark.write_all(MARKER_TEXT.as_bytes())?;
     mark.sync_all()?;
     sync(dir)?;
     Ok(new)
 }
 
-/// Removes what a restore has written, all but its mark; anything else is an error.
+/// Removes the files of a restore except the marker and the downloads. Fails on any other file.
 fn clear(dir: &Path) -> io::Result<()> {
     for name in contents(dir)? {
         let path = dir.join(&name);
         match name.as_str() {
             RESTORING => {}
-            "checkpoints" => fs::remove_dir_all(path)?,
+            // Succeeds only if the folder is empty.
+            DOWNLOADS => drop(fs::remove_dir(path)),
+            "checkpoints" | ARCHIVE => fs::remove_dir_all(path)?,
             "LOCK" | "identity" | "identity.unfinished" | "spare.tmp" => fs::remove_file(path)?,
             name if name.ends_with(".journal") => fs::remove_file(path)?,
             name => {

@@ -1,4 +1,4 @@
-//! The data directory of a stopped etcd: its database, and behind that what its write-ahead log holds.
+//! Reads the data directory of a stopped etcd: its database, then the later entries of its write-ahead log.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,7 @@ use super::{Progress, Unusable};
 /// Entries applied between two steps of compaction.
 const MAINTAIN_EVERY: u64 = 1000;
 
-/// What a request of the log comes to: a command, or nothing that concerns a state; or why it cannot
-/// be told.
+/// Translates a request of the log into a command, or into `None` if it does not change the state.
 pub type Translate<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Option<Command>, String>;
 
 /// An etcd's database and log.
@@ -58,7 +57,7 @@ impl Member {
         let Some(snapshot) = wal.snapshot().filter(|index| *index > database.index()) else {
             return Ok(Self { database, wal });
         };
-        // A follower that was sent a whole database had not yet put it in the place of its own.
+        // A follower had received a snapshot and not yet installed it.
         let sent = snap.join(format!("{snapshot:016x}.snap.db"));
         if sent.exists() {
             let database = Database::open(&sent)?;
@@ -78,16 +77,16 @@ impl Member {
         Ok(Self { database, wal })
     }
 
-    /// Whose directory it is.
+    /// The member and cluster that the directory belongs to.
     #[must_use]
     pub const fn owner(&self) -> Owner {
         self.wal.owner()
     }
 
-    /// Reads the database and applies what the log holds behind it.
+    /// Reads the database and applies the later entries of the log.
     ///
     /// # Errors
-    /// [`Unusable`]: what is damaged, or which entry cannot be understood.
+    /// A file is damaged, or an entry cannot be translated.
     pub fn load(
         &self,
         translate: Translate<'_>,
@@ -113,8 +112,8 @@ impl Member {
         Ok(Loaded { state, notes })
     }
 
-    /// The last entry that counts. What a single voter has written it will take as committed when it
-    /// is started; one of several cannot know.
+    /// The last entry to apply. A sole voter commits its whole log at the next start; with several voters only the recorded
+    /// commit index is certain.
     fn upto(&self, notes: &mut Vec<String>) -> Result<u64, Unusable> {
         let (last, committed) = (self.wal.last(), self.wal.committed());
         let mut voters: BTreeSet<u64> = self.database.voters().clone();
@@ -156,7 +155,7 @@ impl Member {
         self.wal.replay(upto, |entry| {
             let epoch = Epoch(entry.term);
             if epoch > state.epoch() {
-                take(state, Command::Claim { epoch, member });
+                apply_command(state, Command::Claim { epoch, member });
             }
             applied += 1;
             let Proposal::Request(request) = entry.proposal else { return Ok(()) };
@@ -164,7 +163,7 @@ impl Member {
                 Unusable(format!("entry {} of the write-ahead log: {why}", entry.index))
             })?;
             if let Some(command) = command {
-                take(state, command);
+                apply_command(state, command);
             }
             if applied.is_multiple_of(MAINTAIN_EVERY) {
                 state.maintain(usize::MAX);
@@ -177,8 +176,8 @@ impl Member {
     }
 }
 
-/// What etcd refused has no effect here either.
-fn take(state: &mut State, command: Command) {
+/// Applies a command. One that etcd refused is refused here too.
+fn apply_command(state: &mut State, command: Command) {
     let entry = Entry {
         epoch: state.epoch(),
         clock: Timestamp::default(),
@@ -188,7 +187,7 @@ fn take(state: &mut State, command: Command) {
     state.apply(Position(state.position().0 + 1), &entry);
 }
 
-/// Where a directory has its `snap`: in `member`, if it is not that one itself.
+/// The folder that contains `snap`: `dir/member` or `dir` itself.
 fn folder(dir: &Path) -> Option<PathBuf> {
     let member = dir.join("member");
     [member, dir.to_path_buf()].into_iter().find(|folder| folder.join("snap/db").exists())

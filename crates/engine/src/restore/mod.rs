@@ -1,12 +1,13 @@
-//! What becomes of other stores here: an etcd's database and its write-ahead log, or a checkpoint or
-//! data directory of our own, read into a [`State`](state::State) and written as a new directory.
+//! Reads another store into a [`State`](state::State) and writes it as a new data directory or shared journal. The source
+//! is etcd's database and write-ahead log, or a checkpoint or data directory of Meridian.
 //!
-//! Sources are read only, checked as they are read, and refused with the place that is wrong.
+//! Sources are checked while they are read. An error names the location of the damage.
 
 mod database;
 mod destination;
 mod member;
 mod own;
+mod shared;
 pub mod wal;
 
 use std::fmt;
@@ -14,14 +15,15 @@ use std::io;
 use std::path::Path;
 
 pub use database::{Database, Loaded, Transcribed};
-pub use destination::{Destination, RESTORING};
+pub use destination::{ARCHIVE, Destination, RESTORING};
 pub use member::{Member, Translate};
 pub use own::{checkpoint, directory, is_directory_of_ours};
+pub use shared::{EmptyJournal, ReservedJournal};
 
-/// Hears how many bytes are done, and of how many.
+/// Receives the number of bytes that are done, and the total.
 pub type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 
-/// Why a store cannot be taken over: what is wrong, where, and what to do.
+/// The reason for which a store cannot be used, with the location and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unusable(pub String);
 

@@ -1,4 +1,4 @@
-//! What Meridian has written itself: a checkpoint, or a whole data directory that is not in use.
+//! Reads Meridian's own formats: a checkpoint, or a data directory that is not in use.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const CHECKPOINTS: &str = "checkpoints";
 /// The state of a checkpoint file.
 ///
 /// # Errors
-/// [`Unusable`] if it is damaged: where.
+/// The file is damaged.
 pub fn checkpoint(path: &Path, encryption: &Encryption) -> Result<State, Unusable> {
     let mut state = checkpoint::read(path, &encryption.for_other_store())?;
     state.start_new_journal();
@@ -30,8 +30,8 @@ pub fn is_directory_of_ours(dir: &Path) -> bool {
     names.map(|file| file.file_name()).any(|name| name.to_string_lossy().ends_with(".journal"))
 }
 
-/// The state of a data directory: its newest checkpoint and the journal behind it. The directory is
-/// opened as a server would: nobody else may have it, and a torn tail is cut.
+/// The state of a data directory: its newest checkpoint and the entries after it. As at a server's start, the directory
+/// is locked and an incomplete last write is removed.
 ///
 /// # Errors
 /// [`Unusable`] if it is in use or damaged.

@@ -1,37 +1,36 @@
-//! A database written as a checkpoint while it is read. The keys are never in memory, so it takes no longer
-//! than the file and its checksum do.
+//! Converts an etcd database to a checkpoint while it is read, without holding the keys in memory.
 
 use bytes::Bytes;
 use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint};
 
-use super::{Database, note_astray, note_nameless, refused};
+use super::{Database, note_keyless, note_missing_leases, refused};
 use crate::checkpoint::{AtOnce, unforeseeable_hash};
 use crate::etcd::{bucket, key};
 use crate::restore::{Destination, Progress, Unusable};
 
 /// Greater than the key of every record.
-const BEHIND_ALL: &[u8] = &[0xff; key::REVISION + 2];
+const AFTER_LAST: &[u8] = &[0xff; key::REVISION + 2];
 
-/// A checkpoint that was made of a database, and what has to be said about it.
+/// The summary of a checkpoint that was converted from a database.
 #[derive(Debug)]
 pub struct Transcribed {
-    /// What is in it, but for the keys.
+    /// The state without its keys.
     pub rest: State,
-    /// What of it all replicas agree on.
+    /// The digest of the whole state.
     pub digest: Digest,
     /// The size of the checkpoint.
     pub bytes: u64,
-    /// For a person: what is not as it was.
+    /// The differences from the source, for the operator.
     pub notes: Vec<String>,
 }
 
-/// Why it ends early.
+/// The reason for which the conversion ends early.
 enum Stop {
     Unusable(Unusable),
-    /// By a database that has to be loaded, if only to say what is wrong.
-    Untold,
-    /// By the checkpoint, which will say why.
-    Unwritten,
+    /// The database cannot be streamed. Loading it succeeds or gives the exact error.
+    NeedsLoad,
+    /// The checkpoint writer has failed; finishing it gives the error.
+    WriteFailed,
 }
 
 impl From<Unusable> for Stop {
@@ -42,13 +41,13 @@ impl From<Unusable> for Stop {
 
 impl From<StreamError> for Stop {
     fn from(_: StreamError) -> Self {
-        Self::Untold
+        Self::NeedsLoad
     }
 }
 
 impl Database {
-    /// Writes the checkpoint of a new data directory. None where that takes a [`Database::load`] first:
-    /// a compaction has to be carried out that etcd had not.
+    /// Writes the checkpoint of a new data directory. Returns `None` if that needs [`Database::load`], as it does when etcd
+    /// had not finished a compaction.
     ///
     /// # Errors
     /// [`Unusable`] as from loading, or if it cannot be written.
@@ -59,16 +58,16 @@ impl Database {
     ) -> Result<Option<Transcribed>, Unusable> {
         let (import, mut notes) = self.load_all_but_records()?;
         let finished = import.finish(self.newest()?, self.meta.scheduled, self.meta.epoch);
-        let (rest, _) = finished.map_err(|error| self.unfit(0, error))?;
+        let (rest, _) = finished.map_err(|error| self.invalid(0, error))?;
         let hashes = [unforeseeable_hash(), unforeseeable_hash()];
         let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);
         let file = destination.at_once(rest.position())?;
         transcript.first_blocks().all(|block| file.write(block));
         let done = self.transcribe_records(&mut transcript, &file, &mut notes, progress);
         let ended = done.and_then(|()| {
-            let (blocks, digest, astray) = transcript.finish()?;
+            let (blocks, digest, missing_leases) = transcript.finish()?;
             blocks.into_iter().try_for_each(|block| put(&file, block))?;
-            note_astray(astray, &mut notes);
+            note_missing_leases(missing_leases, &mut notes);
             Ok(digest)
         });
         match ended {
@@ -77,8 +76,8 @@ impl Database {
                 progress(self.reader.bytes(), self.reader.bytes());
                 Ok(Some(Transcribed { rest, digest, bytes, notes }))
             }
-            Err(Stop::Untold) => Ok(None),
-            Err(Stop::Unwritten) => match destination.finish_writing(file) {
+            Err(Stop::NeedsLoad) => Ok(None),
+            Err(Stop::WriteFailed) => match destination.finish_writing(file) {
                 Err(error) => Err(error),
                 Ok(_) => unreachable!("it took no more blocks"),
             },
@@ -89,10 +88,10 @@ impl Database {
     /// The newest revision that any record has.
     fn newest(&self) -> Result<Revision, Unusable> {
         let Some(mut cursor) = self.cursor(bucket::KEY)? else { return Ok(Revision(0)) };
-        cursor.seek(BEHIND_ALL).map_err(|error| refused(&self.path, &error))?;
+        cursor.seek(AFTER_LAST).map_err(|error| refused(&self.path, &error))?;
         let Some(last) = cursor.before() else { return Ok(Revision(0)) };
         let at = key::decode_revision(last.key);
-        at.map(|(at, _)| at.main).map_err(|why| self.unread(cursor.page(), "a record", why))
+        at.map(|(at, _)| at.main).map_err(|why| self.malformed(cursor.page(), "a record", why))
     }
 
     fn transcribe_records(
@@ -102,11 +101,11 @@ impl Database {
         notes: &mut Vec<String>,
         progress: Progress<'_>,
     ) -> Result<(), Stop> {
-        let (mut done, mut nameless) = (0, 0);
+        let (mut done, mut keyless) = (0, 0);
         self.each_until::<Stop>(bucket::KEY, |key, value, page| {
             done += (key.len() + value.len()) as u64;
             let Some(kv) = self.record(key, value, page)? else {
-                nameless += 1;
+                keyless += 1;
                 return Ok(());
             };
             if let Some(block) = transcript.push(&kv)? {
@@ -115,14 +114,14 @@ impl Database {
             }
             Ok(())
         })?;
-        note_nameless(nameless, notes);
+        note_keyless(keyless, notes);
         if transcript.needs_second_pass() {
-            self.show_again(transcript)?;
+            self.second_pass(transcript)?;
         }
         Ok(())
     }
 
-    fn show_again(&self, transcript: &mut StreamedCheckpoint) -> Result<(), Unusable> {
+    fn second_pass(&self, transcript: &mut StreamedCheckpoint) -> Result<(), Unusable> {
         let Some(mut cursor) = self.cursor(bucket::KEY)? else { return Ok(()) };
         loop {
             let page = cursor.page();
@@ -138,7 +137,7 @@ impl Database {
         }
     }
 
-    /// What an entry of the bucket `key` is; none, if it names no key.
+    /// Decodes an entry of the bucket `key`; `None` if it has no key.
     fn record<'a>(
         &self,
         key: &[u8],
@@ -146,16 +145,16 @@ impl Database {
         page: u64,
     ) -> Result<Option<KvRef<'a>>, Unusable> {
         let at = key::decode_revision(key);
-        let (at, tombstone) = at.map_err(|why| self.unread(page, "a record", why))?;
+        let (at, tombstone) = at.map_err(|why| self.malformed(page, "a record", why))?;
         if value.is_empty() {
             return Ok(None);
         }
         let record = key::decode(at, tombstone, value);
-        let unread = |why| self.unread(page, &format!("record {}_{}", at.main, at.sub), why);
-        record.map(Some).map_err(unread)
+        let malformed = |why| self.malformed(page, &format!("record {}_{}", at.main, at.sub), why);
+        record.map(Some).map_err(malformed)
     }
 }
 
 fn put(file: &AtOnce, block: Bytes) -> Result<(), Stop> {
-    if file.write(block) { Ok(()) } else { Err(Stop::Unwritten) }
+    if file.write(block) { Ok(()) } else { Err(Stop::WriteFailed) }
 }

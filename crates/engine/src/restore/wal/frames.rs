@@ -1,8 +1,7 @@
 //! The frames of a write-ahead log, one after the other through its files, each checked.
 //!
-//! A frame is eight bytes of length (its top byte the padding), a record, and padding to a multiple of
-//! eight. A length of zero, or the end of the file, ends a file. What is broken at the very end of the
-//! last file was being written when the machine stopped, and nobody was told that it is there.
+//! A frame is eight bytes of length (the top byte gives the padding), a record, and padding to a multiple of eight. A zero
+//! length ends a file. An incomplete frame at the end of the last file was never acknowledged.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -11,7 +10,7 @@ use super::record::{CHECKSUM, Record};
 use super::segments::Segment;
 use crate::restore::Unusable;
 
-/// Before each record.
+/// The size of the length field.
 const HEAD: u64 = 8;
 /// A disk writes so many bytes whole or not at all.
 const SECTOR: u64 = 512;
@@ -20,29 +19,29 @@ const LONGEST: u64 = 1 << 30;
 /// How much is read at a time.
 const PIECE: usize = 1 << 20;
 
-/// Where a record stands.
+/// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) segment: u32,
     pub(super) offset: u64,
-    /// Of the record, without what is around it.
+    /// The record's length without the frame.
     pub(super) length: u32,
 }
 
-/// See the module.
+/// A reader of the frames of consecutive files.
 pub(super) struct Frames<'a> {
     segments: &'a [Segment],
     segment: usize,
     offset: u64,
     window: Window,
-    /// Over the data of all records so far; none before the first file's own.
+    /// The running checksum; `None` before the first file's checksum record.
     checksum: u32,
-    /// Where a record was broken off.
+    /// The location of an incomplete record.
     pub(super) torn: Option<(usize, u64)>,
 }
 
 enum EngineError {
-    /// Broken off, if this is the end of the log.
+    /// An incomplete write if the log ends here, otherwise damage.
     Short(&'static str),
     Damaged(String),
 }
@@ -53,7 +52,7 @@ impl<'a> Frames<'a> {
         Self { segments, segment: 0, offset: 0, window, checksum: 0, torn: None }
     }
 
-    /// How many bytes lie behind.
+    /// The number of bytes read so far.
     pub(super) fn passed(&self) -> u64 {
         let before = self.segments[..self.segment].iter().map(|segment| segment.bytes).sum::<u64>();
         before + self.offset

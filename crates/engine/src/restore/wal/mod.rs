@@ -1,8 +1,6 @@
-//! The write-ahead log of a stopped etcd: what it holds behind an entry, read and checked, never
-//! written to. `docs/restore.md` says what of it counts.
+//! Reads and checks the write-ahead log of a stopped etcd.
 //!
-//! Read twice: once through, to check all of it and find the entries that were not overwritten by a
-//! later leader's; then those alone.
+//! The first pass checks every record and finds the entries that no later leader has overwritten. The second reads those.
 
 mod frames;
 mod record;
@@ -17,7 +15,7 @@ use frames::{Frames, Place, damaged, read_at};
 use record::Record;
 use segments::Segment;
 
-/// What stands in the log behind an entry.
+/// The entries of a log after a given index.
 #[derive(Debug)]
 pub struct Wal {
     segments: Vec<Segment>,
@@ -31,7 +29,7 @@ pub struct Wal {
 }
 
 impl Wal {
-    /// Reads the log in `dir` from behind entry `after` on. `progress` hears of bytes done and of all.
+    /// Reads the entries after index `after` from the log in `dir`.
     ///
     /// # Errors
     /// [`Unusable`] if files are missing or damaged: which, and where.
@@ -96,7 +94,7 @@ impl Wal {
         Ok(())
     }
 
-    /// A later entry of the same number replaces what was there and all that followed it.
+    /// An entry replaces the one with the same index and all after that.
     fn place(&mut self, segment: &Segment, place: Place, index: u64) -> Result<(), Unusable> {
         let Some(nth) = index.checked_sub(self.after + 1) else { return Ok(()) };
         if nth > self.entries.len() as u64 {
@@ -129,7 +127,7 @@ impl Wal {
         self.committed
     }
 
-    /// Whose log it is.
+    /// The member and cluster that the log belongs to.
     #[must_use]
     pub const fn owner(&self) -> Owner {
         self.owner
@@ -141,16 +139,16 @@ impl Wal {
         self.snapshots.last().copied()
     }
 
-    /// The file and the byte where the last record is broken off, if it is.
+    /// The file and offset of an incomplete last record.
     #[must_use]
     pub fn torn(&self) -> Option<(&Path, u64)> {
         self.torn.map(|(segment, offset)| (self.segments[segment].path.as_path(), offset))
     }
 
-    /// Hands `each` the entries up to `upto`, in order.
+    /// Calls `each` with the entries up to `upto`, in order.
     ///
     /// # Errors
-    /// What `each` says, or [`Unusable`] if the log no longer reads as it did.
+    /// `each` fails, or the log has changed since it was opened.
     pub fn replay(
         &self,
         upto: u64,

@@ -1,4 +1,4 @@
-//! What the log's records hold: raft's entries and state, and whose log it is.
+//! The records of etcd's log: Raft entries, Raft state and metadata.
 
 use crate::etcd::protobuf::{Fields, Malformed};
 
@@ -32,7 +32,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// What is proposed in an entry.
+/// The payload of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proposal<'a> {
     /// A request, as etcd writes it for itself; empty when a leader was elected.
@@ -41,7 +41,7 @@ pub enum Proposal<'a> {
     Membership(Option<VoterChange>),
 }
 
-/// What a change of the members does to who votes.
+/// The effect of a membership change on the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoterChange {
     /// The member votes from now on.
@@ -53,11 +53,11 @@ pub enum VoterChange {
 /// One entry of the raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// Its place.
+    /// Its Raft index.
     pub index: u64,
     /// The term of the leader that made it.
     pub term: u64,
-    /// What for.
+    /// Its payload.
     pub proposal: Proposal<'a>,
 }
 
@@ -98,7 +98,7 @@ fn voter_change(bytes: &[u8]) -> Result<Option<VoterChange>, Malformed> {
     })
 }
 
-/// Whose log it is.
+/// The member and cluster that a log belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Owner {
     /// The member.
@@ -114,13 +114,13 @@ impl Owner {
     }
 }
 
-/// The newest entry known to be committed, from raft's own notes.
+/// The commit index in a hard state record.
 pub(super) fn committed(state: &[u8]) -> Result<u64, Malformed> {
     let [.., commit] = numbers(state)?;
     Ok(commit)
 }
 
-/// The entry that a snapshot stands at.
+/// The index in a snapshot record.
 pub(super) fn snapshot(bytes: &[u8]) -> Result<u64, Malformed> {
     let [_, index, ..] = numbers(bytes)?;
     Ok(index)
