@@ -93,3 +93,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} waits for request units"
           description: "Buy more throughput for the container in Azure Cosmos DB."
+      - alert: MeridianArchiveLag
+        expr: meridian_archive_lag_seconds{job="meridian"} > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backup is {{ $value }} seconds behind"
+          description: "The log of {{ $labels.instance }} has the cause. The journal grows until the archive works again."
+      - alert: MeridianArchiveFailing
+        expr: increase(meridian_archive_failures_total{job="meridian"}[15m]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to write or expire backups"
+          description: "Check its log, its permissions and the room in the archive."

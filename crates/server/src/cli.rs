@@ -7,7 +7,7 @@ use text::Cause;
 
 use crate::config::{self, Config, FlagError, Flags, Notice};
 use crate::ctl::restore::{self, Order, Refused};
-use crate::ctl::{check, cosmos, repair, status};
+use crate::ctl::{backup, check, cosmos, repair, status};
 
 /// The action that the command line asks for. `main` executes it.
 #[derive(Debug, PartialEq)]
@@ -18,6 +18,8 @@ pub enum Invocation {
     Probe(String),
     /// Create a data directory from a snapshot or another data directory.
     Restore(Box<Order>),
+    /// List, verify or export an archive.
+    Backup(backup::Arguments),
     /// Repair a journal whose database has lost entries.
     Repair(Box<repair::Order>),
     /// Verify a data directory.
@@ -68,6 +70,7 @@ pub fn from_process(
             ));
         }
         [command, rest @ ..] if command == "restore" => return parse_restore(rest),
+        [command, rest @ ..] if command == "backup" => return parse_backup(rest),
         [command, rest @ ..] if command == "check" => return parse_check(rest),
         [command, rest @ ..] if command == "repair" => return parse_repair(rest, &env, read),
         [command, rest @ ..] if command == "status" => return parse_status(&texts(rest)),
@@ -129,6 +132,14 @@ fn parse_repair(
     match config::load(flags, env, read) {
         Ok((config, _)) => Invocation::Repair(Box::new(repair::Order { keep, config })),
         Err(message) => Invocation::Refuse { exit_code: 1, message },
+    }
+}
+
+fn parse_backup(arguments: &[OsString]) -> Invocation {
+    match backup::Arguments::parse(arguments) {
+        Ok(Some(arguments)) => Invocation::Backup(arguments),
+        Ok(None) => Invocation::Print(backup::HELP.to_owned()),
+        Err(message) => Invocation::Refuse { exit_code: 2, message },
     }
 }
 

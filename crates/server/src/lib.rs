@@ -1,5 +1,6 @@
 //! The Meridian server: networking, configuration, security and admin commands around the engine.
 
+mod archive;
 pub mod audit;
 pub mod cli;
 pub mod config;

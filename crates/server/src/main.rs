@@ -8,7 +8,7 @@ use encryption::{Encryption, unblock};
 use engine::{Engine, StopReason};
 use meridian::cli::{self, Invocation};
 use meridian::config::{Config, Notice};
-use meridian::ctl::{check, cosmos, repair, restore, status};
+use meridian::ctl::{backup, check, cosmos, repair, restore, status};
 use meridian::observe::supervisor::Supervisor;
 use meridian::signals::Signals;
 use meridian::start::{
@@ -45,6 +45,9 @@ fn main() -> ExitCode {
                 ExitCode::FAILURE
             }
         },
+        Invocation::Backup(arguments) => {
+            report(backup::run(&arguments, &mut std::io::stderr()), "Error: ")
+        }
         Invocation::Repair(order) => {
             let done = repair::repair(&order, &mut std::io::stdout());
             report(done.map(|()| String::new()), "Error: ")
@@ -195,7 +198,7 @@ async fn run_member(
         // Startup can wait a long time for the database.
         signal = signals.shutdown() => return Ok(Outcome::Stopped(signal)),
     };
-    let Member { engine, tasks, parts, listeners, exporter, rotation, lock } = started;
+    let Member { engine, tasks, parts, listeners, exporter, rotation, archiver, lock } = started;
     let exporting = exporter.map(|exporter| tokio::spawn(exporter.run()));
     let RunningCommitThread { ended, thread } = thread.run(tasks.commit_loop);
     let watches = tokio::spawn(tasks.watches);
@@ -235,6 +238,9 @@ async fn run_member(
         (_, _, Some(StopReason::Overtaken)) => Ok(Outcome::Overtaken),
         _ => Err("the commit loop ended: the journal rejects appends".to_owned().into()),
     };
+    if let Some(archiver) = archiver {
+        archiver.finish().await;
+    }
     watches.abort();
     compactor.abort();
     if let Some(exporting) = exporting {

@@ -1,5 +1,6 @@
 //! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
+mod archive;
 mod audit;
 mod backend;
 mod bucket;
@@ -20,10 +21,13 @@ use std::time::Duration;
 use ::journal::JournalError;
 use encryption::Encryption;
 use engine::repair::Repair;
+use engine::restore::EmptyJournal;
 use engine::{Engine, OpenError, Options, SystemClock, Tasks, Threads};
 use state::MemberId;
 use tokio::runtime::Handle;
 
+pub use self::archive::ArchiverThread;
+use self::archive::BoundArchive;
 pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
 use self::rotation::Encrypted;
 pub use self::thread::{CommitThread, RunningCommitThread};
@@ -124,6 +128,8 @@ pub struct Member {
     pub exporter: Option<Exporter>,
     /// The key rotation, with `--encryption-config`. The caller must run it.
     pub rotation: Option<RotationTask>,
+    /// The archiver, with `--archive`. The caller finishes it after the engine has stopped.
+    pub archiver: Option<ArchiverThread>,
     /// The data directory lock. A file journal holds its own.
     pub lock: Option<File>,
 }
@@ -145,6 +151,7 @@ pub async fn start(
     if config.enable_pprof {
         tracing::info!(path = "/debug/pprof", "pprof is enabled");
     }
+    archive::check(config).await?;
     let (ids, shared_dir) = if config.journal.is_shared() {
         (config.identity, Some(directory::open_shared(config)?))
     } else {
@@ -160,6 +167,7 @@ pub async fn start(
     let metrics = Arc::new(metrics);
     let mut opened = backend::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
     let encrypted = Encrypted::wrap(&mut opened, keys);
+    let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
     let engine = engine::Parts {
         journal: opened.journal,
         checkpoints: Some(config.data_dir.join("checkpoints")),
@@ -178,7 +186,8 @@ pub async fn start(
         ids.member_id = engine.status().member.0;
         directory::save_ids(config, ids)?;
     }
-    let rotation = encrypted.rotation(config, &engine, &metrics).await;
+    let rotation = encrypted.rotation(config, &engine, &metrics, archive.as_ref()).await;
+    let archiver = archive.map(|archive| archive.start(&engine, &metrics)).transpose()?;
     let peers = shared_dir.as_ref().map(|_| cluster::peer_service(config, &engine, &metrics.peers));
     let services = Services::of(rpc::ServerState {
         engine: engine.clone(),
@@ -195,7 +204,7 @@ pub async fn start(
     let parts =
         Parts { services, peers, settings: settings(config), access, gateway, drain: DRAIN };
     let lock = shared_dir.map(|dir| dir.lock);
-    Ok(Member { engine, tasks, parts, listeners, exporter, rotation, lock })
+    Ok(Member { engine, tasks, parts, listeners, exporter, rotation, archiver, lock })
 }
 
 /// Opens the journal of a stopped member for `meridian repair`. The returned lock file prevents the
@@ -231,6 +240,17 @@ fn check_request_limit(config: &Config) -> Result<(), StartError> {
         )));
     }
     Ok(())
+}
+
+/// Opens the shared journal that `meridian restore` is to fill, and checks that it is empty.
+pub(crate) async fn restore_target(
+    config: &Config,
+    keys: &Encryption,
+) -> Result<EmptyJournal, StartError> {
+    let store = Arc::new(StoreMetrics::new(config.warning_apply_duration));
+    let opened = backend::open(config, store, Handle::current()).await?;
+    let objects = opened.objects.expect("a shared journal stores objects");
+    EmptyJournal::check(opened.journal, objects, keys).await.map_err(|error| StartError(error.0))
 }
 
 fn identity(config: &Config, ids: Ids) -> Identity {

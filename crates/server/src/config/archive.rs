@@ -1,68 +1,123 @@
-//! `--archive`: where members share their checkpoints.
+//! `--archive` and `--archive-retention`: where backups are kept, and for how long.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
-/// Where members share their checkpoints.
+use backup::Retention;
+use object_journal::Address;
+
+use super::duration;
+
+const FORMS: &str =
+    "use file:///FOLDER, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
+
+/// The location of an archive. It is displayed without parameters and secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ArchivePlace {
-    /// Where the journal is.
-    Journal,
-    /// In a folder that all of them mount.
+pub enum ArchiveUrl {
+    /// A folder that all members mount. It also holds the contents of their shared checkpoints.
     Folder(PathBuf),
+    /// A prefix in an object store.
+    Bucket(Box<Address>),
 }
 
-/// Comes with the journal that is kept there.
-const LATER: [&str; 6] = ["s3", "az", "azblob", "gs", "gcs", "https"];
-
-impl ArchivePlace {
+impl ArchiveUrl {
+    /// An error shows only the scheme, because the rest may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let known = "there is file:///FOLDER, a folder that all replicas mount; without --archive they \
-                     stand in the journal's database";
         match text.split_once("://") {
-            None if text.is_empty() => Ok(Self::Journal),
             Some(("file", path)) if path.starts_with('/') && path.len() > 1 => {
                 Ok(Self::Folder(PathBuf::from(path)))
             }
-            Some(("file", _)) => Err(format!(
-                "--archive={text} names no folder: write file:// and then its whole path, as in \
-                 file:///mnt/shared"
-            )),
-            Some((scheme, _)) if LATER.contains(&scheme) => {
-                Err(format!("--archive={scheme}://... comes with a later release: {known}"))
+            Some(("file", _)) => {
+                Err("file://... needs an absolute path, as in file:///mnt/backup".to_owned())
             }
-            // The address may hold a password: only its scheme is shown.
-            Some((scheme, _)) => {
-                Err(format!("--archive={scheme}://... is no place for checkpoints: {known}"))
-            }
-            None => Err(format!("--archive takes a URL: {known}")),
+            Some((scheme, _)) if Address::SCHEMES.contains(&scheme) => match Address::parse(text) {
+                Ok(address) => Ok(Self::Bucket(Box::new(address))),
+                Err(error) => Err(format!("{scheme}://...: {error}")),
+            },
+            Some((scheme, _)) => Err(format!("{scheme}://... is not an archive: {FORMS}")),
+            None => Err(format!("an archive is a URL: {FORMS}")),
         }
     }
 }
 
+impl fmt::Display for ArchiveUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(path) => write!(f, "file://{}", path.display()),
+            Self::Bucket(address) => address.fmt(f),
+        }
+    }
+}
+
+/// The settings of a member that has an archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchiveSettings {
+    /// `--archive`
+    pub url: ArchiveUrl,
+    /// `--archive-retention`
+    pub retention: Retention,
+}
+
+impl ArchiveSettings {
+    /// Returns `None` if `url` is empty.
+    pub(crate) fn parse(url: &str, retention: &str) -> Result<Option<Self>, String> {
+        let retention = parse_retention(retention).ok_or_else(|| {
+            format!(
+                "--archive-retention={retention} is invalid: give an age such as 7d or 36h, a number such as \
+                 10checkpoints, or forever"
+            )
+        })?;
+        if url.is_empty() {
+            return Ok(None);
+        }
+        let url = ArchiveUrl::parse(url).map_err(|error| format!("--archive: {error}"))?;
+        Ok(Some(Self { url, retention }))
+    }
+}
+
+/// A bare number is refused: read in the wrong unit, it would delete backups.
+fn parse_retention(text: &str) -> Option<Retention> {
+    if text == "forever" {
+        return Some(Retention::Unlimited);
+    }
+    if let Some(count) = text.strip_suffix("checkpoints").or(text.strip_suffix("checkpoint")) {
+        return count.trim().parse().ok().map(Retention::Checkpoints);
+    }
+    let age = match text.strip_suffix('d') {
+        Some(days) => Duration::from_secs(24 * 3600) * days.parse::<u32>().ok()?,
+        None => duration::parse(text).ok()?.positive()?,
+    };
+    (!age.is_zero()).then_some(Retention::Age(age))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::ArchivePlace;
+    use super::*;
 
     #[test]
-    fn a_folder_or_beside_the_journal() {
-        let folder = ArchivePlace::Folder("/mnt/a".into());
-        assert_eq!(ArchivePlace::parse("file:///mnt/a"), Ok(folder));
-        assert_eq!(ArchivePlace::parse(""), Ok(ArchivePlace::Journal));
+    fn a_wrong_url_is_refused_without_its_secret() {
+        assert_eq!(ArchiveUrl::parse("file:///mnt/a"), Ok(ArchiveUrl::Folder("/mnt/a".into())));
+        assert_eq!(ArchiveSettings::parse("", "7d"), Ok(None));
         for (text, words) in [
-            (
-                "s3://key:s3cret@bucket",
-                "--archive=s3://... comes with a later release: there is file:",
-            ),
-            (
-                "nfs://u:s3cret@h/x",
-                "--archive=nfs://... is no place for checkpoints: there is file:",
-            ),
-            ("file://host/x", "names no folder: write file:// and then its whole path"),
-            ("file:///", "names no folder"),
-            ("/mnt/s3cret", "--archive takes a URL: there is file:///FOLDER"),
+            ("s3://key:s3cret@bucket", "s3://...: "),
+            ("nfs://u:s3cret@h/x", "nfs://... is not an archive"),
+            ("file://host/x", "needs an absolute path"),
+            ("file:///", "needs an absolute path"),
+            ("/mnt/s3cret", "is a URL"),
         ] {
-            let why = ArchivePlace::parse(text).unwrap_err();
-            assert!(why.contains(words) && !why.contains("s3cret"), "{text}: {why}");
+            let error = ArchiveUrl::parse(text).unwrap_err();
+            assert!(error.contains(words) && !error.contains("s3cret"), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn retention_needs_a_unit() {
+        assert_eq!(parse_retention("7d"), Some(Retention::default()));
+        assert_eq!(parse_retention("168h"), Some(Retention::default()));
+        assert_eq!(parse_retention("3 checkpoints"), 3.try_into().ok().map(Retention::Checkpoints));
+        for text in ["", "7", "0", "0d", "-1h", "0checkpoints", "week"] {
+            assert_eq!(parse_retention(text), None, "{text}");
         }
     }
 }

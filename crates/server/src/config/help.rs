@@ -31,8 +31,10 @@ pub(crate) fn help(program: &str) -> String {
          {program} --version\n    Show the version.\n\n  \
          {program} probe http://HOST:PORT/readyz\n    \
          Fetch a health endpoint; exit with 0 on status 200.\n\n  \
-         {program} restore SNAPSHOT|DIRECTORY --data-dir DIR\n    \
-         Create a data directory from an etcd snapshot or data directory; see {program} restore --help.\n\n  \
+         {program} restore URL|SNAPSHOT|DIRECTORY --data-dir DIR\n    \
+         Create a data directory from an archive, snapshot or data directory; see {program} restore --help.\n\n  \
+         {program} backup list|verify|export URL\n    \
+         Inspect an archive, or export an etcd snapshot from it.\n\n  \
          {program} check DIRECTORY\n    \
          Verify every file in the data directory of a stopped server.\n\n  \
          {program} repair [--keep=database|member] FLAGS\n    \

@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use state::Level;
 
-pub use archive::ArchivePlace;
+pub use archive::{ArchiveSettings, ArchiveUrl};
 pub use auth::{AuthToken, JwtOptions, SignMethod};
 pub use compaction::AutoCompaction;
 pub(crate) use duration::go_duration;
@@ -91,8 +91,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The journal backend.
     pub journal: JournalPlace,
-    /// The location of shared checkpoints.
-    pub archive: ArchivePlace,
+    /// The continuous backup, if there is one.
+    pub archive: Option<ArchiveSettings>,
     /// Listeners for peer traffic. Unused with a file journal.
     pub listen_peer_urls: Vec<Listen>,
     /// TLS between members.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use state::Level;
 
-use super::archive::ArchivePlace;
+use super::archive::ArchiveSettings;
 use super::auth::{self, AuthToken};
 use super::compaction::AutoCompaction;
 use super::flags::Flags;
@@ -83,7 +83,7 @@ fn build(
         listen_metrics_urls: metrics,
         advertise_client_urls: flags.urls("advertise-client-urls"),
         journal: JournalPlace::File,
-        archive: ArchivePlace::parse(&flags.text("archive"))?,
+        archive: ArchiveSettings::parse(&flags.text("archive"), &flags.text("archive-retention"))?,
         listen_peer_urls: listen_addresses(flags.urls("listen-peer-urls"))?,
         peer_tls: None,
         initial_advertise_peer_urls: member.peer_urls,

@@ -93,12 +93,17 @@ const MERIDIAN: &[Flag] = &[
         "0",
         "Cap the cluster's feature level to allow a rollback; 0 is no cap.",
     ),
-    shared(
+    used(
         "archive",
         Text,
         "",
-        "Location of shared checkpoints, the same on all members: file:///DIR; the journal's \
-         database if empty.",
+        "Back up continuously to file:///DIR, s3://, az:// or gs://; the same on all members.",
+    ),
+    used(
+        "archive-retention",
+        Text,
+        "7d",
+        "History that the archive keeps: an age, a number (10checkpoints), or forever.",
     ),
     used(CONFIG_FILE, Path, "", "Read all settings from this file."),
     used("audit-policy", Path, "", "Write an audit log by the rules in this file."),

@@ -1,7 +1,10 @@
 //! What the binary does for a person besides serving.
 
+pub mod backup;
 pub mod check;
 pub mod cosmos;
+mod progress;
 pub mod repair;
 pub mod restore;
+mod selection;
 pub mod status;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 
+use super::archive::ArchiveMetrics;
 use super::encryption::EncryptionStatus;
 use super::exposition::{Exposition, Type};
 use super::histogram::{Histogram, Unit};
@@ -54,6 +55,8 @@ pub struct Metrics {
     pub store: Arc<StoreMetrics>,
     /// Peer connection metrics.
     pub peers: PeerMetrics,
+    /// The progress of `--archive`.
+    pub archive: ArchiveMetrics,
     /// Proposed commands that ended without a known outcome.
     pub proposals_failed: AtomicU64,
     /// Reads that could not be made linearizable.
@@ -130,6 +133,7 @@ impl Metrics {
             versions: RwLock::default(),
             store: Arc::new(StoreMetrics::new(settings.warn_apply_after)),
             peers: PeerMetrics::default(),
+            archive: ArchiveMetrics::default(),
             proposals_failed: AtomicU64::new(0),
             read_indexes_failed: AtomicU64::new(0),
             leases: Leases::default(),

@@ -1,5 +1,6 @@
 //! Observability: metrics, logs, traces, CPU profiles and systemd notification.
 
+pub mod archive;
 pub mod encryption;
 pub mod exposition;
 pub mod histogram;

@@ -6,7 +6,7 @@ use journal::file::{Disk, RealDisk, UnsyncedDisk};
 use journal::{Archive, FileJournal, FileOptions, FolderObjects, Journal, Objects};
 
 use super::StartError;
-use crate::config::{ArchivePlace, Config};
+use crate::config::{ArchiveUrl, Config};
 use crate::observe::journal::SharedJournal;
 use crate::observe::store::StoreMetrics;
 
@@ -49,9 +49,10 @@ pub(super) async fn archive(
     config: &Config,
     list: Arc<dyn Objects>,
 ) -> Result<Arc<dyn Objects>, StartError> {
-    let archive = match &config.archive {
-        ArchivePlace::Journal => Archive::beside(list),
-        ArchivePlace::Folder(mounted) => {
+    let archive = match config.archive.as_ref().map(|archive| &archive.url) {
+        // Members must be able to start during an outage of the bucket.
+        None | Some(ArchiveUrl::Bucket(_)) => Archive::beside(list),
+        Some(ArchiveUrl::Folder(mounted)) => {
             let name = format!("file://{}", mounted.display());
             let place = FolderObjects::open(mounted, &config.initial_cluster_token);
             let place = place.map_err(|why| StartError(format!("--archive={name}: {why}")))?;

@@ -7,6 +7,7 @@ use encryption::rotation::{Rotation, Storage};
 use engine::{CheckpointKeys, Engine};
 use journal::{Journal, Objects};
 
+use super::archive::BoundArchive;
 use super::journal::Opened;
 use crate::config::Config;
 use crate::keys::{EngineStore, RotationTask};
@@ -36,13 +37,14 @@ impl Encrypted {
         config: &Config,
         engine: &Engine,
         metrics: &Metrics,
+        archive: Option<&BoundArchive>,
     ) -> Option<RotationTask> {
         let Self { encryption, journal, objects } = self;
         let path = config.encryption_config.clone()?;
         let checkpoints = CheckpointKeys::new(config.data_dir.join("checkpoints"), objects.clone());
         let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
-        let rotation =
-            Rotation::new(encryption, Storage { store, journal, objects, archive: None });
+        let archive = archive.map(BoundArchive::keys);
+        let rotation = Rotation::new(encryption, Storage { store, journal, objects, archive });
         Some(RotationTask::start(path, rotation, Arc::clone(&metrics.encryption)).await)
     }
 }

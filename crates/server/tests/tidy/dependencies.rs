@@ -5,7 +5,7 @@ use std::fs;
 use crate::{is_test, production, root, sources};
 
 /// Crate, and the crates of ours it may import.
-const ALLOWED: [(&str, &[&str]); 11] = [
+const ALLOWED: [(&str, &[&str]); 12] = [
     ("bolt", &[]),
     ("state", &[]),
     ("journal", &[]),
@@ -16,9 +16,11 @@ const ALLOWED: [(&str, &[&str]); 11] = [
     ("object", &["journal", "text"]),
     ("encryption", &["journal"]),
     ("engine", &["state", "journal", "bolt", "encryption"]),
+    ("backup", &["state", "journal", "encryption", "engine"]),
     (
         "server",
         &[
+            "backup",
             "state",
             "journal",
             "postgres",

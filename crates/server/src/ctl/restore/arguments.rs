@@ -4,14 +4,27 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use crate::config::Identity;
-use crate::config::restored_identity;
+use backup::Selection;
 
-/// What is to be restored, and where to.
+use crate::config::{self, ArchiveUrl, Config, Flags, Identity, restored_identity};
+use crate::ctl::selection;
+
+/// The store that a restore reads.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Source {
+    /// A file or a directory.
+    Path(PathBuf),
+    /// A state in an archive.
+    Archive(ArchiveUrl, Selection),
+}
+
+/// The parsed arguments of `meridian restore`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Order {
-    /// A file or a directory.
-    pub source: PathBuf,
+    /// The store to read.
+    pub source: Source,
+    /// The settings of the shared journal to restore into; `None` for a file journal.
+    pub journal: Option<Config>,
     /// The directory to make.
     pub data_dir: PathBuf,
     /// Where an etcd's directory has its log.
@@ -20,101 +33,112 @@ pub struct Order {
     pub encryption_config: Option<PathBuf>,
     /// Do without the checksum of a snapshot.
     pub skip_hash_check: bool,
-    /// Go so many revisions forward, and compact.
+    /// Raise the revision by this much and compact. Only an archive has `Some(0)`, which overrides its default.
     pub bump: Option<u64>,
-    /// Who the new member is, if any of the flags about that were given.
+    /// The new member's identity, if one of its flags was given.
     pub identity: Option<Identity>,
-    /// Who it is otherwise, if the source does not say.
+    /// The identity if neither the flags nor the source give one.
     pub default_identity: Identity,
 }
 
-/// Why there is no order.
+/// The reason for which the arguments do not start a restore.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Refused {
     /// The text of `--help` was asked for.
     Help,
-    /// What is wrong.
+    /// The command line is invalid.
     Wrong(String),
 }
 
-/// Flags that say who the new member is.
+/// The flags from which the identity is computed.
 const IDENTITY: [&str; 4] =
     ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 /// Flags without a value.
 const SWITCHES: [&str; 3] = ["skip-hash-check", "mark-compacted", "help"];
-const VALUES: [&str; 5] =
-    ["data-dir", "encryption-config", "wal-dir", "bump-revision", "initial-memory-map-size"];
+const VALUES: [&str; 6] = [
+    "data-dir",
+    "journal",
+    "encryption-config",
+    "wal-dir",
+    "bump-revision",
+    "initial-memory-map-size",
+];
 
-/// As typed.
+/// The arguments before they are validated together.
 #[derive(Default)]
-struct Typed {
+struct RawArguments {
     sources: Vec<OsString>,
     identity: Vec<OsString>,
     name: Option<String>,
     data_dir: Option<OsString>,
     wal_dir: Option<OsString>,
     encryption_config: Option<OsString>,
-    bump: u64,
+    journal: Option<String>,
+    token: Option<String>,
+    selection: Selection,
+    bump: Option<u64>,
     mark_compacted: bool,
     skip_hash_check: bool,
 }
 
 impl Order {
-    /// Reads the arguments behind `restore`.
+    /// Parses the arguments after `restore`.
     ///
     /// # Errors
     /// [`Refused`].
     pub fn parse(arguments: &[OsString]) -> Result<Self, Refused> {
-        let typed = Typed::read(arguments)?;
-        let [source] = typed.sources.as_slice() else {
-            let what = "restore requires exactly one argument: the file or directory to restore";
-            return Err(Refused::Wrong(what.to_owned()));
-        };
-        if (typed.bump > 0) != typed.mark_compacted {
+        let raw = RawArguments::read(arguments)?;
+        let source = raw.source().map_err(Refused::Wrong)?;
+        let journal = raw.journal().map_err(Refused::Wrong)?;
+        if raw.bump.is_some_and(|by| by > 0) != raw.mark_compacted {
             let what = "--mark-compacted required if --bump-revision > 0, disallowed otherwise";
             return Err(Refused::Wrong(what.to_owned()));
         }
-        let identity = restored_identity(&typed.identity).map_err(Refused::Wrong)?;
+        // The members of a shared journal get their identities when they start.
+        let identity_flags = if journal.is_some() { &[] } else { raw.identity.as_slice() };
+        let identity = restored_identity(identity_flags).map_err(Refused::Wrong)?;
         let default_identity = restored_identity(&[]).map_err(Refused::Wrong)?;
-        let name = typed.name.as_deref().unwrap_or("default");
-        let data_dir = typed.data_dir.filter(|dir| !dir.is_empty());
+        let name = raw.name.as_deref().unwrap_or("default");
+        let data_dir = raw.data_dir.filter(|dir| !dir.is_empty());
         Ok(Self {
-            source: source.into(),
             data_dir: data_dir.unwrap_or_else(|| format!("{name}.etcd").into()).into(),
-            wal_dir: typed.wal_dir.filter(|dir| !dir.is_empty()).map(PathBuf::from),
-            encryption_config: typed.encryption_config.map(PathBuf::from),
-            skip_hash_check: typed.skip_hash_check,
-            bump: Some(typed.bump).filter(|by| *by > 0),
-            identity: Some(identity).filter(|_| !typed.identity.is_empty()),
+            wal_dir: raw.wal_dir.filter(|dir| !dir.is_empty()).map(PathBuf::from),
+            encryption_config: raw.encryption_config.map(PathBuf::from),
+            skip_hash_check: raw.skip_hash_check,
+            bump: raw.bump.filter(|by| *by > 0 || matches!(source, Source::Archive(..))),
+            identity: Some(identity).filter(|_| !raw.identity.is_empty()),
             default_identity,
+            source,
+            journal,
         })
     }
 }
 
-impl Typed {
+impl RawArguments {
     fn read(arguments: &[OsString]) -> Result<Self, Refused> {
-        let mut typed = Self::default();
+        let mut raw = Self::default();
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
             if argument == "--" {
-                typed.sources.extend(rest.by_ref().cloned());
+                raw.sources.extend(rest.by_ref().cloned());
                 break;
             }
             let Some(flag) = argument.as_bytes().strip_prefix(b"--") else {
                 if argument == "-h" {
                     return Err(Refused::Help);
                 }
-                typed.sources.push(argument.clone());
+                raw.sources.push(argument.clone());
                 continue;
             };
             let mut parts = flag.splitn(2, |byte| *byte == b'=');
             let name = &*String::from_utf8_lossy(parts.next().unwrap_or_default());
             let value = parts.next().map(OsStr::from_bytes);
             if SWITCHES.contains(&name) {
-                typed.switch(name, value.map(OsStr::to_string_lossy).as_deref())?;
+                raw.switch(name, value.map(OsStr::to_string_lossy).as_deref())?;
                 continue;
             }
-            if !IDENTITY.contains(&name) && !VALUES.contains(&name) {
+            if !IDENTITY.iter().chain(&VALUES).chain(&selection::FLAGS).any(|known| *known == name)
+            {
                 let what = format!("unknown flag: --{name} (run 'meridian restore --help')");
                 return Err(Refused::Wrong(what));
             }
@@ -122,9 +146,34 @@ impl Typed {
             let Some(value) = value else {
                 return Err(Refused::Wrong(format!("flag needs an argument: --{name}")));
             };
-            typed.value(name, value)?;
+            raw.value(name, value)?;
         }
-        Ok(typed)
+        Ok(raw)
+    }
+
+    fn source(&self) -> Result<Source, String> {
+        let [source] = self.sources.as_slice() else {
+            return Err(
+                "restore requires exactly one argument: a file, a directory or a URL".into()
+            );
+        };
+        match source.to_str().filter(|text| text.contains("://")) {
+            Some(url) => Ok(Source::Archive(ArchiveUrl::parse(url)?, self.selection)),
+            None if self.selection == Selection::default() => Ok(Source::Path(source.into())),
+            None => Err("--at, --revision and --timeline need the URL of an archive".into()),
+        }
+    }
+
+    /// The settings of a server with the same `--journal` and token, if that journal is shared.
+    fn journal(&self) -> Result<Option<Config>, String> {
+        let Some(journal) = &self.journal else { return Ok(None) };
+        let mut flags = Flags::default();
+        flags.set_os("journal", journal.as_ref())?;
+        if let Some(token) = &self.token {
+            flags.set_os("initial-cluster-token", token.as_ref())?;
+        }
+        let (config, _) = config::load(flags, &[], |_| unreachable!("--config-file is not set"))?;
+        Ok(Some(config).filter(|config| config.journal.is_shared()))
     }
 
     fn switch(&mut self, name: &str, value: Option<&str>) -> Result<(), Refused> {
@@ -156,13 +205,19 @@ impl Typed {
             "data-dir" => self.data_dir = Some(value.to_owned()),
             "wal-dir" => self.wal_dir = Some(value.to_owned()),
             "encryption-config" => self.encryption_config = Some(value.to_owned()),
-            "bump-revision" => self.bump = number()?,
+            "bump-revision" => self.bump = Some(number()?),
+            "journal" => self.journal = Some(text?.to_owned()),
+            _ if selection::FLAGS.contains(&name) => {
+                selection::set(&mut self.selection, name, text?).map_err(wrong)?
+            }
             // Nothing is mapped into memory here.
             "initial-memory-map-size" => drop(number()?),
             _ => {
                 let text = text?;
-                if name == "name" {
-                    self.name = Some(text.to_owned());
+                match name {
+                    "name" => self.name = Some(text.to_owned()),
+                    "initial-cluster-token" => self.token = Some(text.to_owned()),
+                    _ => {}
                 }
                 self.identity.push(format!("--{name}={text}").into());
             }
@@ -187,7 +242,7 @@ mod tests {
              --bump-revision 1000 --mark-compacted --initial-memory-map-size 10",
         );
         let order = order.expect("an order");
-        assert_eq!(order.source, PathBuf::from("a.db"));
+        assert_eq!(order.source, Source::Path("a.db".into()));
         assert_eq!(order.data_dir, PathBuf::from("/new"));
         assert_eq!(order.wal_dir, Some(PathBuf::from("/wal")));
         assert!(order.skip_hash_check);
@@ -197,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_given_is_as_in_etcdutl() {
+    fn the_defaults_are_those_of_etcdutl() {
         let order = parse("a.db").expect("an order");
         assert_eq!(order.data_dir, PathBuf::from("default.etcd"));
         assert_eq!((order.wal_dir, order.bump, order.identity), (None, None, None));
@@ -205,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn invalid_arguments_are_refused() {
         let wrong = |line: &str| match parse(line) {
             Err(Refused::Wrong(why)) => why,
             other => panic!("{line}: {other:?}"),
@@ -218,6 +273,10 @@ mod tests {
         assert!(wrong("a --datadir x").contains("unknown flag: --datadir"));
         assert!(wrong("a --data-dir").contains("needs an argument"));
         assert!(wrong("a --initial-cluster a=http://a:1,b=http://b:1").contains("2 members"));
+        assert!(wrong("a --revision 5").contains("need the URL of an archive"));
+        assert!(wrong("file:///a --at 2020-01-01T00:00:00").contains("with its zone"));
+        assert!(wrong("file:///a --at 2999-01-01T00:00:00Z").contains("in the future"));
+        assert!(wrong("file:///a --at 2020-01-01T00:00:00Z --revision 5").contains("only one"));
         assert_eq!(parse("--help"), Err(Refused::Help));
     }
 }

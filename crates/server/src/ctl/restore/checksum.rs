@@ -1,5 +1,4 @@
-//! The SHA-256 behind a snapshot, computed on a thread of its own while the snapshot is read: one pass
-//! of the disk serves both.
+//! Verifies the SHA-256 at the end of a snapshot on a second thread, so that the file is read from disk only once.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -9,12 +8,12 @@ use std::thread::{self, JoinHandle};
 use aws_lc_rs::digest::{Context, SHA256};
 use engine::restore::{Database, Unusable};
 
-/// A snapshot is a multiple of this, and the checksum behind it is not.
+/// The size of a database is a multiple of this, which tells whether a checksum follows it.
 const SECTOR: u64 = 512;
 const LENGTH: u64 = 32;
 const PIECE: usize = 1 << 20;
 
-/// A checksum under way, if there is one to compare.
+/// A verification in progress, unless it is skipped.
 pub(super) struct Checksum {
     path: PathBuf,
     computing: Option<JoinHandle<io::Result<Compared>>>,
@@ -29,7 +28,7 @@ impl Checksum {
     /// Begins to read the file in `path`.
     ///
     /// # Errors
-    /// [`Unusable`] if there is no checksum, and it is not to be done without.
+    /// The file has no checksum and `skip` is not set.
     pub(super) fn begin(path: &Path, skip: bool) -> Result<Self, Unusable> {
         let failed = |error: io::Error| Unusable(format!("{}: {error}", path.display()));
         let bytes = path.metadata().map_err(failed)?.len();
@@ -38,7 +37,7 @@ impl Checksum {
             return Ok(Self { path, computing: None });
         }
         if bytes % SECTOR != LENGTH {
-            // What is no database, or not all of one, is told so first: no flag helps there.
+            // Report an invalid or truncated database first, since --skip-hash-check would not help.
             drop(Database::open(&path)?);
             let path = path.display();
             return Err(Unusable(if bytes % SECTOR == 0 {
@@ -60,10 +59,10 @@ impl Checksum {
         Ok(Self { path, computing: Some(computing.map_err(failed_in(bytes))?) })
     }
 
-    /// Waits for it.
+    /// Waits for the result.
     ///
     /// # Errors
-    /// [`Unusable`] if it is another than is written, or the file cannot be read.
+    /// The checksum does not match, or the file cannot be read.
     pub(super) fn end(self) -> Result<(), Unusable> {
         let Some(computing) = self.computing else { return Ok(()) };
         let path = self.path.display();

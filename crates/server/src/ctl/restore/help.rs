@@ -1,4 +1,4 @@
-//! What `meridian restore --help` says.
+//! The text of `meridian restore --help`.
 
 /// The text.
 #[must_use]
@@ -6,8 +6,10 @@ pub const fn help() -> &'static str {
     "Usage:
 
   meridian restore SOURCE --data-dir DIR [flags]
+  meridian restore SOURCE --journal URL --initial-cluster-token TOKEN [flags]
 
 SOURCE is one of
+  the URL that a server has as --archive
   a file that `etcdctl snapshot save` has made, of etcd 3.4 to 3.7
   the data directory of a stopped etcd, its write-ahead log included
   an etcd's member/snap/db by itself, with --skip-hash-check
@@ -15,15 +17,23 @@ SOURCE is one of
   one of these files compressed with gzip, zip or zstd, whatever its name is
 
 Keys with their revisions and versions, the compacted revision, leases, alarms, users and roles
-become those of a new data directory. SOURCE is not changed. DIR must be empty or absent.
+become those of a new data directory or shared journal. SOURCE is not changed. DIR must be empty or
+absent; with --journal it only holds temporary files. After an interruption, run the same command
+again: objects that were downloaded from an archive are kept.
 
 Flags:
   --data-dir DIR                        the directory to make [NAME.etcd]
+  --journal URL                         restore into this shared journal; the token must be unused there
+  --at TIME                             from an archive: the state at this time, as in
+                                        2026-03-01T14:30:00Z [the latest]
+  --revision N                          from an archive: the state at this revision
+  --timeline N                          from an archive: this timeline, if several have that state
   --wal-dir DIR                         where the stopped etcd has its log, if it ran with --wal-dir
   --encryption-config FILE              the keys that decrypt SOURCE; the first one encrypts DIR
   --skip-hash-check                     take a file that has no checksum, as a copy of member/snap/db
   --bump-revision N                     go N revisions forward, so that clients that saw more of the
                                         lost history than is restored see no revision twice
+                                        [0; from an archive, to a billion above its highest revision]
   --mark-compacted                      compact at that revision; required with --bump-revision
   --name NAME                           } who the new member is; computed from these as by etcd.
   --initial-cluster NAME=URL            } Without any of them a data directory keeps its member and

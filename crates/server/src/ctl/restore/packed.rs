@@ -1,5 +1,5 @@
-//! Snapshots that were compressed for the shelf: recognized by what they begin with, and unpacked into a file
-//! without a name on the file system of the new data directory, which vanishes with the process.
+//! Decompresses a snapshot, recognized by its magic number, into an unnamed temporary file on the file system of the new
+//! data directory.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -14,17 +14,17 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use zip::ZipArchive;
 
 use super::CHECKPOINT;
-use super::progress::Lines;
+use crate::ctl::progress::Lines;
 
 /// The most that is unpacked of one file.
-const MOST_BYTES: u64 = 64 << 30;
+const MAX_BYTES: u64 = 64 << 30;
 /// The memory that a zstd file may ask for; `zstd --ultra -22` asks for this.
-const MOST_WINDOW: u64 = 128 << 20;
+const MAX_WINDOW: u64 = 128 << 20;
 const PIECE: usize = 1 << 20;
 /// Where a bolt database has its magic number, and what that is.
 const BOLT: (usize, [u8; 4]) = (16, 0xed0c_daed_u32.to_le_bytes());
 
-/// What a file begins with, what that is, and the command that unpacks it; none, if we do.
+/// Magic number, format and, for an unsupported format, the command that unpacks it.
 const KNOWN: [(&[u8], &str, Option<&str>); 9] = [
     (b"\x1f\x8b", "gzip", None),
     (b"PK\x03\x04", "zip", None),
@@ -44,12 +44,12 @@ pub(super) struct Unpacked {
 }
 
 impl Unpacked {
-    /// Where it can be opened as long as this exists.
+    /// A path that is valid until this is dropped.
     pub(super) fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
 
-    /// The same error about the file that the operator knows.
+    /// Replaces the temporary path in an error by the operator's.
     pub(super) fn explain(&self, error: &Unusable) -> Unusable {
         let name = format!("{} (unpacked)", self.source.display());
         Unusable(error.0.replace(&*self.path().to_string_lossy(), &name))
@@ -103,7 +103,7 @@ pub(super) fn unpack(
     Ok(Some(Unpacked { file: target, source: source.to_owned() }))
 }
 
-/// What was unpacked so far.
+/// The temporary file while it is written.
 struct Output<'a> {
     source: &'a Path,
     folder: &'a Path,
@@ -126,11 +126,11 @@ impl Output<'_> {
                 return Ok(());
             }
             self.bytes += piece.len() as u64;
-            if self.bytes > MOST_BYTES {
+            if self.bytes > MAX_BYTES {
                 return Err(Unusable(format!(
                     "{} unpacks to more than {} GiB: unpack it yourself, and restore what comes out",
                     self.source.display(),
-                    MOST_BYTES >> 30
+                    MAX_BYTES >> 30
                 )));
             }
             self.file.write_all(&piece).map_err(|error| {
@@ -152,7 +152,7 @@ impl Output<'_> {
         ))
     }
 
-    /// Judges the first bytes, so that a large file of something else is not unpacked in vain.
+    /// Checks the first bytes, so that a large file of another kind is refused early.
     fn check_kind(&self, head: &[u8]) -> Result<(), Unusable> {
         let is_bolt = head.get(BOLT.0..).is_some_and(|rest| rest.starts_with(&BOLT.1));
         if is_bolt || head.starts_with(CHECKPOINT) || head.is_empty() {
@@ -182,7 +182,7 @@ fn unpack_zstd(
     progress: &mut dyn FnMut(),
 ) -> Result<(), Unusable> {
     while !file.fill_buf().map_err(|error| out.damaged(&error))?.is_empty() {
-        match StreamingDecoder::new_with_max_window_size(&mut file, MOST_WINDOW) {
+        match StreamingDecoder::new_with_max_window_size(&mut file, MAX_WINDOW) {
             Ok(mut frame) => {
                 out.take(&mut frame, progress)?;
                 let written = frame.decoder.get_checksum_from_data();
@@ -215,7 +215,7 @@ fn unpack_zip(
         .file_names_raw()
         .enumerate()
         .map(|(at, name)| (at, String::from_utf8_lossy(name).into_owned()))
-        // macOS adds files about files.
+        // macOS adds metadata files.
         .filter(|(_, name)| !name.ends_with('/') && !name.starts_with("__MACOSX/"))
         .collect();
     let [(at, _)] = names.as_slice() else {
@@ -250,7 +250,7 @@ fn tar(source: &Path) -> Unusable {
     ))
 }
 
-/// Counts what is read.
+/// Counts the bytes read.
 struct Counted<'a, R> {
     inner: R,
     read: &'a Cell<u64>,

@@ -15,37 +15,38 @@ use crate::rpc::translate;
 use crate::wire::etcdserverpb as pb;
 use crate::wire::raftpb::{Grant, Header, NewPassword, NewUser, OldRequest, Request, Revocation};
 
-/// What etcd grants at the least, with the election timeout that it has by default.
-const LEAST_TTL: i64 = 2;
-/// The methods of the old API.
-const OLD: [&str; 7] = ["GET", "PUT", "POST", "DELETE", "QGET", "SYNC", "HEAD"];
+/// etcd's minimum time to live with its default election timeout.
+const MIN_TTL: i64 = 2;
+/// The methods of the v2 API.
+const V2_METHODS: [&str; 7] = ["GET", "PUT", "POST", "DELETE", "QGET", "SYNC", "HEAD"];
 
-/// The command that a request comes to; none, if it changes nothing of what a state is.
+/// Translates a request; `None` if it does not change the state.
 ///
 /// # Errors
-/// Why it cannot be understood.
+/// The request is invalid or unknown.
 pub(super) fn command(request: &[u8]) -> Result<Option<Command>, String> {
     if request.is_empty() {
         return Ok(None);
     }
     let bytes = Bytes::copy_from_slice(request);
-    if OldRequest::decode(bytes.clone()).is_ok_and(|old| OLD.contains(&old.method.as_str())) {
+    if OldRequest::decode(bytes.clone()).is_ok_and(|old| V2_METHODS.contains(&old.method.as_str()))
+    {
         return Ok(None);
     }
     let request = Request::decode(bytes).map_err(|error| format!("it cannot be read: {error}"))?;
-    if is_nothing(&request) {
+    if is_ignored(&request) {
         return Ok(None);
     }
-    let who = request.header.as_ref().and_then(who);
-    if let Some(command) = of_keys(&request).map_err(unacceptable)? {
-        return Ok(Some(in_name(command, who)));
+    let sender = request.header.as_ref().and_then(sender);
+    if let Some(command) = key_command(&request).map_err(unacceptable)? {
+        return Ok(Some(with_sender(command, sender)));
     }
-    if let Some(command) = of_others(&request) {
+    if let Some(command) = server_command(&request) {
         // etcd does not authorize these when it applies them: it has done so before it wrote them.
         return Ok(command.map(|command| command.by(Identity::Server)));
     }
-    match of_auth(request)? {
-        Some(change) => Ok(Some(in_name(Command::Auth(change), who))),
+    match auth_change(request)? {
+        Some(change) => Ok(Some(with_sender(Command::Auth(change), sender))),
         None => Err("it is of a kind that no etcd up to 3.7 writes".to_owned()),
     }
 }
@@ -54,25 +55,25 @@ fn unacceptable(refusal: Refusal) -> String {
     format!("it is none that an etcd accepts: {refusal:?}")
 }
 
-fn in_name(command: Command, who: Option<Identity>) -> Command {
-    match who {
-        Some(who) => command.by(who),
+fn with_sender(command: Command, sender: Option<Identity>) -> Command {
+    match sender {
+        Some(sender) => command.by(sender),
         None => command,
     }
 }
 
-fn who(header: &Header) -> Option<Identity> {
+fn sender(header: &Header) -> Option<Identity> {
     let auth_revision = AuthRevision(header.auth_revision);
     let name = Arc::from(header.username.as_str());
     Some(Identity::User { name, auth_revision }).filter(|_| !header.username.is_empty())
 }
 
-/// Whether it reads, or is about members, versions and tokens.
-fn is_nothing(request: &Request) -> bool {
+/// True for reads and for requests about members, versions and tokens.
+fn is_ignored(request: &Request) -> bool {
     let Request { range, lease_checkpoint, authenticate, auth_status, .. } = request;
     let Request { auth_user_get, auth_user_list, auth_role_get, auth_role_list, .. } = request;
     let Request { cluster_version_set, cluster_member_attr_set, downgrade_info_set, .. } = request;
-    let nothings = [
+    let ignored = [
         range,
         lease_checkpoint,
         authenticate,
@@ -86,31 +87,31 @@ fn is_nothing(request: &Request) -> bool {
         downgrade_info_set,
         &request.downgrade_version_test,
     ];
-    !request.v2.is_empty() || nothings.iter().any(|nothing| nothing.is_some())
+    !request.v2.is_empty() || ignored.iter().any(|field| field.is_some())
 }
 
-/// A command that is judged by who asks.
-fn of_keys(request: &Request) -> Result<Option<Command>, Refusal> {
+/// The commands that are authorized when they are applied.
+fn key_command(request: &Request) -> Result<Option<Command>, Refusal> {
     let request = request.clone();
     Ok(if let Some(put) = request.put {
         Some(Command::Put(translate::put(put)?))
     } else if let Some(delete) = request.delete_range {
         Some(Command::DeleteRange(translate::delete_range(delete)?))
     } else if let Some(txn) = request.txn {
-        // How many operations it may have, that etcd was told by --max-txn-ops.
+        // etcd has already enforced its own --max-txn-ops.
         Some(Command::Txn(translate::txn(txn, usize::MAX)?.0))
     } else {
         request.lease_revoke.map(|revoke| Command::LeaseRevoke { id: LeaseId(revoke.id) })
     })
 }
 
-/// A command that is not; an alarm of no kind is no command.
-fn of_others(request: &Request) -> Option<Option<Command>> {
+/// The commands that etcd authorizes before it logs them. An alarm of an unknown type is skipped.
+fn server_command(request: &Request) -> Option<Option<Command>> {
     if let Some(compaction) = &request.compaction {
         return Some(Some(Command::Compact { revision: Revision(compaction.revision) }));
     }
     if let Some(grant) = &request.lease_grant {
-        let (id, ttl) = (LeaseId(grant.id), grant.ttl.max(LEAST_TTL));
+        let (id, ttl) = (LeaseId(grant.id), grant.ttl.max(MIN_TTL));
         return Some(Some(Command::LeaseGrant { id, ttl }));
     }
     request.alarm.as_ref().map(alarm)
@@ -126,7 +127,7 @@ fn alarm(request: &pb::AlarmRequest) -> Option<Command> {
     translate::alarm_type(request.alarm).map(|alarm| Command::Alarm { action, member, alarm })
 }
 
-fn of_auth(request: Request) -> Result<Option<AuthChange>, String> {
+fn auth_change(request: Request) -> Result<Option<AuthChange>, String> {
     let named = |name: String| Arc::<str>::from(name);
     Ok(Some(if request.auth_enable.is_some() {
         AuthChange::Enable

@@ -1,12 +1,12 @@
-//! Lines that say how far a restore is: what, how much, how quick.
+//! Progress reports of long commands.
 
 use std::io;
 use std::time::{Duration, Instant};
 
-/// A line at most so often.
+/// The shortest time between two lines.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Writes lines for a person.
+/// Writes progress lines for the operator.
 pub(super) struct Lines<'a> {
     out: &'a mut dyn io::Write,
 }
@@ -16,7 +16,7 @@ impl<'a> Lines<'a> {
         Self { out }
     }
 
-    /// The reader may be gone: the restore goes on.
+    /// Writes a line. A closed pipe does not end the command.
     pub(super) fn say(&mut self, line: &str) {
         drop(writeln!(self.out, "{line}"));
     }

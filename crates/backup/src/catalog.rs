@@ -1,0 +1,237 @@
+//! The contents of an archive, derived from a listing. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use journal::{Object, Slot};
+
+use crate::error::Error;
+use crate::name::{KeyId, Kind, Link, Name, Point, TimelineId};
+use crate::timestamp;
+
+/// An archived checkpoint of which all parts exist.
+#[derive(Clone, Copy, Debug)]
+pub struct Checkpoint {
+    /// The point of its state.
+    pub end: Point,
+    /// The stored size of its parts.
+    pub bytes: u64,
+    pub(crate) parts: u32,
+    pub(crate) key: KeyId,
+}
+
+impl Checkpoint {
+    pub(crate) fn name(&self) -> Name {
+        Name { end: self.end, kind: Kind::Checkpoint { parts: self.parts }, key: self.key }
+    }
+
+    pub(crate) fn part_names(&self) -> impl Iterator<Item = Name> + use<> {
+        let Self { end, key, .. } = *self;
+        (0..self.parts).map(move |number| Name { end, kind: Kind::Part(number), key })
+    }
+}
+
+/// Consecutive archived entries. Segments can overlap: after a leader change, a repeated upload or a merge.
+#[derive(Clone, Copy, Debug)]
+pub struct Segment {
+    /// The entry before its first.
+    pub after: Link,
+    /// Its last entry.
+    pub end: Point,
+    /// Its stored size.
+    pub bytes: u64,
+    key: KeyId,
+}
+
+impl Segment {
+    pub(crate) fn name(&self) -> Name {
+        Name { end: self.end, kind: Kind::Segment { after: self.after }, key: self.key }
+    }
+}
+
+/// A segment in a chain, and the last entry to take from it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Step {
+    pub(crate) segment: Segment,
+    pub(crate) until: Link,
+}
+
+/// One history of a cluster. It has at least one checkpoint.
+#[derive(Clone, Debug)]
+pub struct Timeline {
+    checkpoints: Vec<Checkpoint>,
+    segments: Vec<Segment>,
+}
+
+impl Timeline {
+    /// Its number.
+    #[must_use]
+    pub fn id(&self) -> TimelineId {
+        self.start().timeline
+    }
+
+    /// Its checkpoints, oldest first.
+    #[must_use]
+    pub fn checkpoints(&self) -> &[Checkpoint] {
+        &self.checkpoints
+    }
+
+    /// Its segments, ordered by their last slot.
+    #[must_use]
+    pub fn segments(&self) -> &[Segment] {
+        &self.segments
+    }
+
+    /// The oldest point that can be restored.
+    #[must_use]
+    pub fn start(&self) -> Point {
+        self.checkpoints[0].end
+    }
+
+    /// The newest point that can be restored.
+    #[must_use]
+    pub fn end(&self) -> Point {
+        self.head().max(self.newest_checkpoint().end)
+    }
+
+    /// The point from which copying continues. A checkpoint can be ahead of it.
+    pub(crate) fn head(&self) -> Point {
+        self.segments.last().map_or(self.start(), |last| last.end.max(self.start()))
+    }
+
+    pub(crate) fn newest_checkpoint(&self) -> &Checkpoint {
+        self.checkpoints.last().expect("a timeline has a checkpoint")
+    }
+
+    /// The segments that lead from the state at `from` to the entry `to`, in order. The search goes backwards, so that it
+    /// skips segments that a copy of the cluster wrote before it moved to a timeline of its own.
+    pub(crate) fn chain(&self, from: Slot, to: Link) -> Result<Vec<Step>, Error> {
+        let (mut steps, mut until) = (Vec::new(), to);
+        while until.slot > from {
+            let segment = self.segment_with(until).ok_or_else(|| self.gap(from, until.slot))?;
+            steps.push(Step { segment, until });
+            until = segment.after;
+        }
+        steps.reverse();
+        Ok(steps)
+    }
+
+    fn segment_with(&self, entry: Link) -> Option<Segment> {
+        let first = self.segments.partition_point(|segment| segment.end.link < entry);
+        let later = &self.segments[first..];
+        let exact = later.iter().take_while(|segment| segment.end.link == entry);
+        let spans = |segment: &&Segment| {
+            segment.after.slot < entry.slot && entry.slot < segment.end.link.slot
+        };
+        exact.min_by_key(|segment| segment.after).or_else(|| later.iter().find(spans)).copied()
+    }
+
+    fn gap(&self, from: Slot, last: Slot) -> Error {
+        let ends = self.segments.iter().map(|segment| segment.end);
+        let ends = ends.chain(self.checkpoints.iter().map(|checkpoint| checkpoint.end));
+        let before = ends.filter(|end| end.link.slot < last).max().unwrap_or_default();
+        Error::Damaged(format!(
+            "timeline {} lacks the entries {} to {last}, which follow revision {}",
+            self.id(),
+            before.link.slot.max(from).next(),
+            before.revision
+        ))
+    }
+}
+
+/// Prints the range that can be restored.
+impl fmt::Display for Timeline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (id, start, end) = (self.id(), self.start(), self.end());
+        let (from, to) =
+            (timestamp::format(start.time), timestamp::format(end.time.max(start.time)));
+        write!(f, "timeline {id}: {from} to {to}, revisions {} to {}", start.revision, end.revision)
+    }
+}
+
+/// All objects of an archive at the time of a listing.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    sizes: BTreeMap<Name, u64>,
+    timelines: BTreeMap<TimelineId, Timeline>,
+}
+
+impl Catalog {
+    pub(crate) fn new(objects: &[Object]) -> Self {
+        let parse = |object: &Object| Some((Name::parse(&object.name)?, object.size));
+        let sizes: BTreeMap<Name, u64> = objects.iter().filter_map(parse).collect();
+        let mut timelines = BTreeMap::new();
+        for checkpoint in sizes.keys().filter_map(|name| complete_checkpoint(name, &sizes)) {
+            let empty = Timeline { checkpoints: Vec::new(), segments: Vec::new() };
+            timelines.entry(checkpoint.end.timeline).or_insert(empty).checkpoints.push(checkpoint);
+        }
+        for (&Name { end, kind, key }, &bytes) in &sizes {
+            if let (Kind::Segment { after }, Some(timeline)) =
+                (kind, timelines.get_mut(&end.timeline))
+            {
+                timeline.segments.push(Segment { after, end, bytes, key });
+            }
+        }
+        Self { sizes, timelines }
+    }
+
+    /// Checks that the archive has been used.
+    ///
+    /// # Errors
+    /// It has no backup, which usually means a wrong URL.
+    pub fn require_backup(&self) -> Result<(), Error> {
+        if self.last_id() == TimelineId(0) {
+            let text = "there is no backup: name the URL that the server has as --archive";
+            return Err(Error::Refused(text.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// The timelines that have a complete checkpoint, oldest first.
+    pub fn timelines(&self) -> impl DoubleEndedIterator<Item = &Timeline> {
+        self.timelines.values()
+    }
+
+    pub(crate) fn timeline(&self, id: TimelineId) -> Option<&Timeline> {
+        self.timelines.get(&id)
+    }
+
+    /// The stored size of all objects.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.sizes.values().sum()
+    }
+
+    /// All names, ordered by timeline and slot.
+    pub(crate) fn names(&self) -> impl DoubleEndedIterator<Item = Name> + '_ {
+        self.sizes.keys().copied()
+    }
+
+    /// The highest timeline number in use, even if that timeline has lost its checkpoints; 0 if there is none.
+    pub(crate) fn last_id(&self) -> TimelineId {
+        let last = self.names().rfind(|name| !matches!(name.kind, Kind::Part(_)));
+        last.map(|name| name.end.timeline).unwrap_or_default()
+    }
+
+    /// The parts of checkpoints whose upload is in progress or was interrupted.
+    pub(crate) fn loose_parts(&self) -> Vec<Name> {
+        let finished = self.names().filter(|name| matches!(name.kind, Kind::Checkpoint { .. }));
+        let finished: BTreeSet<Point> = finished.map(|name| name.end).collect();
+        let is_loose =
+            |name: &Name| matches!(name.kind, Kind::Part(_)) && !finished.contains(&name.end);
+        self.names().filter(is_loose).collect()
+    }
+
+    /// The finished checkpoints that have lost a part.
+    pub(crate) fn incomplete_checkpoints(&self) -> impl Iterator<Item = Name> + '_ {
+        let checkpoints = self.names().filter(|name| matches!(name.kind, Kind::Checkpoint { .. }));
+        checkpoints.filter(|name| complete_checkpoint(name, &self.sizes).is_none())
+    }
+}
+
+fn complete_checkpoint(name: &Name, sizes: &BTreeMap<Name, u64>) -> Option<Checkpoint> {
+    let Kind::Checkpoint { parts } = name.kind else { return None };
+    let checkpoint = Checkpoint { end: name.end, bytes: 0, parts, key: name.key };
+    let bytes = checkpoint.part_names().map(|part| sizes.get(&part)).sum::<Option<u64>>()?;
+    Some(Checkpoint { bytes, ..checkpoint })
+}

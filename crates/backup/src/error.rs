@@ -1,0 +1,54 @@
+//! The errors of this crate, split by what the caller can do about them.
+
+use std::fmt;
+
+use journal::JournalError;
+
+/// The reason for which an operation on the archive failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// The archive, the journal or the engine did not respond. The operation can be repeated.
+    Unavailable(String),
+    /// The object of this name does not exist. The leader may have deleted it since the listing.
+    Missing(String),
+    /// The contents of the archive are damaged or incomplete.
+    Damaged(String),
+    /// The operator has to change the request or a setting.
+    Refused(String),
+}
+
+impl Error {
+    pub(crate) fn damaged(object: impl fmt::Display, cause: impl fmt::Display) -> Self {
+        Self::Damaged(format!("object {object} is damaged: {cause}"))
+    }
+
+    pub(crate) fn newer(object: impl fmt::Display) -> Self {
+        Self::Refused(format!(
+            "object {object} was written by a newer version of Meridian: use that version"
+        ))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Missing(name) => write!(f, "object {name} is missing"),
+            Self::Unavailable(text) | Self::Damaged(text) | Self::Refused(text) => {
+                f.write_str(text)
+            }
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<JournalError> for Error {
+    fn from(error: JournalError) -> Self {
+        match error {
+            JournalError::Damaged(text) => Self::Damaged(text),
+            JournalError::Occupied(text) => Self::Refused(text),
+            JournalError::Unavailable(text) | JournalError::Full(text) => Self::Unavailable(text),
+            other => Self::Unavailable(other.to_string()),
+        }
+    }
+}

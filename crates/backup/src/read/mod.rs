@@ -1,0 +1,11 @@
+//! The reading side: choose a timeline, load a checkpoint, replay segments.
+
+mod replay;
+mod restore;
+mod target;
+mod verify;
+
+pub use replay::Progress;
+pub use restore::{Restored, restore};
+pub use target::{Selection, Target};
+pub use verify::{Report, verify};

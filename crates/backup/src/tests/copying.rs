@@ -1,0 +1,131 @@
+//! Everything acknowledged reaches the archive, and every point can be restored.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use journal::{Journal, JournalError, MemoryObjects, Slot};
+use state::{Revision, Timestamp};
+
+use super::support::{Fault, contents, pass, simulate};
+use crate::{Error, Selection, Target};
+
+#[test]
+fn every_time_and_revision_can_be_restored() {
+    simulate(async |mut world| {
+        (world.options.checkpoint_after, world.options.merge_segments) = (1500, 4);
+        let member = world.start().await;
+        let mut history = Vec::new();
+        for _ in 0..15 {
+            join_all(["a", "b", "c"].map(|key| member.put(key, 100))).await;
+            history.push((world.now(), member.contents().await));
+            pass(2).await;
+        }
+        assert!(member.engine.status().applied.0 < 40, "entries hold several revisions");
+        pass(400).await;
+        assert!(world.names("checkpoint").await.len() > 2);
+        assert_eq!(world.names("segment").await.len(), 3 + 3, "12 of 15 are merged");
+        for (time, expected) in history {
+            assert_eq!(world.restore(Target::Time(time)).await, Ok(expected));
+            let before = world.restore(Target::Time(Timestamp(time.0 - 1))).await.unwrap();
+            assert_eq!(before.0.0, expected.0.0 - 3);
+        }
+        for revision in (1..=46).map(Revision) {
+            let hash = member.engine.view().hash(revision).unwrap().hash;
+            assert_eq!(world.restore(Target::Revision(revision)).await, Ok((revision, hash)));
+        }
+        for absent in [Target::Revision(Revision(47)), Target::Time(Timestamp(1))] {
+            let error = world.restore(absent).await.unwrap_err().to_string();
+            assert!(error.contains("revisions 1 to 46"), "{error}");
+        }
+        assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn trim_waits_for_the_archive() {
+    simulate(async |world| {
+        let member = world.start().await;
+        world.fail(Fault::Outage);
+        let early = member.write("a", 50).await;
+        member.journal.trim(Slot(40)).await.unwrap();
+        drop(member);
+
+        let member = world.start().await;
+        let late = member.write("b", 50).await;
+        member.journal.trim(Slot(90)).await.unwrap();
+        pass(2 * 3600).await;
+        let lag = || member.archiver.stats().lag(&member.engine.status(), world.now()).as_secs();
+        assert!(lag() > 2 * 3600 && member.archiver.stats().failures > 0);
+
+        world.fail(Fault::None);
+        pass(5).await;
+        assert_eq!(lag(), 0);
+        assert_eq!(world.restore(Target::Revision(early.0)).await, Ok(early));
+        assert_eq!(world.restore(Target::Latest).await, Ok(late));
+        assert_eq!(world.catalog().await.timelines().count(), 1);
+        assert_eq!(
+            world.journal.read(Slot(1), 1).await,
+            Err(JournalError::Trimmed { first: Slot(90) })
+        );
+    });
+}
+
+#[test]
+fn uploads_with_lost_responses_overlap_harmlessly() {
+    simulate(async |world| {
+        let member = world.start().await;
+        member.write("a", 1).await;
+        world.fail(Fault::LostResponses);
+        member.write("b", 3).await;
+        world.fail(Fault::None);
+        let expected = member.write("c", 2).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+        assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn a_shutdown_copies_the_last_entries() {
+    simulate(async |world| {
+        let mut member = world.start().await;
+        world.fail(Fault::Outage);
+        let expected = member.write("a", 1).await;
+        member.tasks.shutdown().await;
+        world.fail(Fault::None);
+        member.archiver.flush().await.unwrap();
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn the_cost_follows_the_changes() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 1000;
+        let member = world.start().await;
+        member.put("large", 1 << 20).await;
+        pass(5).await;
+        assert_eq!(world.names("checkpoint").await.len(), 2);
+        drop(member);
+        let member = world.start().await;
+        let expected = member.write("small", 50).await;
+        pass(1000).await;
+        assert!(member.archiver.stats().uploaded_bytes < 50 * 400);
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn an_interrupted_restore_resumes() {
+    simulate(async |world| {
+        let expected = world.start().await.write("a", 20).await;
+        let store = world.store.clone().with_cache(Arc::new(MemoryObjects::default()));
+        // Neither attempt may download all 21 objects.
+        let attempt = async || {
+            world.fail(Fault::OutageAfter(14));
+            let restored = crate::restore(&store, Selection::default(), &mut |_, _| {}).await;
+            restored.map(|restored| contents(&restored.state))
+        };
+        assert!(matches!(attempt().await, Err(Error::Unavailable(_))));
+        assert_eq!(attempt().await, Ok(expected));
+    });
+}

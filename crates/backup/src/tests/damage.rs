@@ -1,0 +1,68 @@
+//! Damaged and missing objects are reported, and never yield a wrong state.
+
+use journal::Objects;
+
+use super::support::{contents, pass, simulate};
+use crate::{Error, Selection, Target};
+
+#[test]
+fn every_flipped_byte_is_found() {
+    simulate(async |world| {
+        world.start().await.write("a", 2).await;
+        let mut objects = world.archive.list().await.unwrap();
+        objects.retain(|object| object.name.starts_with("0001"));
+        assert_eq!(objects.len(), 4);
+        for object in objects {
+            for at in 0..object.size as usize {
+                world.edit(&object.name, |bytes| bytes[at] ^= 1).await;
+                assert!(world.problems().await.contains(&object.name));
+                let refused = matches!(world.restore(Target::Latest).await, Err(Error::Damaged(_)));
+                assert_eq!(refused, !object.name.contains("checkpoint"), "{} at {at}", object.name);
+                world.edit(&object.name, |bytes| bytes[at] ^= 1).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_gap_is_reported_and_a_new_checkpoint_follows() {
+    simulate(async |world| {
+        let member = world.start().await;
+        let (before, after) = (member.write("a", 2).await, member.write("b", 2).await);
+        world.archive.delete(&world.names("segment").await[2]).await.unwrap();
+        let gap = "timeline 1 lacks the entries 4 to 4, which follow revision 3";
+        assert_eq!(world.restore(Target::Latest).await, Err(Error::Damaged(gap.to_owned())));
+        assert_eq!(world.restore(Target::Revision(before.0)).await, Ok(before));
+        pass(400).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(after));
+        assert_eq!(world.problems().await, gap);
+    });
+}
+
+#[test]
+fn an_older_checkpoint_replaces_a_damaged_one() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 1000;
+        let expected = world.start().await.write("a", 12).await;
+        let part = world.names("part").await.pop().unwrap();
+        world.edit(&part, Vec::clear).await;
+        let restored = world.select(Selection::default()).await.unwrap();
+        assert_eq!((contents(&restored.state), restored.skipped.len()), (expected, 1));
+        world.archive.delete(&part).await.unwrap();
+        assert!(world.problems().await.ends_with("lacks a part"));
+    });
+}
+
+#[test]
+fn an_emptied_archive_is_filled_again() {
+    simulate(async |world| {
+        let member = world.start().await;
+        for object in world.archive.list().await.unwrap() {
+            world.archive.delete(&object.name).await.unwrap();
+        }
+        let expected = member.write("a", 2).await;
+        assert!(matches!(world.restore(Target::Latest).await, Err(Error::Damaged(_))));
+        pass(400).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}

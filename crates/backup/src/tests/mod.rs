@@ -1,0 +1,9 @@
+//! A real engine and archiver on a journal and an archive in memory, in simulated time.
+
+mod copying;
+mod damage;
+mod keys;
+mod retention;
+mod shared_journal;
+mod support;
+mod timelines;

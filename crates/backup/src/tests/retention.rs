@@ -1,0 +1,63 @@
+//! Retention deletes old objects and keeps all that the retained period needs.
+
+use std::time::Duration;
+
+use journal::Slot;
+
+use super::support::{pass, simulate};
+use crate::{Retention, Target};
+
+#[test]
+fn every_moment_within_the_age_stays() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Age(Duration::from_secs(30));
+        (world.options.checkpoint_after, world.options.merge_segments) = (500, 5);
+        let member = world.start().await;
+        let mut history = Vec::new();
+        for round in 0..60_usize {
+            history.push((world.now(), member.write("a", 1).await));
+            let (time, expected) = history[round.saturating_sub(14)];
+            assert_eq!(world.restore(Target::Time(time)).await, Ok(expected));
+        }
+        assert!(world.restore(Target::Time(history[0].0)).await.is_err());
+        pass(100).await;
+        assert_eq!(world.names("checkpoint").await.len(), 1);
+        assert_eq!(world.restore(Target::Latest).await, Ok(history[59].1));
+        assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn the_newest_checkpoints_stay() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Checkpoints(2.try_into().unwrap());
+        world.options.checkpoint_after = 500;
+        let member = world.start().await;
+        let expected = member.write("a", 40).await;
+        pass(5).await;
+        let catalog = world.catalog().await;
+        let timeline = catalog.timelines().next().unwrap();
+        assert_eq!(timeline.checkpoints().len(), 2);
+        assert!(timeline.start().revision.0 > 1);
+        assert!(catalog.names().all(|name| name.end >= timeline.start()));
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+        assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn a_timeline_ages_from_the_start_of_its_successor() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Age(Duration::from_secs(100));
+        let old = world.start().await.write("a", 3).await;
+        pass(1000).await;
+        let downtime = world.now();
+        pass(1).await;
+        world.journal.forget(Slot(2));
+        let _member = world.start().await;
+        pass(90).await;
+        assert_eq!(world.restore(Target::Time(downtime)).await, Ok(old));
+        pass(50).await;
+        assert!(world.names("").await.iter().all(|name| name.starts_with("0002")));
+    });
+}

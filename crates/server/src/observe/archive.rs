@@ -1,0 +1,35 @@
+//! The metrics of the archive.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use backup::Archiver;
+use engine::{Clock, Status, SystemClock};
+
+use super::exposition::Exposition;
+use super::exposition::Type::{Counter, Gauge};
+
+/// Reads the archiver's numbers at each scrape. A member without an archive has none of these series.
+#[derive(Debug, Default)]
+pub struct ArchiveMetrics(OnceLock<Weak<Archiver>>);
+
+impl ArchiveMetrics {
+    pub(crate) fn register(&self, archiver: &Arc<Archiver>) {
+        self.0.get_or_init(|| Arc::downgrade(archiver));
+    }
+
+    pub(crate) fn expose(&self, status: &Status, out: &mut Exposition) {
+        let Some(archiver) = self.0.get().and_then(Weak::upgrade) else { return };
+        let stats = archiver.stats();
+        let lag = stats.lag(status, SystemClock::new().wall()).as_secs_f64();
+        let help = "For how long entries have been waiting to be archived; 0 on a follower.";
+        out.single("meridian_archive_lag_seconds", Gauge, help, lag);
+        let help = "The newest revision that this member has archived as the leader.";
+        out.single("meridian_archive_revision", Gauge, help, stats.archived.revision);
+        let help = "The size of the archive when this member last listed it.";
+        out.single("meridian_archive_size_bytes", Gauge, help, stats.stored_bytes);
+        let help = "Bytes written to the archive.";
+        out.single("meridian_archive_uploaded_bytes_total", Counter, help, stats.uploaded_bytes);
+        let help = "Failed operations on the archive.";
+        out.single("meridian_archive_failures_total", Counter, help, stats.failures);
+    }
+}
