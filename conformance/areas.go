@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"conformance/backup"
 	"conformance/bench"
 	"conformance/bench/controlplane"
 	"conformance/certificates"
@@ -76,6 +77,8 @@ var areas = []area{
 	{"disk", "6 min", "3 min", "nor by a disk that is full, read-only or gone with the power (as root)", nil, nil, kill.Disk},
 	{"snapshot", "1 min", "1 min", "a snapshot is, entry by entry, the file that etcd makes, and an etcd restored from it answers alike", with(tools), nil, snapshot.Main},
 	{"restore", "3 min", "3 min", "what an etcd holds, stopped, killed or saved, is what Meridian answers after `meridian restore`, and back", with(tools), nil, restore},
+	{"backup", "", "", "an archive in each object store outlasts faults, and restores into every journal and into etcd",
+		with(tools, database, "objectstore/install.sh azurite"), with("objectstore/install.sh moto seaweedfs gcs"), backup.Main},
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every station", with(tools), nil, moves.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
