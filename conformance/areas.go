@@ -72,7 +72,7 @@ var areas = []area{
 	{"certificates", "", "", "some hundred certificates and chains are taken and refused as by etcd", with(etcd), nil, certificates.Main},
 	{"metrics", "1 min", "1 min", "the series that dashboards read and the pages that probes ask are etcd's", with(etcd), nil, metrics.Main},
 	{"flags", "2 min", "2 min", "every flag, default and key of the configuration file is etcd's; so are refusals and exit codes", with(etcd), nil, flags.Main},
-	{"encryption", "3 min", "3 min", "no stored byte shows a key or value; keys rotate and a KMS fails while members serve", with(tools, database), nil, encryption.Main},
+	{"encryption", "8 min", "8 min", "no stored byte shows a key or value; keys rotate and a KMS fails while members serve", with(tools, database, "objectstore/install.sh azurite"), nil, encryption.Main},
 	{"kill", "5 min", "1 min", "nothing that a client was told is lost, changed or invented by kill -9", nil, nil, kill.Main},
 	{"disk", "6 min", "3 min", "nor by a disk that is full, read-only or gone with the power (as root)", nil, nil, kill.Disk},
 	{"snapshot", "1 min", "1 min", "a snapshot is, entry by entry, the file that etcd makes, and an etcd restored from it answers alike", with(tools), nil, snapshot.Main},

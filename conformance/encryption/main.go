@@ -16,6 +16,7 @@ import (
 
 	"conformance/cosmos"
 	"conformance/must"
+	"conformance/objectstore"
 	"conformance/options"
 	"conformance/postgres"
 	"conformance/process"
@@ -23,8 +24,8 @@ import (
 
 // Main is the area encryption.
 func Main(ctx context.Context) error {
-	journals := flag.String("journals", "file,postgres,cosmos", "the journals to judge")
-	old := flag.String("old", "", "an earlier Meridian to upgrade from and go back to")
+	journals := flag.String("journals", "file,postgres,cosmos,bucket", "the journals to judge")
+	old := flag.String("old", "", "an earlier Meridian to upgrade from and go back to; the run then has no archive")
 	common := options.Parse(nil)
 	for journal := range strings.SplitSeq(*journals, ",") {
 		fmt.Println(journal)
@@ -55,6 +56,12 @@ func (r *run) on(journal string) {
 		must.Do(account.Init(r.ctx, r.binary))
 		r.places["the container"] = func(marker string) bool { return contains(account.Dump(), marker) }
 		r.scenario(account.Journal(""), 3)
+	case "bucket":
+		dir := must.Get(os.MkdirTemp(r.dir, "bucket"))
+		store := must.Get(objectstore.Start(objectstore.Azurite, dir))
+		defer store.Stop()
+		r.places["the bucket"], r.old = inFiles(dir, ""), ""
+		r.scenario(store.URL("journal"), 3)
 	default:
 		must.Do(fmt.Errorf("unknown journal %q", journal))
 	}

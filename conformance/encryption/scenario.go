@@ -42,8 +42,12 @@ type run struct {
 func (r *run) scenario(journal string, count int) {
 	r.old, r.marker, r.kms.socket = cmp.Or(r.old, r.binary), clearMarker, filepath.Join(r.dir, "kms.sock")
 	members := filepath.Join(r.dir, "members")
-	r.cluster = must.Get(cluster.Start(cluster.Options{Binary: r.old, Journal: journal, Count: count, Dir: members,
-		Args: []string{"--log-level=info"}}))
+	args, archive := []string{"--log-level=info"}, must.Get(os.MkdirTemp(r.dir, "archive"))
+	if r.old == r.binary {
+		args = append(args, "--archive=file://"+archive, "--archive-retention=1checkpoints")
+		r.places["the archive"] = inFiles(archive, "")
+	}
+	r.cluster = must.Get(cluster.Start(cluster.Options{Binary: r.old, Journal: journal, Count: count, Dir: members, Args: args}))
 	defer r.cluster.Halt()
 	r.turnOn()
 	r.expect(!inFiles(members, "/data/")(clearMarker), "no earlier value is left in the data directories")
@@ -51,6 +55,10 @@ func (r *run) scenario(journal string, count int) {
 	r.put(r.cluster.Members[0], 90_000)
 	kms := r.rotate()
 	defer func() { r.kms.server.Stop() }()
+	if inArchive := r.places["the archive"]; inArchive != nil {
+		must.Get(process.Run(r.ctx, r.binary, "backup", "verify", "file://"+archive, configure(r.dir, kms)))
+		r.expect(!inArchive(clearMarker), "the archive is readable without the old keys, and has no earlier value")
+	}
 	r.outage()
 	if journal != "" {
 		r.repair()
