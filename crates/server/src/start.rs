@@ -221,13 +221,13 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     let lock = directory::open_shared(config)?.lock;
     let store = Arc::clone(&Services::metrics(metrics_settings(config)).store);
     let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
-    let mut opened = backend::open(config, store, Handle::current()).await?;
-    let encryption = Encrypted::wrap(&mut opened, &keys).encryption;
+    let opened = backend::open(config, store, Handle::current()).await?;
+    let journal = keys.journal(opened.journal);
     let Some(objects) = opened.objects else {
         return Err(StartError("the journal has no checkpoint storage".to_owned()));
     };
     let folder = config.data_dir.join("checkpoints");
-    let repair = Repair::open(opened.journal, objects, &folder, config.level, &encryption).await;
+    let repair = Repair::open(journal, objects, &folder, config.level, &keys).await;
     Ok((repair.map_err(|why| StartError(why.to_string()))?, lock))
 }
 
