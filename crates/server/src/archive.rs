@@ -29,7 +29,10 @@ pub(crate) fn open(url: &ArchiveUrl, token: &str) -> Result<Arc<dyn Objects>, Er
 /// Creates the cluster's subfolder if the archive is a folder.
 pub(crate) fn create(url: &ArchiveUrl, token: &str) -> Result<(), Error> {
     if let ArchiveUrl::Folder(folder) = url {
-        FolderObjects::open(folder, &format!("{token}.{BACKUP}"))?;
+        let remedy = |error| {
+            Error::Refused(format!("{}; the folder must exist and be writable", Error::from(error)))
+        };
+        FolderObjects::open(folder, &format!("{token}.{BACKUP}")).map_err(remedy)?;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod copying;
 mod damage;
+mod format;
 mod keys;
 mod retention;
 mod shared_journal;

@@ -125,8 +125,9 @@ impl Archiver {
             return Ok(head);
         }
         let timeline = TimelineId(catalog.last_id().0.saturating_add(1));
-        tracing::info!(%timeline, "starting a new timeline in the archive");
-        checkpoint::upload(context, &catalog, timeline).await
+        let start = checkpoint::upload(context, &catalog, timeline).await?;
+        tracing::info!(%timeline, "started a new timeline in the archive");
+        Ok(start)
     }
 
     async fn find_head(&self, catalog: &Catalog) -> Result<Option<Point>, Error> {
