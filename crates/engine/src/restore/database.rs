@@ -12,7 +12,7 @@ use state::{Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, Sta
 
 pub use transcribe::Transcribed;
 
-use super::{Progress, Unusable};
+use super::{Destination, Progress, Unusable};
 use crate::checkpoint::unforeseeable_hash;
 use crate::etcd::meta::{self, Meta};
 use crate::etcd::{Malformed, STORAGE_VERSION, alarm, auth, bucket, key, lease, member};
@@ -180,6 +180,19 @@ impl Database {
         note_missing_leases(missing_leases, &mut notes);
         progress(self.reader.bytes(), self.reader.bytes());
         Ok(Loaded { state, notes })
+    }
+
+    /// Writes the checkpoint of a new data directory. Returns `None` if that needs [`Database::load`], as it does when etcd
+    /// had not finished a compaction.
+    ///
+    /// # Errors
+    /// [`Unusable`] as from loading, or if it cannot be written.
+    pub fn transcribe(
+        &self,
+        destination: &Destination,
+        progress: Progress<'_>,
+    ) -> Result<Option<Transcribed>, Unusable> {
+        transcribe::transcribe(self, destination, progress)
     }
 
     fn load_all_but_records(&self) -> Result<(Import, Vec<String>), Unusable> {

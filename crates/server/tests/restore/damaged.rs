@@ -10,7 +10,7 @@ use crate::support::Store;
 const LOG: &str = "member/wal/0000000000000000-0000000000000000.wal";
 
 #[test]
-fn a_snapshot_that_is_not_what_was_saved() {
+fn a_changed_snapshot_is_refused() {
     let length = fs::metadata(Store::of("snapshot.db").source).expect("a file").len();
     for at in (0..length).step_by(2017).chain([length - 1]) {
         let store = Store::of("snapshot.db");
@@ -39,7 +39,7 @@ fn a_snapshot_that_is_cut_off() {
     }
 }
 
-/// With nothing to compare, what is damaged is found where it matters, and named by its page.
+/// Without the checksum, structural damage is still found and its page is named.
 #[test]
 fn pages_that_are_damaged() {
     let store = Store::of("rights.db");
@@ -62,9 +62,9 @@ fn pages_that_are_damaged() {
     store.restore(&[]).expect("as it was");
 }
 
-/// What is not held in memory is judged as what is.
+/// A streamed database is checked as strictly as a loaded one.
 #[test]
-fn pages_that_are_damaged_are_told_as_they_are_loaded() {
+fn streaming_and_loading_report_the_same_damage() {
     let store = Store::of("rights.db");
     let length = fs::metadata(&store.source).expect("a file").len();
     let (mut told, mut refused) = (0, 0);

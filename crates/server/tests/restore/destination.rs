@@ -1,4 +1,4 @@
-//! The directory that is made: whole or not there.
+//! The restored directory is complete or absent.
 
 use std::ffi::OsString;
 use std::fs;
@@ -12,7 +12,7 @@ use meridian::start::start;
 use crate::support::Store;
 
 #[test]
-fn it_must_be_empty() {
+fn the_directory_must_be_empty() {
     let store = Store::of("snapshot.db");
     let target = store.target();
     fs::create_dir(&target).expect("a folder");
@@ -28,7 +28,7 @@ fn it_must_be_empty() {
 }
 
 #[test]
-fn it_is_its_owner_s_alone() {
+fn only_the_owner_can_read_the_directory() {
     let store = Store::of("snapshot.db");
     store.restore(&[]).expect("restored");
     let mode = fs::metadata(store.target()).expect("a folder").permissions().mode();
@@ -37,7 +37,7 @@ fn it_is_its_owner_s_alone() {
 }
 
 #[tokio::test]
-async fn a_server_does_not_start_on_what_was_interrupted() {
+async fn a_server_does_not_start_on_an_interrupted_restore() {
     let store = Store::of("snapshot.db");
     let target = store.target();
     let claimed = Destination::claim(&target, &Default::default()).expect("claimed");
@@ -68,9 +68,9 @@ async fn refusal(target: &Path) -> String {
     }
 }
 
-/// As a kill leaves it.
+/// The directory is prepared as a killed restore leaves it.
 #[test]
-fn what_was_interrupted_is_begun_anew() {
+fn an_interrupted_restore_can_be_repeated() {
     let store = Store::of("snapshot.db");
     let target = store.target();
     fs::create_dir_all(target.join("checkpoints")).expect("a folder");

@@ -58,7 +58,7 @@ fn each_format_is_unpacked_whatever_the_file_is_called() {
 
 /// No message names a place that the operator cannot look at, or advises to do without the checksum.
 #[test]
-fn what_is_damaged_or_no_snapshot_is_refused_with_its_cause() {
+fn invalid_contents_are_refused_with_the_cause() {
     let bytes = fs::read(Store::of("snapshot.db").source).expect("a snapshot");
     let mut changed = bytes.clone();
     changed[9000] ^= 1;

@@ -1,4 +1,4 @@
-//! What was recorded is restored as etcd itself reads it.
+//! Recorded stores are restored to the state that etcd reads from them.
 
 use std::fs;
 
@@ -55,7 +55,7 @@ fn a_checkpoint_is_the_same_by_both_ways() {
     }
 }
 
-/// The database is of before, the log has all that came after: users, too.
+/// The database is older than the log, which also has changes of users.
 #[test]
 fn a_directory_with_its_log() {
     let store = Store::of("killed");
@@ -107,7 +107,7 @@ fn a_database_by_itself_lacks_what_is_in_the_log() {
 }
 
 #[test]
-fn what_was_restored_is_restored_again() {
+fn a_restored_directory_is_a_valid_source() {
     let store = Store::of("rights.db");
     let token = "--initial-cluster-token=other";
     store.restore(&[token]).expect("restored");

@@ -1,4 +1,4 @@
-//! What is no store, or one that cannot be taken, is refused with what to do.
+//! Invalid and unsupported sources are refused with a remedy.
 
 use std::fs::{self, File};
 

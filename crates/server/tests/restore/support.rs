@@ -1,4 +1,4 @@
-//! A recorded store in a folder of its own, and what becomes of it.
+//! Copies and restores recorded stores.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ impl Store {
         done.map(|()| String::from_utf8(said).expect("text"))
     }
 
-    /// That it is refused, with these words, and that nothing is left behind.
+    /// Asserts that the restore fails with these words and leaves no files.
     pub(crate) fn refused(&self, arguments: &[&str], words: &[&str]) {
         let why = self.restore(arguments).expect_err("refused");
         for word in words {
@@ -85,7 +85,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// That a state gives the revisions and checksums that etcd gave.
+/// Asserts that a state has the revisions and checksums that etcd reported.
 pub(crate) fn agrees(state: &State, expected: &str) {
     let expected = fs::read_to_string(recorded(expected)).expect("a recording");
     let mut checked = 0;

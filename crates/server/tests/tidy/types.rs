@@ -12,7 +12,6 @@ const METHOD_LIMIT: usize = 24;
 const EXCEPTIONS: &[&str] = &[
     "cosmos::Account",
     "cosmos::CosmosJournal",
-    "engine::Database",
     "journal::Background",
     "journal::ItemLog",
     "postgres::Connection",

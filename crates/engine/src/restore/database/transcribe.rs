@@ -45,114 +45,107 @@ impl From<StreamError> for Stop {
     }
 }
 
-impl Database {
-    /// Writes the checkpoint of a new data directory. Returns `None` if that needs [`Database::load`], as it does when etcd
-    /// had not finished a compaction.
-    ///
-    /// # Errors
-    /// [`Unusable`] as from loading, or if it cannot be written.
-    pub fn transcribe(
-        &self,
-        destination: &Destination,
-        progress: Progress<'_>,
-    ) -> Result<Option<Transcribed>, Unusable> {
-        let (import, mut notes) = self.load_all_but_records()?;
-        let finished = import.finish(self.newest()?, self.meta.scheduled, self.meta.epoch);
-        let (rest, _) = finished.map_err(|error| self.invalid(0, error))?;
-        let hashes = [unforeseeable_hash(), unforeseeable_hash()];
-        let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);
-        let file = destination.at_once(rest.position())?;
-        transcript.first_blocks().all(|block| file.write(block));
-        let done = self.transcribe_records(&mut transcript, &file, &mut notes, progress);
-        let ended = done.and_then(|()| {
-            let (blocks, digest, missing_leases) = transcript.finish()?;
-            blocks.into_iter().try_for_each(|block| put(&file, block))?;
-            note_missing_leases(missing_leases, &mut notes);
-            Ok(digest)
-        });
-        match ended {
-            Ok(digest) => {
-                let bytes = destination.finish_writing(file)?;
-                progress(self.reader.bytes(), self.reader.bytes());
-                Ok(Some(Transcribed { rest, digest, bytes, notes }))
-            }
-            Err(Stop::NeedsLoad) => Ok(None),
-            Err(Stop::WriteFailed) => match destination.finish_writing(file) {
-                Err(error) => Err(error),
-                Ok(_) => unreachable!("it took no more blocks"),
-            },
-            Err(Stop::Unusable(error)) => Err(error),
+pub(super) fn transcribe(
+    database: &Database,
+    destination: &Destination,
+    progress: Progress<'_>,
+) -> Result<Option<Transcribed>, Unusable> {
+    let (import, mut notes) = database.load_all_but_records()?;
+    let finished = import.finish(newest(database)?, database.meta.scheduled, database.meta.epoch);
+    let (rest, _) = finished.map_err(|error| database.invalid(0, error))?;
+    let hashes = [unforeseeable_hash(), unforeseeable_hash()];
+    let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);
+    let file = destination.at_once(rest.position())?;
+    transcript.first_blocks().all(|block| file.write(block));
+    let done = transcribe_records(database, &mut transcript, &file, &mut notes, progress);
+    let ended = done.and_then(|()| {
+        let (blocks, digest, missing_leases) = transcript.finish()?;
+        blocks.into_iter().try_for_each(|block| put(&file, block))?;
+        note_missing_leases(missing_leases, &mut notes);
+        Ok(digest)
+    });
+    match ended {
+        Ok(digest) => {
+            let bytes = destination.finish_writing(file)?;
+            progress(database.reader.bytes(), database.reader.bytes());
+            Ok(Some(Transcribed { rest, digest, bytes, notes }))
         }
+        Err(Stop::NeedsLoad) => Ok(None),
+        Err(Stop::WriteFailed) => match destination.finish_writing(file) {
+            Err(error) => Err(error),
+            Ok(_) => unreachable!("it took no more blocks"),
+        },
+        Err(Stop::Unusable(error)) => Err(error),
     }
+}
 
-    /// The newest revision that any record has.
-    fn newest(&self) -> Result<Revision, Unusable> {
-        let Some(mut cursor) = self.cursor(bucket::KEY)? else { return Ok(Revision(0)) };
-        cursor.seek(AFTER_LAST).map_err(|error| refused(&self.path, &error))?;
-        let Some(last) = cursor.before() else { return Ok(Revision(0)) };
-        let at = key::decode_revision(last.key);
-        at.map(|(at, _)| at.main).map_err(|why| self.malformed(cursor.page(), "a record", why))
-    }
+/// The newest revision that any record has.
+fn newest(database: &Database) -> Result<Revision, Unusable> {
+    let Some(mut cursor) = database.cursor(bucket::KEY)? else { return Ok(Revision(0)) };
+    cursor.seek(AFTER_LAST).map_err(|error| refused(&database.path, &error))?;
+    let Some(last) = cursor.before() else { return Ok(Revision(0)) };
+    let at = key::decode_revision(last.key);
+    at.map(|(at, _)| at.main).map_err(|why| database.malformed(cursor.page(), "a record", why))
+}
 
-    fn transcribe_records(
-        &self,
-        transcript: &mut StreamedCheckpoint,
-        file: &AtOnce,
-        notes: &mut Vec<String>,
-        progress: Progress<'_>,
-    ) -> Result<(), Stop> {
-        let (mut done, mut keyless) = (0, 0);
-        self.each_until::<Stop>(bucket::KEY, |key, value, page| {
-            done += (key.len() + value.len()) as u64;
-            let Some(kv) = self.record(key, value, page)? else {
-                keyless += 1;
-                return Ok(());
-            };
-            if let Some(block) = transcript.push(&kv)? {
-                put(file, block)?;
-                progress(done, self.reader.bytes());
-            }
-            Ok(())
-        })?;
-        note_keyless(keyless, notes);
-        if transcript.needs_second_pass() {
-            self.second_pass(transcript)?;
+fn transcribe_records(
+    database: &Database,
+    transcript: &mut StreamedCheckpoint,
+    file: &AtOnce,
+    notes: &mut Vec<String>,
+    progress: Progress<'_>,
+) -> Result<(), Stop> {
+    let (mut done, mut keyless) = (0, 0);
+    database.each_until::<Stop>(bucket::KEY, |key, value, page| {
+        done += (key.len() + value.len()) as u64;
+        let Some(kv) = record(database, key, value, page)? else {
+            keyless += 1;
+            return Ok(());
+        };
+        if let Some(block) = transcript.push(&kv)? {
+            put(file, block)?;
+            progress(done, database.reader.bytes());
         }
         Ok(())
+    })?;
+    note_keyless(keyless, notes);
+    if transcript.needs_second_pass() {
+        second_pass(database, transcript)?;
     }
+    Ok(())
+}
 
-    fn second_pass(&self, transcript: &mut StreamedCheckpoint) -> Result<(), Unusable> {
-        let Some(mut cursor) = self.cursor(bucket::KEY)? else { return Ok(()) };
-        loop {
-            let page = cursor.page();
-            let entry = cursor.next().map_err(|error| refused(&self.path, &error))?;
-            let Some(entry) = entry else {
-                return Err(self.damaged(page, "it has fewer records than before"));
-            };
-            if let Some(kv) = self.record(entry.key, entry.value, page)?
-                && !transcript.push_again(&kv)
-            {
-                return Ok(());
-            }
+fn second_pass(database: &Database, transcript: &mut StreamedCheckpoint) -> Result<(), Unusable> {
+    let Some(mut cursor) = database.cursor(bucket::KEY)? else { return Ok(()) };
+    loop {
+        let page = cursor.page();
+        let entry = cursor.next().map_err(|error| refused(&database.path, &error))?;
+        let Some(entry) = entry else {
+            return Err(database.damaged(page, "it has fewer records than before"));
+        };
+        if let Some(kv) = record(database, entry.key, entry.value, page)?
+            && !transcript.push_again(&kv)
+        {
+            return Ok(());
         }
     }
+}
 
-    /// Decodes an entry of the bucket `key`; `None` if it has no key.
-    fn record<'a>(
-        &self,
-        key: &[u8],
-        value: &'a [u8],
-        page: u64,
-    ) -> Result<Option<KvRef<'a>>, Unusable> {
-        let at = key::decode_revision(key);
-        let (at, tombstone) = at.map_err(|why| self.malformed(page, "a record", why))?;
-        if value.is_empty() {
-            return Ok(None);
-        }
-        let record = key::decode(at, tombstone, value);
-        let malformed = |why| self.malformed(page, &format!("record {}_{}", at.main, at.sub), why);
-        record.map(Some).map_err(malformed)
+/// Decodes an entry of the bucket `key`; `None` if it has no key.
+fn record<'a>(
+    database: &Database,
+    key: &[u8],
+    value: &'a [u8],
+    page: u64,
+) -> Result<Option<KvRef<'a>>, Unusable> {
+    let at = key::decode_revision(key);
+    let (at, tombstone) = at.map_err(|why| database.malformed(page, "a record", why))?;
+    if value.is_empty() {
+        return Ok(None);
     }
+    let record = key::decode(at, tombstone, value);
+    let malformed = |why| database.malformed(page, &format!("record {}_{}", at.main, at.sub), why);
+    record.map(Some).map_err(malformed)
 }
 
 fn put(file: &AtOnce, block: Bytes) -> Result<(), Stop> {

@@ -135,7 +135,7 @@ fn three() -> Written {
 }
 
 #[test]
-fn what_stands_behind_an_entry_is_read() {
+fn the_entries_after_an_index_are_read() {
     let wal = three().open(1).expect("a log");
     assert_eq!((wal.after(), wal.last(), wal.committed()), (1, 3, 2));
     assert_eq!(wal.owner(), Owner { member: 7, cluster: 9 });
@@ -214,7 +214,7 @@ fn damage_is_named_wherever_it_is() {
 }
 
 #[test]
-fn a_torn_end_is_left_out_and_said() {
+fn a_torn_end_is_skipped_and_reported() {
     let whole = three();
     for cut in 0..whole.file.len() {
         let mut log = three();

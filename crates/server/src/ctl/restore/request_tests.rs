@@ -14,7 +14,7 @@ fn header(name: &str, auth_revision: u64) -> Option<Header> {
 }
 
 #[test]
-fn a_put_is_in_the_name_of_who_asked() {
+fn a_put_keeps_its_sender() {
     let put = pb::PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
     let anonymous = Request { put: Some(put.clone()), ..Default::default() };
     let expected = Command::Put(Put { key: "k".into(), value: "v".into(), ..Put::default() });
@@ -25,7 +25,7 @@ fn a_put_is_in_the_name_of_who_asked() {
 }
 
 #[test]
-fn what_etcd_does_not_judge_when_applying_is_the_server_s() {
+fn preauthorized_requests_run_as_the_server() {
     let grant = pb::LeaseGrantRequest { id: 7, ttl: 1 };
     let request = Request { lease_grant: Some(grant), ..Default::default() };
     let expected = Command::LeaseGrant { id: LeaseId(7), ttl: 2 }.by(Identity::Server);
