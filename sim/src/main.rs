@@ -15,7 +15,7 @@ fn main() -> ExitCode {
         Ok(args) => args,
         Err(error) => {
             print_line(&format!(
-                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--replicas] [--levels] [--disk] [--lies]"
+                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies]"
             ));
             return ExitCode::FAILURE;
         }
@@ -64,7 +64,7 @@ impl Args {
                 "--first" => args.first = true,
                 "--calm" => args.calm = true,
                 "--trace" => args.trace = true,
-                "--replicas" => args.kind = Some(Kind::Replicas),
+                "--cluster" => args.kind = Some(Kind::Cluster),
                 "--levels" => args.kind = Some(Kind::Mixed),
                 "--disk" => args.kind = Some(Kind::Disk),
                 "--lies" => args.kind = Some(Kind::Lies),
@@ -83,7 +83,7 @@ impl Args {
         let calm = if self.calm { " --calm" } else { "" };
         let kind = match self.kind {
             None => "",
-            Some(Kind::Replicas) => " --replicas",
+            Some(Kind::Cluster) => " --cluster",
             Some(Kind::Mixed) => " --levels",
             Some(Kind::Disk) => " --disk",
             Some(Kind::Lies) => " --lies",

@@ -29,7 +29,7 @@ fn the_same_seed_is_the_same_run() {
 /// Runs with a disk add a journal thread, and runs with levels add and replace members.
 #[test]
 fn every_kind_of_run_is_deterministic() {
-    for kind in [Kind::Replicas, Kind::Mixed, Kind::Disk, Kind::Lies] {
+    for kind in [Kind::Cluster, Kind::Mixed, Kind::Disk, Kind::Lies] {
         for seed in 7..=9 {
             let plan = Plan { kind: Some(kind), ..plan(seed) };
             let (one, other) = (run(plan), run(plan));

@@ -454,7 +454,7 @@ impl ContainerInfo for Fake {
     fn guarantee(&self) -> Guarantee {
         let regions = vec!["Here".into(), "There".into()];
         let consistency = Consistency::Strong;
-        Account { consistency, write_region: "Here".into(), regions }.guarantee()
+        Guarantee::of(&Account { consistency, write_region: "Here".into(), regions })
     }
 
     fn throughput(&self) -> Throughput {

@@ -13,12 +13,6 @@ pub struct Guarantee {
     description: String,
 }
 
-impl Account {
-    pub(crate) fn guarantee(&self) -> Guarantee {
-        Guarantee::of(self)
-    }
-}
-
 impl Guarantee {
     pub(crate) fn of(account: &Account) -> Self {
         let (write, regions) = (&account.write_region, account.regions.len());
@@ -63,12 +57,12 @@ mod tests {
             write_region: "West Europe".into(),
             regions: vec!["West Europe".into(), "North Europe".into()],
         };
-        assert!(account.guarantee().survives_a_region());
+        assert!(Guarantee::of(&account).survives_a_region());
         account.consistency = Consistency::Bounded { versions: 100_000, seconds: 300 };
-        let bounded = account.guarantee();
+        let bounded = Guarantee::of(&account);
         assert!(!bounded.survives_a_region());
         assert!(bounded.to_string().contains("within 300 s or 100000 versions"), "{bounded}");
         account.regions.pop();
-        assert!(account.guarantee().to_string().contains("one region"));
+        assert!(Guarantee::of(&account).to_string().contains("one region"));
     }
 }

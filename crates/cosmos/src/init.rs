@@ -34,7 +34,7 @@ impl Plan {
     /// The guarantee of the account's settings.
     #[must_use]
     pub fn guarantee(&self) -> Guarantee {
-        self.control.account.guarantee()
+        Guarantee::of(&self.control.account)
     }
 
     /// Returns true if all resources exist.

@@ -7,9 +7,13 @@ use journal::remote::items::{ItemBackend, ItemOptions, Items};
 use journal::remote::{Client, Remote};
 use tokio::runtime::Handle;
 
+use crate::address::Address;
 use crate::container::Container;
 use crate::failure::Failure;
+use crate::guarantee::Guarantee;
+use crate::open::connect;
 use crate::stats::Stats;
+use crate::throughput::Throughput;
 
 /// The longest body of an item: base64 of it, and the rest, stay below the service's 2 MB.
 const INLINE: usize = 1_400_000;
@@ -70,6 +74,31 @@ impl std::fmt::Debug for CosmosJournal {
 }
 
 impl CosmosJournal {
+    /// Opens or creates a log. Waits up to a minute for an account that is unavailable or changing
+    /// its write region.
+    ///
+    /// # Errors
+    /// On a timeout, if the account or container is unsafe, or if an operator must act first; the
+    /// text says how.
+    pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
+        let stats = Arc::<Stats>::default();
+        let wire = Arc::new(connect(&address, options.deadline, &stats).await?);
+        tokio::spawn(wire.reload_periodically());
+        Self::over(wire, stats, options).await
+    }
+
+    /// The guarantee of the account's last known settings.
+    #[must_use]
+    pub fn guarantee(&self) -> Guarantee {
+        self.container.guarantee()
+    }
+
+    /// The last known provisioned throughput.
+    #[must_use]
+    pub fn throughput(&self) -> Throughput {
+        self.container.throughput()
+    }
+
     /// Opens or creates a log in a container.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Opens a log on the real service.
+//! Connects to the real service, and waits for an account that is unavailable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,10 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
-use crate::guarantee::Guarantee;
-use crate::journal::{CosmosJournal, Options};
 use crate::stats::Stats;
-use crate::throughput::Throughput;
 use crate::wire::Wire;
 
 /// How long opening waits for an unavailable account.
@@ -18,34 +15,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
-impl CosmosJournal {
-    /// Opens or creates a log. Waits up to a minute for an account that is unavailable or changing
-    /// its write region.
-    ///
-    /// # Errors
-    /// On a timeout, if the account or container is unsafe, or if an operator must act first; the
-    /// text says how.
-    pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
-        let stats = Arc::<Stats>::default();
-        let wire = Arc::new(connect(&address, options.deadline, &stats).await?);
-        tokio::spawn(wire.reload_periodically());
-        Self::over(wire, stats, options).await
-    }
-
-    /// The guarantee of the account's last known settings.
-    #[must_use]
-    pub fn guarantee(&self) -> Guarantee {
-        self.container.guarantee()
-    }
-
-    /// The last known provisioned throughput.
-    #[must_use]
-    pub fn throughput(&self) -> Throughput {
-        self.container.throughput()
-    }
-}
-
-async fn connect(
+pub(crate) async fn connect(
     address: &Address,
     deadline: Duration,
     stats: &Arc<Stats>,

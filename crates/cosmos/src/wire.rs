@@ -161,7 +161,7 @@ impl Wire {
                 tracing::info!("the account's key has changed");
             }
             if account != before {
-                tracing::warn!(before = %before.guarantee(), now = %account.guarantee(),
+                tracing::warn!(before = %Guarantee::of(&before), now = %Guarantee::of(&account),
                     "the account has changed");
             }
             let address = &self.address;
@@ -406,7 +406,7 @@ impl Items for Wire {
 
 impl Container for Wire {
     fn guarantee(&self) -> Guarantee {
-        self.state.read().account.guarantee()
+        Guarantee::of(&self.state.read().account)
     }
 
     fn throughput(&self) -> Throughput {

@@ -20,6 +20,7 @@ use crate::failure::Failure;
 use crate::guarantee::Dialect;
 use crate::link::Link;
 use crate::query::Value;
+use crate::{entries, records, removal};
 
 /// Bytes of a chunk.
 const CHUNK: usize = 256 << 10;
@@ -138,58 +139,62 @@ impl Session for LogSession {
             Mark { nonce: None, .. } => return async { Ok(Created::Nothing) }.boxed(),
         };
         // Send now instead of on first poll, so that statements keep the order of the calls.
-        let answer = self.0.append(entry, before);
+        let answer = entries::append(&self.0, entry, before);
         async move { Ok(answer.await?) }.boxed()
     }
 
     fn look(&self, look: Look) -> Answer<Seen> {
         self.run(|connection| async move {
-            connection.look(look).await.inspect_err(|_| connection.mark_broken())
+            entries::look(&connection, look).await.inspect_err(|_| connection.mark_broken())
         })
     }
 
     fn trim(&self, first: Slot) -> Answer<()> {
-        self.run(move |connection| async move { connection.trim(first.0).await })
+        self.run(move |connection| async move { removal::trim(&connection, first.0).await })
     }
 
     fn remove(&self) -> Answer<bool> {
-        self.run(|connection| async move { connection.remove().await })
+        self.run(|connection| async move { removal::remove(&connection).await })
     }
 
     fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()> {
-        self.run(move |connection| async move { connection.put_chunk(owner, number, bytes).await })
+        self.run(move |connection| async move {
+            records::put_chunk(&connection, owner, number, bytes).await
+        })
     }
 
     fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>> {
-        self.run(move |connection| async move { connection.chunk(owner, number).await })
+        self.run(move |connection| async move { records::chunk(&connection, owner, number).await })
     }
 
     fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Answer<()> {
-        self.run(move |connection| async move { connection.delete_chunks(owner, numbers).await })
+        self.run(move |connection| async move {
+            records::delete_chunks(&connection, owner, numbers).await
+        })
     }
 
     fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>> {
-        self.run(move |connection| async move { connection.lowest_chunk(upload).await })
+        self.run(move |connection| async move { records::lowest_chunk(&connection, upload).await })
     }
 
     fn create_record(&self, record: Record) -> Answer<bool> {
-        self.run(|connection| async move { connection.create_record(record).await })
+        self.run(|connection| async move { records::create_record(&connection, record).await })
     }
 
     fn record(&self, key: Key) -> Answer<Option<Record>> {
-        self.run(|connection| async move { connection.record(key).await })
+        self.run(|connection| async move { records::record(&connection, key).await })
     }
 
     fn records(&self, uploads: bool) -> Answer<Vec<Record>> {
-        self.run(move |connection| async move { connection.records(uploads).await })
+        self.run(move |connection| async move { records::records(&connection, uploads).await })
     }
 
     fn replace_record(&self, record: Record) -> Answer<bool> {
-        self.run(|connection| async move { connection.replace_record(record).await })
+        self.run(|connection| async move { records::replace_record(&connection, record).await })
     }
 
     fn delete_record(&self, key: Key) -> Answer<()> {
-        self.run(|connection| async move { connection.delete_record(&key).await })
+        self.run(|connection| async move { records::delete_record(&connection, &key).await })
     }
 
     fn sync(&self) -> Answer<()> {

@@ -29,7 +29,7 @@ pub struct Options {
     /// Identifies the owning cluster. The log of another cluster is refused.
     pub cluster: String,
     /// How long opening waits for a server that cannot be reached or takes no writes.
-    pub patience: Duration,
+    pub open_timeout: Duration,
     /// The maximum time for a statement before its connection is dropped. The timeout is shorter
     /// while the server responds quickly.
     pub deadline: Duration,
@@ -49,7 +49,7 @@ impl Default for Options {
         Self {
             log: "etcd-cluster".into(),
             cluster: String::new(),
-            patience: Duration::from_secs(60),
+            open_timeout: Duration::from_secs(60),
             deadline: Duration::from_secs(10),
             look_every: Duration::from_secs(60),
             pipeline: 4,

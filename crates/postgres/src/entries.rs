@@ -33,149 +33,147 @@ const PROMPT: Duration = Duration::from_secs(1);
 /// The maximum number of slots in one read.
 const MAX_SLOTS: u64 = 4096;
 
-impl Connection {
-    /// Sends an append now.
-    pub(crate) fn append(
-        self: &Arc<Self>,
-        entry: Stored,
-        before: Value,
-    ) -> BoxFuture<'static, Answer<Created>> {
-        let Some(statement) = &self.append else {
-            let why = Failure::new(Kind::Local, "the connection is not for appends");
-            return async { Err(why) }.boxed();
-        };
-        let (slot, length) = (entry.slot.0, entry.length() as u64);
-        let kind = match entry.content {
-            Content::Body => kind::BODY,
-            Content::Chunks => kind::PARTS,
-            Content::End => kind::END,
-        };
-        let values = [
-            self.database.text(),
-            slot.into(),
-            entry.nonce.into(),
-            Value::Int(kind),
-            length.into(),
-            Value::Int(checksum(slot, entry.nonce, kind, &entry.bytes).into()),
-            Value::Bytes(entry.bytes),
-            Value::from(slot - 1),
-            before,
-        ];
-        let (sent, doubts) = (Instant::now(), self.link.doubts());
-        let answer = self.link.append(statement, values);
-        let connection = Arc::clone(self);
-        async move {
-            match connection.validate(doubts, answer.await) {
-                Ok(_) if connection.link.generation != connection.database.generation() => {
-                    let why = "the server may not be relied on any more";
-                    Err(Failure::new(Kind::Ambiguous, why))
-                }
-                Ok(1) if sent.elapsed() < PROMPT => Ok(Created::New),
-                Ok(_) => Ok(Created::Nothing),
-                Err(failure) if failure.kind == Kind::Duplicate => Ok(Created::Nothing),
-                // On other databases, a full disk does not prove that nothing was written.
-                Err(failure)
-                    if failure.kind == Kind::Full
-                        && connection.link.dialect != Dialect::Postgres =>
-                {
-                    Err(Failure { kind: Kind::Ambiguous, ..failure })
-                }
-                Err(failure) => Err(failure),
+/// Sends an append now.
+pub(crate) fn append(
+    connection: &Arc<Connection>,
+    entry: Stored,
+    before: Value,
+) -> BoxFuture<'static, Answer<Created>> {
+    let Some(statement) = &connection.append else {
+        let why = Failure::new(Kind::Local, "the connection is not for appends");
+        return async { Err(why) }.boxed();
+    };
+    let (slot, length) = (entry.slot.0, entry.length() as u64);
+    let kind = match entry.content {
+        Content::Body => kind::BODY,
+        Content::Chunks => kind::PARTS,
+        Content::End => kind::END,
+    };
+    let values = [
+        connection.database.text(),
+        slot.into(),
+        entry.nonce.into(),
+        Value::Int(kind),
+        length.into(),
+        Value::Int(checksum(slot, entry.nonce, kind, &entry.bytes).into()),
+        Value::Bytes(entry.bytes),
+        Value::from(slot - 1),
+        before,
+    ];
+    let (sent, doubts) = (Instant::now(), connection.link.doubts());
+    let answer = connection.link.append(statement, values);
+    let connection = Arc::clone(connection);
+    async move {
+        match connection.validate(doubts, answer.await) {
+            Ok(_) if connection.link.generation != connection.database.generation() => {
+                let why = "the server may not be relied on any more";
+                Err(Failure::new(Kind::Ambiguous, why))
             }
+            Ok(1) if sent.elapsed() < PROMPT => Ok(Created::New),
+            Ok(_) => Ok(Created::Nothing),
+            Err(failure) if failure.kind == Kind::Duplicate => Ok(Created::Nothing),
+            // On other databases, a full disk does not prove that nothing was written.
+            Err(failure)
+                if failure.kind == Kind::Full && connection.link.dialect != Dialect::Postgres =>
+            {
+                Err(Failure { kind: Kind::Ambiguous, ..failure })
+            }
+            Err(failure) => Err(failure),
         }
-        .boxed()
     }
+    .boxed()
+}
 
-    /// Answers without a barrier if all requests only poll for entries after the last one, because
-    /// an empty read may lag. The last entry is still compared with the member's.
-    async fn nothing_new(&self, look: &Look) -> Option<Seen> {
-        let (from, known) = (look.reads.first()?.0, look.known.last().copied());
-        let same = look.reads.iter().all(|(other, _)| *other == from);
-        if look.tail || !same || known.is_some_and(|known| known.slot.next() != from) {
-            return None;
-        }
-        let last = self.link.last_entry(self.last.as_ref(), self.database.text());
-        let (slot, nonce) = last.await.ok()??;
-        (Slot(slot).next() == from).then(|| Seen {
-            state: State { first: Slot(slot), tail: from, successor: None },
-            reads: look.reads.iter().map(|_| Ok(Vec::new())).collect(),
-            slots: Vec::new(),
-            known: known.map(|known| (known, Some(nonce))).into_iter().collect(),
-        })
+/// Answers without a barrier if all requests only poll for entries after the last one, because
+/// an empty read may lag. The last entry is still compared with the member's.
+async fn nothing_new(connection: &Connection, look: &Look) -> Option<Seen> {
+    let (from, known) = (look.reads.first()?.0, look.known.last().copied());
+    let same = look.reads.iter().all(|(other, _)| *other == from);
+    if look.tail || !same || known.is_some_and(|known| known.slot.next() != from) {
+        return None;
     }
+    let last = connection.link.last_entry(connection.last.as_ref(), connection.database.text());
+    let (slot, nonce) = last.await.ok()??;
+    (Slot(slot).next() == from).then(|| Seen {
+        state: State { first: Slot(slot), tail: from, successor: None },
+        reads: look.reads.iter().map(|_| Ok(Vec::new())).collect(),
+        slots: Vec::new(),
+        known: known.map(|known| (known, Some(nonce))).into_iter().collect(),
+    })
+}
 
-    /// Sends everything at once, the barrier last.
-    pub(crate) async fn look(&self, look: Look) -> Answer<Seen> {
-        if let Some(seen) = self.nothing_new(&look).await {
-            return Ok(seen);
-        }
-        let (began, doubts, client) = (Instant::now(), self.link.doubts(), || self.link.client());
-        let log = || self.database.text();
-        let (mut reads, mut slots) = (Vec::new(), Vec::new());
-        for (from, limit) in &look.reads {
-            let end = Value::from(from.0.saturating_add(MAX_SLOTS));
-            let before = Value::from(from.0.saturating_sub(1));
-            let values = [log(), from.0.into(), end, Value::from(*limit as u64), before];
-            reads.push(query(client(), self.statement(sql::READ)?, values));
-        }
-        for slot in &look.slots {
-            slots.push(query(client(), self.statement(sql::HELD)?, [log(), slot.0.into()]));
-        }
-        // A slot is only created after its predecessor, so one known entry vouches for all earlier
-        // ones.
-        let known = look.known.last().copied().unwrap_or_default();
-        let end = query(client(), self.statement(sql::STATE)?, [log(), known.slot.0.into()]);
-        // Read after the rows, so that it reflects any trim that removed some of them.
-        let trimmed = query(client(), self.statement(sql::TRIMMED)?, [log()]);
-        let barrier = self.link.barrier();
-        let answers = async move {
-            let (reads, slots) = (try_join_all(reads).await?, try_join_all(slots).await?);
-            let (end, trimmed) = (end.await?, trimmed.await?);
-            barrier.await?;
-            Answer::Ok((reads, slots, end, trimmed))
-        };
-        let (reads, slots, end, trimmed) = self.validate(doubts, answers.await)?;
-        self.database.stats.barrier.record(began.elapsed());
-        if self.link.is_reconfigured() {
-            self.database.reconfigured.notify_one();
-        }
-        let found = |mark: Mark| Answer::Ok((mark, optional_nonce(&end, 3)?));
-        Ok(Seen {
-            state: state(&end, &trimmed)?,
-            reads: reads.into_iter().map(|rows: Vec<Row>| self.entries(&rows)).collect(),
-            slots: slots.iter().map(|rows| held(rows)).collect::<Answer<_>>()?,
-            known: look.known.last().copied().map(found).transpose()?.into_iter().collect(),
-        })
+/// Sends everything at once, the barrier last.
+pub(crate) async fn look(connection: &Connection, look: Look) -> Answer<Seen> {
+    if let Some(seen) = nothing_new(connection, &look).await {
+        return Ok(seen);
     }
-
-    fn entries(&self, rows: &[Row]) -> Result<Vec<Stored>, JournalError> {
-        rows.iter().map(|row| self.entry(row)).collect()
+    let (began, doubts, client) =
+        (Instant::now(), connection.link.doubts(), || connection.link.client());
+    let log = || connection.database.text();
+    let (mut reads, mut slots) = (Vec::new(), Vec::new());
+    for (from, limit) in &look.reads {
+        let end = Value::from(from.0.saturating_add(MAX_SLOTS));
+        let before = Value::from(from.0.saturating_sub(1));
+        let values = [log(), from.0.into(), end, Value::from(*limit as u64), before];
+        reads.push(query(client(), connection.statement(sql::READ)?, values));
     }
+    for slot in &look.slots {
+        slots.push(query(client(), connection.statement(sql::HELD)?, [log(), slot.0.into()]));
+    }
+    // A slot is only created after its predecessor, so one known entry vouches for all earlier
+    // ones.
+    let known = look.known.last().copied().unwrap_or_default();
+    let end = query(client(), connection.statement(sql::STATE)?, [log(), known.slot.0.into()]);
+    // Read after the rows, so that it reflects any trim that removed some of them.
+    let trimmed = query(client(), connection.statement(sql::TRIMMED)?, [log()]);
+    let barrier = connection.link.barrier();
+    let answers = async move {
+        let (reads, slots) = (try_join_all(reads).await?, try_join_all(slots).await?);
+        let (end, trimmed) = (end.await?, trimmed.await?);
+        barrier.await?;
+        Answer::Ok((reads, slots, end, trimmed))
+    };
+    let (reads, slots, end, trimmed) = connection.validate(doubts, answers.await)?;
+    connection.database.stats.barrier.record(began.elapsed());
+    if connection.link.is_reconfigured() {
+        connection.database.reconfigured.notify_one();
+    }
+    let found = |mark: Mark| Answer::Ok((mark, optional_nonce(&end, 3)?));
+    Ok(Seen {
+        state: state(&end, &trimmed)?,
+        reads: reads.into_iter().map(|rows: Vec<Row>| read_entries(connection, &rows)).collect(),
+        slots: slots.iter().map(|rows| held(rows)).collect::<Answer<_>>()?,
+        known: look.known.last().copied().map(found).transpose()?.into_iter().collect(),
+    })
+}
 
-    fn entry(&self, row: &Row) -> Result<Stored, JournalError> {
-        let fields = || -> Answer<_> {
-            let (slot, nonce, kind) = (slot_of(row, 0)?, nonce_of(row, 1)?, column::<i64>(row, 2)?);
-            Ok((slot, nonce, kind, column::<i64>(row, 3)?, column::<&[u8]>(row, 4)?))
-        };
-        let (slot, nonce, kind, sum, bytes) = fields().map_err(Failure::into_journal)?;
-        let log = &self.database.log;
-        if sum != i64::from(checksum(slot, nonce, kind, bytes)) {
+fn read_entries(connection: &Connection, rows: &[Row]) -> Result<Vec<Stored>, JournalError> {
+    rows.iter().map(|row| read_entry(connection, row)).collect()
+}
+
+fn read_entry(connection: &Connection, row: &Row) -> Result<Stored, JournalError> {
+    let fields = || -> Answer<_> {
+        let (slot, nonce, kind) = (slot_of(row, 0)?, nonce_of(row, 1)?, column::<i64>(row, 2)?);
+        Ok((slot, nonce, kind, column::<i64>(row, 3)?, column::<&[u8]>(row, 4)?))
+    };
+    let (slot, nonce, kind, sum, bytes) = fields().map_err(Failure::into_journal)?;
+    let log = &connection.database.log;
+    if sum != i64::from(checksum(slot, nonce, kind, bytes)) {
+        return Err(JournalError::Damaged(format!(
+            "log {log:?} in the database: the checksum of slot {slot} is wrong; restore the database"
+        )));
+    }
+    let content = match kind {
+        kind::BODY => Content::Body,
+        kind::PARTS => Content::Chunks,
+        other => {
             return Err(JournalError::Damaged(format!(
-                "log {log:?} in the database: the checksum of slot {slot} is wrong; restore the database"
+                "log {log:?} in the database has a row of kind {other} in slot {slot}: written by \
+                 a newer version, or damaged"
             )));
         }
-        let content = match kind {
-            kind::BODY => Content::Body,
-            kind::PARTS => Content::Chunks,
-            other => {
-                return Err(JournalError::Damaged(format!(
-                    "log {log:?} in the database has a row of kind {other} in slot {slot}: written by \
-                     a newer version, or damaged"
-                )));
-            }
-        };
-        Ok(Stored { slot: Slot(slot), nonce, content, bytes: Bytes::copy_from_slice(bytes) })
-    }
+    };
+    Ok(Stored { slot: Slot(slot), nonce, content, bytes: Bytes::copy_from_slice(bytes) })
 }
 
 fn state(end: &[Row], trimmed: &[Row]) -> Answer<State> {

@@ -42,7 +42,7 @@ impl Drop for PostgresJournal {
 }
 
 impl PostgresJournal {
-    /// Opens or creates a log. Waits up to [`Options::patience`] for an unreachable or read-only
+    /// Opens or creates a log. Waits up to [`Options::open_timeout`] for an unreachable or read-only
     /// server.
     ///
     /// # Errors
@@ -51,7 +51,7 @@ impl PostgresJournal {
         let database = Arc::new(Database::new(address, options)?);
         let link = connect_with_retry(&database).await?;
         let (log, cluster) = (&database.options.log, &database.options.cluster);
-        let limit = database.options.patience.max(database.options.deadline);
+        let limit = database.options.open_timeout.max(database.options.deadline);
         let connection = link.client();
         let prepared = timeout(limit, schema::prepare(&connection, link.dialect, log, cluster));
         prepared.await.map_err(|_| {
@@ -100,7 +100,7 @@ async fn connect_with_retry(database: &Arc<Database>) -> Result<Link, Failure> {
             Ok(link) => return Ok(link),
             Err(failure) => failure,
         };
-        if !failure.passes() || began.elapsed() + PAUSE > database.options.patience {
+        if !failure.passes() || began.elapsed() + PAUSE > database.options.open_timeout {
             return Err(failure);
         }
         if failure.text != logged {

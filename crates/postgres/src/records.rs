@@ -53,92 +53,105 @@ fn ignore_duplicate(changed: Answer<u64>) -> Answer<()> {
     }
 }
 
-impl Connection {
-    pub(crate) async fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()> {
-        let (log, bytes) = (self.database.text(), Value::Bytes(bytes));
-        ignore_duplicate(match owner {
-            Owner::Entry(slot, nonce) => {
-                let values = [log, slot.0.into(), nonce.into(), number.into(), bytes];
-                self.change(sql::PART, values).await
-            }
-            Owner::Upload(upload) => {
-                self.change(sql::CHUNK, [log, upload.into(), number.into(), bytes]).await
-            }
-        })
-    }
-
-    pub(crate) async fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>> {
-        let log = self.database.text();
-        let rows = match owner {
-            Owner::Entry(slot, nonce) => {
-                let values = [log, slot.0.into(), nonce.into(), number.into()];
-                self.query(sql::PART_OF, values).await?
-            }
-            Owner::Upload(upload) => {
-                self.query(sql::CHUNK_OF, [log, upload.into(), number.into()]).await?
-            }
-        };
-        rows.first().map(|row| Ok(Bytes::copy_from_slice(column(row, 0)?))).transpose()
-    }
-
-    /// Deletes all chunks of an entry at once, regardless of `numbers`.
-    pub(crate) async fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Answer<()> {
-        let log = self.database.text();
-        match owner {
-            Owner::Entry(slot, nonce) => {
-                self.change(sql::REMOVE_PARTS, [log, slot.0.into(), nonce.into()]).await?
-            }
-            Owner::Upload(upload) => {
-                let values = [log, upload.into(), numbers.start.into(), numbers.end.into()];
-                self.change(sql::REMOVE_CHUNKS, values).await?
-            }
-        };
-        Ok(())
-    }
-
-    pub(crate) async fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>> {
-        let rows = self.query(sql::LOWEST_CHUNK, [self.database.text(), upload.into()]).await?;
-        rows.first().map(|row| slot_of(row, 0)).transpose()
-    }
-
-    pub(crate) async fn create_record(&self, record: Record) -> Answer<bool> {
-        let (started, size, chunks) = match record.note {
-            Note::Object { size, chunks, .. } => (Value::Int(now()), size, Value::from(chunks)),
-            Note::Upload { touched } => (touched.into(), 0, Value::Int(UPLOAD)),
-        };
-        let (log, name) = (self.database.text(), name(&record.key));
-        let values = [log, name, record.upload.into(), started, size.into(), chunks];
-        match self.change(sql::OBJECT, values).await {
-            Err(failure) if failure.kind == Kind::Duplicate => Ok(false),
-            created => created.map(|_| true),
+pub(crate) async fn put_chunk(
+    connection: &Connection,
+    owner: Owner,
+    number: u64,
+    bytes: Bytes,
+) -> Answer<()> {
+    let (log, bytes) = (connection.database.text(), Value::Bytes(bytes));
+    ignore_duplicate(match owner {
+        Owner::Entry(slot, nonce) => {
+            let values = [log, slot.0.into(), nonce.into(), number.into(), bytes];
+            connection.change(sql::PART, values).await
         }
-    }
+        Owner::Upload(upload) => {
+            connection.change(sql::CHUNK, [log, upload.into(), number.into(), bytes]).await
+        }
+    })
+}
 
-    pub(crate) async fn record(&self, key: Key) -> Answer<Option<Record>> {
-        let rows = self.query(sql::OBJECT_OF, [self.database.text(), name(&key)]).await?;
-        rows.first().map(read).transpose()
-    }
+pub(crate) async fn chunk(
+    connection: &Connection,
+    owner: Owner,
+    number: u64,
+) -> Answer<Option<Bytes>> {
+    let log = connection.database.text();
+    let rows = match owner {
+        Owner::Entry(slot, nonce) => {
+            let values = [log, slot.0.into(), nonce.into(), number.into()];
+            connection.query(sql::PART_OF, values).await?
+        }
+        Owner::Upload(upload) => {
+            connection.query(sql::CHUNK_OF, [log, upload.into(), number.into()]).await?
+        }
+    };
+    rows.first().map(|row| Ok(Bytes::copy_from_slice(column(row, 0)?))).transpose()
+}
 
-    pub(crate) async fn records(&self, uploads: bool) -> Answer<Vec<Record>> {
-        let rows = self.query(sql::OBJECTS, [self.database.text()]).await?;
-        let records = rows.iter().map(read).collect::<Answer<Vec<_>>>()?;
-        let wanted = |record: &Record| matches!(record.key, Key::Upload(_)) == uploads;
-        Ok(records.into_iter().filter(wanted).collect())
-    }
+/// Deletes all chunks of an entry at once, regardless of `numbers`.
+pub(crate) async fn delete_chunks(
+    connection: &Connection,
+    owner: Owner,
+    numbers: Range<u64>,
+) -> Answer<()> {
+    let log = connection.database.text();
+    match owner {
+        Owner::Entry(slot, nonce) => {
+            connection.change(sql::REMOVE_PARTS, [log, slot.0.into(), nonce.into()]).await?
+        }
+        Owner::Upload(upload) => {
+            let values = [log, upload.into(), numbers.start.into(), numbers.end.into()];
+            connection.change(sql::REMOVE_CHUNKS, values).await?
+        }
+    };
+    Ok(())
+}
 
-    /// Only upload records are ever replaced.
-    pub(crate) async fn replace_record(&self, record: Record) -> Answer<bool> {
-        let Note::Upload { touched } = record.note else {
-            return Err(Failure::new(Kind::Local, "an object is never replaced"));
-        };
-        let Some(Ok(before)) = record.version.map(|version| version.parse()) else {
-            return Ok(false);
-        };
-        let values = [self.database.text(), name(&record.key), Value::Int(before), touched.into()];
-        Ok(self.change(sql::TOUCH_UPLOAD, values).await? == 1)
-    }
+pub(crate) async fn lowest_chunk(connection: &Connection, upload: Nonce) -> Answer<Option<u64>> {
+    let rows =
+        connection.query(sql::LOWEST_CHUNK, [connection.database.text(), upload.into()]).await?;
+    rows.first().map(|row| slot_of(row, 0)).transpose()
+}
 
-    pub(crate) async fn delete_record(&self, key: &Key) -> Answer<()> {
-        self.change(sql::REMOVE_OBJECT, [self.database.text(), name(key)]).await.map(drop)
+pub(crate) async fn create_record(connection: &Connection, record: Record) -> Answer<bool> {
+    let (started, size, chunks) = match record.note {
+        Note::Object { size, chunks, .. } => (Value::Int(now()), size, Value::from(chunks)),
+        Note::Upload { touched } => (touched.into(), 0, Value::Int(UPLOAD)),
+    };
+    let (log, name) = (connection.database.text(), name(&record.key));
+    let values = [log, name, record.upload.into(), started, size.into(), chunks];
+    match connection.change(sql::OBJECT, values).await {
+        Err(failure) if failure.kind == Kind::Duplicate => Ok(false),
+        created => created.map(|_| true),
     }
+}
+
+pub(crate) async fn record(connection: &Connection, key: Key) -> Answer<Option<Record>> {
+    let rows = connection.query(sql::OBJECT_OF, [connection.database.text(), name(&key)]).await?;
+    rows.first().map(read).transpose()
+}
+
+pub(crate) async fn records(connection: &Connection, uploads: bool) -> Answer<Vec<Record>> {
+    let rows = connection.query(sql::OBJECTS, [connection.database.text()]).await?;
+    let records = rows.iter().map(read).collect::<Answer<Vec<_>>>()?;
+    let wanted = |record: &Record| matches!(record.key, Key::Upload(_)) == uploads;
+    Ok(records.into_iter().filter(wanted).collect())
+}
+
+/// Only upload records are ever replaced.
+pub(crate) async fn replace_record(connection: &Connection, record: Record) -> Answer<bool> {
+    let Note::Upload { touched } = record.note else {
+        return Err(Failure::new(Kind::Local, "an object is never replaced"));
+    };
+    let Some(Ok(before)) = record.version.map(|version| version.parse()) else {
+        return Ok(false);
+    };
+    let values =
+        [connection.database.text(), name(&record.key), Value::Int(before), touched.into()];
+    Ok(connection.change(sql::TOUCH_UPLOAD, values).await? == 1)
+}
+
+pub(crate) async fn delete_record(connection: &Connection, key: &Key) -> Answer<()> {
+    connection.change(sql::REMOVE_OBJECT, [connection.database.text(), name(key)]).await.map(drop)
 }

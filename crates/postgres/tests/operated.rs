@@ -27,8 +27,8 @@ fn alone() -> Option<MutexGuard<'static, ()>> {
 }
 
 fn options() -> Options {
-    let (patience, deadline) = (Duration::ZERO, Duration::from_secs(3));
-    Options { log: name(), patience, deadline, ..Options::default() }
+    let (open_timeout, deadline) = (Duration::ZERO, Duration::from_secs(3));
+    Options { log: name(), open_timeout, deadline, ..Options::default() }
 }
 
 /// The server's address with more parameters.

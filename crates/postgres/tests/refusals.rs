@@ -15,7 +15,7 @@ use postgres_journal::{Kind, Options};
 use crate::server::{address, name, open_at as open, run, url};
 
 fn options() -> Options {
-    Options { log: name(), patience: Duration::ZERO, ..Options::default() }
+    Options { log: name(), open_timeout: Duration::ZERO, ..Options::default() }
 }
 
 /// The address with one thing changed.
@@ -50,8 +50,8 @@ fn a_host_that_does_not_answer_is_waited_for_and_then_named() {
     let url =
         format!("postgres://me@127.0.0.1:{},localhost:{}/db?sslmode=disable", ports[0], ports[1]);
     let began = Instant::now();
-    let patience = Duration::from_millis(1500);
-    let (kind, text) = kind(&url, Options { patience, ..options() });
+    let open_timeout = Duration::from_millis(1500);
+    let (kind, text) = kind(&url, Options { open_timeout, ..options() });
     assert_eq!(kind, Kind::Unreachable);
     let named = |host: &str, port: u16| text.contains(&format!("{host}:{port}"));
     assert!(named("127.0.0.1", ports[0]) && named("localhost", ports[1]), "{text}");

@@ -128,10 +128,6 @@ impl Cluster {
         self.members.values().filter(|member| !member.learner).count()
     }
 
-    fn learners(&self) -> u64 {
-        (self.members.len() - self.voters()) as u64
-    }
-
     /// Whether nothing was ever changed. Then checkpoints and digests leave out the cluster.
     pub(crate) fn is_default(&self) -> bool {
         *self == Self::default()
@@ -205,7 +201,8 @@ impl Cluster {
         if self.is_taken(peer_urls, member) {
             return Err(Refusal::PeerUrlExists);
         }
-        if max_learners.is_some_and(|max| self.learners() >= max || self.members.is_empty()) {
+        let learners = (self.members.len() - self.voters()) as u64;
+        if max_learners.is_some_and(|max| learners >= max || self.members.is_empty()) {
             return Err(Refusal::TooManyLearners);
         }
         if self.members.len() >= Self::MAX_MEMBERS {

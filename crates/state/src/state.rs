@@ -9,7 +9,7 @@ use crate::checkpoint::Checkpoint;
 use crate::cluster::Cluster;
 use crate::command::{AuthChange, Command, Entry, Identity};
 use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, MemberId, Position, Revision, Timestamp};
+use crate::ids::{Epoch, LeaseId, Position, Revision, Timestamp};
 use crate::keyspace::Keyspace;
 use crate::lease::Leases;
 use crate::mvcc::{Sizes, View};
@@ -52,20 +52,18 @@ impl State {
 
     fn apply_command(&mut self, command: &Command) -> Outcome {
         let before = self.revision();
-        let result = self.check(command).and_then(|()| self.execute(command.bare()));
+        let (identity, command) = (command.identity(), command.bare());
+        let result = self
+            .alarms
+            .check(command)
+            .and_then(|()| self.auth.authorize(identity, command, &self.keyspace.leases))
+            .and_then(|()| self.execute(command));
         let changed = self.keyspace.mvcc.changed();
         assert!(result.is_ok() || !changed, "a rejected command changes no key");
         let revision = if changed { self.keyspace.mvcc.commit() } else { before };
         assert_eq!(revision.0, before.0 + i64::from(changed), "one revision for each change");
         assert_eq!(revision, self.revision(), "an outcome names the newest revision");
         Outcome { revision, result }
-    }
-
-    /// Whether the active alarms and the sender's permissions allow a command.
-    fn check(&self, command: &Command) -> Result<(), Refusal> {
-        let (identity, command) = (command.identity(), command.bare());
-        self.alarms.check(command)?;
-        self.auth.authorize(identity, command, &self.keyspace.leases)
     }
 
     fn execute(&mut self, command: &Command) -> Result<Reply, Refusal> {
@@ -94,8 +92,15 @@ impl State {
             Command::Alarm { action, member, alarm } => {
                 Ok(Reply::Alarm(self.alarms.change(*action, *member, *alarm)))
             }
-            Command::Claim { epoch, member } => Ok(self.claim(*epoch, *member)),
-            Command::Auth(change) => self.change_auth(change),
+            Command::Claim { epoch, member } => {
+                let granted = *epoch > self.epoch && self.cluster.may_lead(*member);
+                if granted {
+                    self.cluster.set_leader(*member);
+                    self.epoch = *epoch;
+                }
+                Ok(Reply::Claim { granted })
+            }
+            Command::Auth(change) => change_auth(&mut self.auth, change),
             Command::Authenticated(_) => unreachable!("a command is executed without its sender"),
             Command::MemberAdd { .. }
             | Command::LearnerAdd { .. }
@@ -112,23 +117,6 @@ impl State {
             // The caller computes and compares digests, because that takes long.
             Command::DigestDue | Command::DigestIs { .. } => Ok(Reply::Digest),
         }
-    }
-
-    fn change_auth(&mut self, change: &AuthChange) -> Result<Reply, Refusal> {
-        // Readers hold the current one.
-        let mut changed = Auth::clone(&self.auth);
-        changed.change(change)?;
-        self.auth = Arc::new(changed);
-        Ok(Reply::Auth)
-    }
-
-    fn claim(&mut self, epoch: Epoch, member: MemberId) -> Reply {
-        let granted = epoch > self.epoch && self.cluster.may_lead(member);
-        if granted {
-            self.cluster.set_leader(member);
-            self.epoch = epoch;
-        }
-        Reply::Claim { granted }
     }
 
     /// Pins the current keys for readers. Cheap, and does not block the next entry.
@@ -297,6 +285,14 @@ impl State {
 }
 
 /// Prints only position, epoch and revision.
+/// Changes a copy, because readers hold the current one.
+fn change_auth(auth: &mut Arc<Auth>, change: &AuthChange) -> Result<Reply, Refusal> {
+    let mut changed = Auth::clone(auth);
+    changed.change(change)?;
+    *auth = Arc::new(changed);
+    Ok(Reply::Auth)
+}
+
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("State")

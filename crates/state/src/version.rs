@@ -1,4 +1,4 @@
-//! What a member's program supports: the cluster version that clients see, and the level of the formats.
+//! The cluster version that clients see, and the level of the formats.
 
 use std::fmt;
 

@@ -11,11 +11,11 @@ use crate::LIMIT;
 pub struct Error {
     /// The file.
     pub path: PathBuf,
-    /// What is wrong with it.
+    /// The fault.
     pub cause: Cause,
 }
 
-/// What is wrong with a file. Lines count from 1.
+/// The fault of a file. Lines count from 1.
 #[derive(Debug)]
 pub enum Cause {
     /// The system does not let it be read.
@@ -52,7 +52,7 @@ impl Error {
 }
 
 impl Cause {
-    /// What the system says, if it is the system that refuses.
+    /// The operating system's error, if that is the cause.
     #[must_use]
     pub const fn io(&self) -> Option<&io::Error> {
         match self {

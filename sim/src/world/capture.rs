@@ -62,7 +62,7 @@ struct CaptureLayer {
 
 impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
-        let ours = ["engine", "server", "journal", "state"];
+        let ours = ["engine", "meridian", "journal", "state"];
         let max_level = if self.verbose { Level::DEBUG } else { Level::ERROR };
         *metadata.level() <= max_level
             && ours.iter().any(|name| metadata.target().starts_with(name))

@@ -115,7 +115,7 @@ pub struct Plan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Members of one version on a shared journal.
-    Replicas,
+    Cluster,
     /// Members that are upgraded and rolled back between levels.
     Mixed,
     /// One server on the file journal, with a disk that honours syncs.
@@ -130,7 +130,7 @@ impl Kind {
             0..4 => Self::Disk,
             4 => Self::Lies,
             5..10 => Self::Mixed,
-            _ => Self::Replicas,
+            _ => Self::Cluster,
         };
         plan.kind.unwrap_or(drawn)
     }

@@ -62,61 +62,60 @@ impl Stored {
     }
 }
 
-impl Background {
-    /// Stores the chunks of a long body and returns the entry to append afterwards.
-    pub(super) async fn store_body(
-        &self,
-        slot: Slot,
-        nonce: Nonce,
-        body: Bytes,
-    ) -> Result<Stored, Failure> {
-        let pointer = Pointer::to(&body, self.log.limits.chunk);
-        let owner = Owner::Entry(slot, nonce);
-        stream::iter(0..pointer.chunks())
-            .map(|number| {
-                let from = number as usize * pointer.chunk;
-                let bytes = body.slice(from..body.len().min(from + pointer.chunk));
-                // An existing chunk comes from a retry of the same append and has the same bytes.
-                self.request(move |session| session.put_chunk(owner, number, bytes.clone()))
-            })
-            .buffer_unordered(AT_ONCE)
-            .try_for_each(|()| async { Ok(()) })
-            .await?;
-        Ok(Stored { slot, nonce, content: Content::Chunks, bytes: pointer.encode() })
-    }
+/// Stores the chunks of a long body and returns the entry to append afterwards.
+pub(super) async fn store_body(
+    background: &Background,
+    slot: Slot,
+    nonce: Nonce,
+    body: Bytes,
+) -> Result<Stored, Failure> {
+    let pointer = Pointer::to(&body, background.log.limits.chunk);
+    let owner = Owner::Entry(slot, nonce);
+    stream::iter(0..pointer.chunks())
+        .map(|number| {
+            let from = number as usize * pointer.chunk;
+            let bytes = body.slice(from..body.len().min(from + pointer.chunk));
+            // An existing chunk comes from a retry of the same append and has the same bytes.
+            background.request(move |session| session.put_chunk(owner, number, bytes.clone()))
+        })
+        .buffer_unordered(AT_ONCE)
+        .try_for_each(|()| async { Ok(()) })
+        .await?;
+    Ok(Stored { slot, nonce, content: Content::Chunks, bytes: pointer.encode() })
+}
 
-    /// The body of an entry.
-    pub(super) async fn body(&self, entry: Stored) -> Result<Bytes, JournalError> {
-        if entry.content != Content::Chunks {
-            return Ok(entry.bytes);
-        }
-        let damaged = |what: &str| {
-            let slot = entry.slot;
-            JournalError::Damaged(format!(
-                "slot {slot} in the database {what}; restore the database"
-            ))
-        };
-        let pointer = Pointer::decode(&entry.bytes);
-        let pointer = pointer.ok_or_else(|| damaged("does not say where its body is"))?;
-        let owner = Owner::Entry(entry.slot, entry.nonce);
-        let chunk = |number| self.request(move |session| session.chunk(owner, number));
-        let mut chunks = stream::iter((0..pointer.chunks()).map(chunk)).buffered(AT_ONCE);
-        let mut body = BytesMut::with_capacity(pointer.length);
-        while let Some(chunk) = chunks.try_next().await.map_err(Failure::into_journal)? {
-            body.extend_from_slice(&chunk.ok_or_else(|| damaged("misses a chunk of its body"))?);
-        }
-        if body.len() != pointer.length || crc32c::crc32c(&body) != pointer.checksum {
-            return Err(damaged("has another body than its checksum says"));
-        }
-        Ok(body.freeze())
+/// The body of an entry.
+pub(super) async fn read_body(
+    background: &Background,
+    entry: Stored,
+) -> Result<Bytes, JournalError> {
+    if entry.content != Content::Chunks {
+        return Ok(entry.bytes);
     }
+    let damaged = |what: &str| {
+        let slot = entry.slot;
+        JournalError::Damaged(format!("slot {slot} in the database {what}; restore the database"))
+    };
+    let pointer = Pointer::decode(&entry.bytes);
+    let pointer = pointer.ok_or_else(|| damaged("does not say where its body is"))?;
+    let owner = Owner::Entry(entry.slot, entry.nonce);
+    let chunk = |number| background.request(move |session| session.chunk(owner, number));
+    let mut chunks = stream::iter((0..pointer.chunks()).map(chunk)).buffered(AT_ONCE);
+    let mut body = BytesMut::with_capacity(pointer.length);
+    while let Some(chunk) = chunks.try_next().await.map_err(Failure::into_journal)? {
+        body.extend_from_slice(&chunk.ok_or_else(|| damaged("misses a chunk of its body"))?);
+    }
+    if body.len() != pointer.length || crc32c::crc32c(&body) != pointer.checksum {
+        return Err(damaged("has another body than its checksum says"));
+    }
+    Ok(body.freeze())
+}
 
-    /// Deletes the chunks of an append that was lost.
-    pub(super) async fn delete_body(&self, entry: &Stored) {
-        let Some(pointer) = Pointer::decode(&entry.bytes) else { return };
-        let owner = Owner::Entry(entry.slot, entry.nonce);
-        if let Err(failure) = self.delete_chunks(owner, pointer.chunks()).await {
-            tracing::debug!(slot = entry.slot.0, error = %failure, "chunks are left for the next trim");
-        }
+/// Deletes the chunks of an append that was lost.
+pub(super) async fn delete_body(background: &Background, entry: &Stored) {
+    let Some(pointer) = Pointer::decode(&entry.bytes) else { return };
+    let owner = Owner::Entry(entry.slot, entry.nonce);
+    if let Err(failure) = background.delete_chunks(owner, pointer.chunks()).await {
+        tracing::debug!(slot = entry.slot.0, error = %failure, "chunks are left for the next trim");
     }
 }

@@ -132,7 +132,7 @@ async fn send_long(
 ) {
     let Stored { slot, nonce, bytes, .. } = entry;
     // A slot that is taken is only read.
-    let entry = match background.store_body(slot, nonce, bytes).await {
+    let entry = match super::chunks::store_body(&background, slot, nonce, bytes).await {
         Ok(entry) => entry,
         // An earlier attempt of the same append may still land.
         Err(failure) => return drop(reply.send(Append::Unknown(failure.into_journal()))),
@@ -145,7 +145,7 @@ async fn send_long(
     let lost = matches!(outcome, Append::Lost);
     drop(reply.send(outcome));
     if lost {
-        background.delete_body(&entry).await;
+        super::chunks::delete_body(&background, &entry).await;
     }
 }
 

@@ -278,7 +278,11 @@ impl Reader {
         let mut records = Vec::with_capacity(entries.len());
         for entry in entries {
             let (slot, nonce) = (entry.slot, entry.nonce);
-            records.push(Record { slot, nonce, body: self.background.body(entry).await? });
+            records.push(Record {
+                slot,
+                nonce,
+                body: super::chunks::read_body(&self.background, entry).await?,
+            });
         }
         Ok(records)
     }

@@ -1,4 +1,4 @@
-//! What the binary does for a person besides serving.
+//! The subcommands.
 
 pub mod backup;
 pub mod check;

@@ -46,7 +46,7 @@ impl SharedJournal for Cosmos {
     fn guarantee(&self) -> String {
         let stats = self.0.stats();
         format!(
-            "Azure Cosmos DB: {}; throughput {}, of which this replica spends {:.1} RU/s",
+            "Azure Cosmos DB: {}; throughput {}, of which this member spends {:.1} RU/s",
             self.0.guarantee(),
             self.0.throughput(),
             stats.spent_recently()

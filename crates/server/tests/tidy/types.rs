@@ -8,22 +8,6 @@ use crate::{is_test, root, sources};
 
 const METHOD_LIMIT: usize = 24;
 
-/// Types that still break the rule, as `crate::Type`. None may be added.
-const EXCEPTIONS: &[&str] = &[
-    "cosmos::Account",
-    "cosmos::CosmosJournal",
-    "journal::Background",
-    "journal::ItemLog",
-    "postgres::Connection",
-    "state::Cluster",
-    "state::Command",
-    "state::Entry",
-    "state::Index",
-    "state::Put",
-    "state::State",
-    "state::Txn",
-];
-
 #[test]
 fn types_have_few_methods_and_one_file() {
     let mut types: BTreeMap<String, Vec<Methods>> = BTreeMap::new();
@@ -35,9 +19,6 @@ fn types_have_few_methods_and_one_file() {
         }
     }
     types.retain(|_, files| breaks_rule(files));
-    for name in EXCEPTIONS {
-        assert!(types.remove(*name).is_some(), "remove {name} from EXCEPTIONS");
-    }
     assert!(types.is_empty(), "too many methods, or methods in several files: {types:?}");
 }
 

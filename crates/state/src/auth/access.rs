@@ -1,4 +1,4 @@
-//! What the sender of a command may do with keys. A check looks only at the request, before any key is read: at both
+//! Checks permissions on keys. A check looks only at the request, before any key is read: at both
 //! branches of a transaction, nested ones included, at its conditions, and at the keys of a lease.
 
 use super::range_permissions::RangePermissions;

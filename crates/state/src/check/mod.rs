@@ -66,6 +66,12 @@ impl DeleteRange {
 }
 
 impl Txn {
+    /// Whether both branches contain only ranges. As in etcd, a nested transaction counts as a write.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.success.iter().chain(&self.failure).all(|op| matches!(op, Op::Range(_)))
+    }
+
     /// Each list has at most `max_ops` items; in a nested transaction the limit is lower by the length of the outer
     /// one's longest list. Each operation must be valid, and no key may be written twice.
     ///

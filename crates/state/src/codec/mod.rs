@@ -26,7 +26,7 @@ pub enum DecodeError {
     },
     /// The bytes are damaged.
     Damaged {
-        /// What is wrong with them.
+        /// The fault.
         what: &'static str,
         /// The offset in bytes.
         offset: usize,

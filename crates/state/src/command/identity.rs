@@ -39,32 +39,3 @@ impl Identity {
         }
     }
 }
-
-impl Command {
-    /// The command with this sender. A command that has a sender already keeps it.
-    #[must_use]
-    pub fn by(self, identity: Identity) -> Self {
-        match self {
-            Self::Authenticated(_) | Self::Claim { .. } => self,
-            command => Self::Authenticated(Box::new(Authenticated { identity, command })),
-        }
-    }
-
-    /// The command without its sender.
-    #[must_use]
-    pub fn bare(&self) -> &Self {
-        match self {
-            Self::Authenticated(by) => &by.command,
-            command => command,
-        }
-    }
-
-    /// The sender.
-    #[must_use]
-    pub fn identity(&self) -> Option<&Identity> {
-        match self {
-            Self::Authenticated(by) => Some(&by.identity),
-            _ => None,
-        }
-    }
-}

@@ -46,14 +46,6 @@ pub struct Txn {
     pub failure: Vec<Op>,
 }
 
-impl Txn {
-    /// Whether both branches contain only ranges. As in etcd, a nested transaction counts as a write.
-    #[must_use]
-    pub fn is_read_only(&self) -> bool {
-        self.success.iter().chain(&self.failure).all(|op| matches!(op, Op::Range(_)))
-    }
-}
-
 /// An operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {

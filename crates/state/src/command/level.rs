@@ -1,45 +1,34 @@
 //! The level that each command requires.
 
-use super::{AuthChange, Command, Entry, Op, Txn};
+use super::{AuthChange, Command, Op, Txn};
 use crate::version::Level;
 
-impl Command {
-    /// The lowest level that supports this command. A new command, or a new field of one, gets its level here;
-    /// the match has no default, so that none is forgotten.
-    #[must_use]
-    pub fn level(&self) -> Level {
-        match self {
-            Self::Put(_)
-            | Self::DeleteRange(_)
-            | Self::Compact { .. }
-            | Self::LeaseGrant { .. }
-            | Self::LeaseRevoke { .. }
-            | Self::Alarm { .. }
-            | Self::Claim { .. }
-            | Self::MemberUpdate { .. }
-            | Self::MemberAdd { .. }
-            | Self::MemberRemove { .. }
-            | Self::MemberPromote { .. }
-            // Members of a lower level must be able to read the level that it names.
-            | Self::MemberPublish { .. }
-            | Self::LeaseRenew { .. }
-            | Self::DigestDue
-            | Self::DigestIs { .. }
-            | Self::Downgrade { .. } => Level::FIRST,
-            Self::LearnerAdd { .. } => Level(2),
-            Self::Txn(txn) => txn_level(txn),
-            Self::Auth(change) => auth_level(change),
-            Self::Authenticated(by) => by.command.level(),
-            Self::LevelRaise { level } => (*level).max(Level(2)),
-        }
-    }
-}
-
-impl Entry {
-    /// The lowest level that supports all of the entry's commands.
-    #[must_use]
-    pub fn level(&self) -> Level {
-        self.commands.iter().map(Command::level).max().unwrap_or_default()
+/// A new command, or a new field of one, gets its level here;
+/// the match has no default, so that none is forgotten.
+pub(super) fn level(command: &Command) -> Level {
+    match command {
+        Command::Put(_)
+        | Command::DeleteRange(_)
+        | Command::Compact { .. }
+        | Command::LeaseGrant { .. }
+        | Command::LeaseRevoke { .. }
+        | Command::Alarm { .. }
+        | Command::Claim { .. }
+        | Command::MemberUpdate { .. }
+        | Command::MemberAdd { .. }
+        | Command::MemberRemove { .. }
+        | Command::MemberPromote { .. }
+        // Members of a lower level must be able to read the level that it names.
+        | Command::MemberPublish { .. }
+        | Command::LeaseRenew { .. }
+        | Command::DigestDue
+        | Command::DigestIs { .. }
+        | Command::Downgrade { .. } => Level::FIRST,
+        Command::LearnerAdd { .. } => Level(2),
+        Command::Txn(txn) => txn_level(txn),
+        Command::Auth(change) => auth_level(change),
+        Command::Authenticated(by) => by.command.level(),
+        Command::LevelRaise { level } => (*level).max(Level(2)),
     }
 }
 

@@ -142,6 +142,53 @@ pub enum Command {
     },
 }
 
+impl Command {
+    /// The command with this sender. A command that has a sender already keeps it.
+    #[must_use]
+    pub fn by(self, identity: Identity) -> Self {
+        match self {
+            Self::Authenticated(_) | Self::Claim { .. } => self,
+            command => Self::Authenticated(Box::new(Authenticated { identity, command })),
+        }
+    }
+
+    /// The command without its sender.
+    #[must_use]
+    pub fn bare(&self) -> &Self {
+        match self {
+            Self::Authenticated(by) => &by.command,
+            command => command,
+        }
+    }
+
+    /// The sender.
+    #[must_use]
+    pub fn identity(&self) -> Option<&Identity> {
+        match self {
+            Self::Authenticated(by) => Some(&by.identity),
+            _ => None,
+        }
+    }
+
+    /// The lowest level that supports this command.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        level::level(self)
+    }
+
+    /// The bytes that count against the quota. A command that costs 0 is accepted when the quota is exceeded.
+    #[must_use]
+    pub fn cost(&self) -> u64 {
+        size::cost(self)
+    }
+
+    /// The approximate size in an entry, for the limits of queues and batches.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        size::size(self)
+    }
+}
+
 /// One entry of the journal: a batch of commands that one append makes durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -171,7 +218,7 @@ pub struct Origin {
     pub first: u64,
 }
 
-/// What to do with an alarm.
+/// The action of an alarm request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlarmAction {
     /// Activate it.

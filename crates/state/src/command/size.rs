@@ -9,60 +9,47 @@ const KEY_OVERHEAD: u64 = 256;
 const LEASE_OVERHEAD: u64 = 64;
 const ENTRY_OVERHEAD: usize = 32;
 
-impl Command {
-    /// The bytes that count against the quota. A command that costs 0 is accepted when the quota is exceeded.
-    #[must_use]
-    pub fn cost(&self) -> u64 {
-        match self {
-            Self::Put(put) => put.cost(),
-            Self::Txn(txn) => txn.cost(),
-            Self::LeaseGrant { .. } => LEASE_OVERHEAD,
-            Self::Authenticated(by) => by.command.cost(),
-            _ => 0,
-        }
-    }
-
-    /// The approximate size in an entry, for the limits of queues and batches.
-    #[must_use]
-    pub fn size(&self) -> usize {
-        let bytes = match self {
-            Self::Put(put) => put.key.len() + put.value.len(),
-            Self::DeleteRange(delete) => delete.range.key.len() + delete.range.range_end.len(),
-            Self::Txn(txn) => txn_size(txn),
-            Self::Auth(change) => auth_size(change),
-            Self::Authenticated(by) => return authenticated_size(by),
-            Self::MemberAdd { peer_urls: urls, .. }
-            | Self::LearnerAdd { peer_urls: urls, .. }
-            | Self::MemberUpdate { peer_urls: urls, .. } => urls_size(urls),
-            Self::MemberPublish { name, client_urls: urls, .. } => name.len() + urls_size(urls),
-            Self::LeaseRenew { ids } => size_of_val(ids.as_slice()),
-            _ => 0,
-        };
-        ENTRY_OVERHEAD + bytes
+pub(super) fn cost(command: &Command) -> u64 {
+    match command {
+        Command::Put(put) => put_cost(put),
+        Command::Txn(txn) => txn_cost(txn),
+        Command::LeaseGrant { .. } => LEASE_OVERHEAD,
+        Command::Authenticated(by) => by.command.cost(),
+        _ => 0,
     }
 }
 
-impl Put {
-    /// See [`Command::cost`].
-    #[must_use]
-    pub fn cost(&self) -> u64 {
-        KEY_OVERHEAD + self.key.len() as u64 + self.value.len() as u64
-    }
+pub(super) fn size(command: &Command) -> usize {
+    let bytes = match command {
+        Command::Put(put) => put.key.len() + put.value.len(),
+        Command::DeleteRange(delete) => delete.range.key.len() + delete.range.range_end.len(),
+        Command::Txn(txn) => txn_size(txn),
+        Command::Auth(change) => auth_size(change),
+        Command::Authenticated(by) => return authenticated_size(by),
+        Command::MemberAdd { peer_urls: urls, .. }
+        | Command::LearnerAdd { peer_urls: urls, .. }
+        | Command::MemberUpdate { peer_urls: urls, .. } => urls_size(urls),
+        Command::MemberPublish { name, client_urls: urls, .. } => name.len() + urls_size(urls),
+        Command::LeaseRenew { ids } => size_of_val(ids.as_slice()),
+        _ => 0,
+    };
+    ENTRY_OVERHEAD + bytes
 }
 
-impl Txn {
-    /// See [`Command::cost`]. The branch that costs more counts, whichever will run.
-    #[must_use]
-    pub fn cost(&self) -> u64 {
-        branch_cost(&self.success).max(branch_cost(&self.failure))
-    }
+fn put_cost(put: &Put) -> u64 {
+    KEY_OVERHEAD + put.key.len() as u64 + put.value.len() as u64
+}
+
+/// The branch that costs more counts, whichever will run.
+fn txn_cost(txn: &Txn) -> u64 {
+    branch_cost(&txn.success).max(branch_cost(&txn.failure))
 }
 
 fn branch_cost(ops: &[Op]) -> u64 {
     ops.iter()
         .map(|op| match op {
-            Op::Put(put) => put.cost(),
-            Op::Txn(txn) => txn.cost(),
+            Op::Put(put) => put_cost(put),
+            Op::Txn(txn) => txn_cost(txn),
             Op::Range(_) | Op::DeleteRange(_) => 0,
         })
         .sum()

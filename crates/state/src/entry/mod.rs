@@ -91,6 +91,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::codec::{DecodeError, Reader, put_unsigned};
 use crate::command::{Command, Entry, Origin};
 use crate::ids::{Epoch, Timestamp};
+use crate::version::Level;
 
 const MAGIC: u8 = 0xe5;
 const FORMAT: u8 = 1;
@@ -189,6 +190,12 @@ impl EntryWriter {
 }
 
 impl Entry {
+    /// The lowest level that supports all of the entry's commands.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.commands.iter().map(Command::level).max().unwrap_or_default()
+    }
+
     /// Encodes the entry.
     ///
     /// # Panics

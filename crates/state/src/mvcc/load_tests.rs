@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::ids::LeaseId;
 use crate::mvcc::events::Events;
-use crate::mvcc::index::Entry;
+use crate::mvcc::index::IndexEntry;
 use crate::mvcc::lookup::Lookup;
 use crate::range::KeyRange;
 
@@ -58,7 +58,7 @@ fn by_single_sets(view: &View) -> Mvcc {
     made.revision = view.revision();
     made.compaction = Compaction::done(view.compact_revision());
     for record in view.records() {
-        let entry = Entry { at: record.at(), tombstone: record.tombstone };
+        let entry = IndexEntry { at: record.at(), tombstone: record.tombstone };
         let old = made.index.set(record.key, entry, made.history.segments());
         if let Some(live) = old.filter(|old| !old.tombstone) {
             let live = made.history.segments().indexed(live.at);
@@ -86,8 +86,8 @@ fn assert_same(one: &Mvcc, other: &Mvcc) {
     let (index, history) = (&one.index, one.history.segments());
     index.check(history);
     assert_eq!(index.counts(), other.index.counts());
-    let entries: Vec<Entry> = index.seek(b"", history).collect();
-    let others: Vec<Entry> = other.index.seek(b"", other.history.segments()).collect();
+    let entries: Vec<IndexEntry> = index.seek(b"", history).collect();
+    let others: Vec<IndexEntry> = other.index.seek(b"", other.history.segments()).collect();
     assert_eq!(entries, others);
     for entry in &entries {
         let key = history.indexed(entry.at).key;

@@ -79,7 +79,7 @@ impl<'a> Lookup<'a> {
         i64::from(indexed.live) - added
     }
 
-    /// What the index has of the range.
+    /// The index's part of the range.
     fn indexed(&self) -> Counts {
         let Versions { index, history, .. } = self.versions;
         let end = if self.range.is_open() {

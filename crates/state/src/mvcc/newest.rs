@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::hint::black_box;
 
-use super::index::{Entry, Index, Keyed};
+use super::index::{Index, IndexEntry, Keyed};
 use super::prefetch::Prefetch;
 use super::record::KvRef;
 use super::segment::{Location, Segments};
@@ -75,9 +75,9 @@ impl Newest {
         // Read them in the order in which they are in memory.
         locations.sort_unstable();
         let keyed = Prefetch::new(history, &locations).map(|newest| {
-            Keyed::new(newest.key, Entry { at: newest.at(), tombstone: newest.tombstone })
+            Keyed::new(newest.key, IndexEntry { at: newest.at(), tombstone: newest.tombstone })
         });
-        Index::build(keyed.collect())
+        super::index::build(keyed.collect())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::compaction::Compaction;
 use super::history::History;
-use super::index::{Entry, Index};
+use super::index::{Index, IndexEntry};
 use super::lookup::Lookup;
 use super::page::RangePage;
 use super::record::KvRef;
@@ -18,7 +18,7 @@ pub(crate) const MAX_CHANGES: u32 = u32::MAX >> 1;
 /// The overhead of a key in [`Sizes::live`]. A constant, so that the size is the same on every member.
 const KEY_OVERHEAD: u64 = 32;
 
-/// What an existing key contributes to [`Sizes::live`].
+/// The share of an existing key in [`Sizes::live`].
 pub(super) const fn live_size(key: &[u8], value: &[u8]) -> u64 {
     KEY_OVERHEAD + key.len() as u64 + value.len() as u64
 }
@@ -106,7 +106,7 @@ impl Mvcc {
     /// Writes `key`. Returns the revision of the new version.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: LeaseId) -> ModRevision {
         let at = self.next_change();
-        let old = self.index.set(key, Entry { at, tombstone: false }, self.history.segments());
+        let old = self.index.set(key, IndexEntry { at, tombstone: false }, self.history.segments());
         let live = old.filter(|old| !old.tombstone);
         let live = live.map(|old| self.history.segments().indexed(old.at));
         let (create_revision, version, freed) = live.map_or((at.main, 1, 0), |old| {
@@ -132,7 +132,7 @@ impl Mvcc {
         let Some(old) = self.get(key) else { return false };
         let (previous, freed) = (old.at(), live_size(old.key, old.value));
         let at = self.next_change();
-        self.index.set(key, Entry { at, tombstone: true }, self.history.segments());
+        self.index.set(key, IndexEntry { at, tombstone: true }, self.history.segments());
         self.history.append(&KvRef::deletion(key, at, previous));
         self.live_bytes -= freed;
         true

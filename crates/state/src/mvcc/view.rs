@@ -1,4 +1,4 @@
-//! What readers can ask of a pinned revision.
+//! Reads at a pinned revision.
 
 use super::events::Events;
 use super::hash::{self, KeyValueHash, RecordHasher};

@@ -110,7 +110,7 @@ async fn late_member_starts_from_a_shared_checkpoint() {
     cluster.objects = journal::MemoryObjects::default();
     let refused = cluster.try_start(5).await.err().expect("no checkpoint is available");
     let message = refused.to_string();
-    assert!(message.contains("all replicas must name the same --archive"), "{message}");
+    assert!(message.contains("the same --archive"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]

@@ -54,96 +54,98 @@ impl Record {
     }
 }
 
-impl ItemLog {
-    pub(super) fn record_name(&self, key: &Key) -> Result<Name, Failure> {
-        match key {
-            Key::Object(name) => self.layout.object(name),
-            Key::Upload(upload) => Ok(self.layout.upload(*upload)),
+pub(super) fn record_name(log: &ItemLog, key: &Key) -> Result<Name, Failure> {
+    match key {
+        Key::Object(name) => log.layout.object(name),
+        Key::Upload(upload) => Ok(log.layout.upload(*upload)),
+    }
+}
+
+pub(super) fn record_item(log: &ItemLog, record: Record) -> Result<Item, Failure> {
+    let name = record_name(log, &record.key)?;
+    let (slot, kind, body) = match (record.note, record.key) {
+        (Note::Object { size, chunks, checksum }, Key::Object(name)) => {
+            let sum = checksum.unwrap_or_default();
+            (0, Kind::OBJECT, json(&ObjectBody { name, size, sum, pieces: chunks }))
         }
-    }
-
-    pub(super) fn record_item(&self, record: Record) -> Result<Item, Failure> {
-        let name = self.record_name(&record.key)?;
-        let (slot, kind, body) = match (record.note, record.key) {
-            (Note::Object { size, chunks, checksum }, Key::Object(name)) => {
-                let sum = checksum.unwrap_or_default();
-                (0, Kind::OBJECT, json(&ObjectBody { name, size, sum, pieces: chunks }))
-            }
-            (Note::Upload { touched }, _) => {
-                (1, Kind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
-            }
-            (Note::Object { .. }, Key::Upload(_)) => {
-                return Err(Failure::Unknown(
-                    "internal error: object record with the key of an upload".into(),
-                ));
-            }
-        };
-        Ok(Item { name, slot, nonce: record.upload, kind, body, tag: record.version })
-    }
-
-    pub(super) async fn records(&self, uploads: bool) -> Result<Vec<Record>, Failure> {
-        let (partition, from) = (self.layout.objects(), u64::from(uploads));
-        let range = Range { partition, from, to: from + 1, most: usize::MAX, bytes: usize::MAX };
-        let items = self.items.range(Purpose::Objects, range).await?;
-        items.into_iter().map(Record::read).collect()
-    }
-
-    fn chunk_name(&self, owner: Owner, number: u64) -> Name {
-        match owner {
-            Owner::Entry(slot, nonce) => self.layout.chunk(slot.0, nonce, number),
-            Owner::Upload(upload) => self.layout.piece(upload, number),
+        (Note::Upload { touched }, _) => {
+            (1, Kind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
         }
-    }
+        (Note::Object { .. }, Key::Upload(_)) => {
+            return Err(Failure::Unknown(
+                "internal error: object record with the key of an upload".into(),
+            ));
+        }
+    };
+    Ok(Item { name, slot, nonce: record.upload, kind, body, tag: record.version })
+}
 
-    pub(super) async fn put_chunk(
-        &self,
-        owner: Owner,
-        number: u64,
-        body: Bytes,
-    ) -> Result<(), Failure> {
-        let name = self.chunk_name(owner, number);
-        let (purpose, item) = match owner {
-            Owner::Entry(slot, nonce) => {
-                let (slot, kind) = (slot.0, Kind::CHUNK);
-                (Purpose::Append, Item { name, slot, nonce, kind, body, tag: None })
-            }
-            Owner::Upload(nonce) => {
-                let (slot, kind) = (number, Kind::PIECE);
-                (Purpose::Objects, Item { name, slot, nonce, kind, body, tag: None })
-            }
-        };
-        self.items.create(purpose, item).await.map(drop)
-    }
+pub(super) async fn records(log: &ItemLog, uploads: bool) -> Result<Vec<Record>, Failure> {
+    let (partition, from) = (log.layout.objects(), u64::from(uploads));
+    let range = Range { partition, from, to: from + 1, most: usize::MAX, bytes: usize::MAX };
+    let items = log.items.range(Purpose::Objects, range).await?;
+    items.into_iter().map(Record::read).collect()
+}
 
-    pub(super) async fn chunk(&self, owner: Owner, number: u64) -> Result<Option<Bytes>, Failure> {
-        let purpose = match owner {
-            Owner::Entry(..) => Purpose::Read,
-            Owner::Upload(_) => Purpose::Objects,
-        };
-        let item = self.items.get(purpose, self.chunk_name(owner, number)).await?;
-        Ok(item.map(|item| item.body))
+fn chunk_name(log: &ItemLog, owner: Owner, number: u64) -> Name {
+    match owner {
+        Owner::Entry(slot, nonce) => log.layout.chunk(slot.0, nonce, number),
+        Owner::Upload(upload) => log.layout.piece(upload, number),
     }
+}
 
-    pub(super) async fn delete_chunks(
-        &self,
-        owner: Owner,
-        numbers: std::ops::Range<u64>,
-    ) -> Result<(), Failure> {
-        let purpose = match owner {
-            Owner::Entry(..) => Purpose::Trim,
-            Owner::Upload(_) => Purpose::Objects,
-        };
-        stream::iter(numbers)
-            .map(|number| self.items.delete(purpose, self.chunk_name(owner, number)))
-            .buffer_unordered(AT_ONCE)
-            .try_collect()
-            .await
-    }
+pub(super) async fn put_chunk(
+    log: &ItemLog,
+    owner: Owner,
+    number: u64,
+    body: Bytes,
+) -> Result<(), Failure> {
+    let name = chunk_name(log, owner, number);
+    let (purpose, item) = match owner {
+        Owner::Entry(slot, nonce) => {
+            let (slot, kind) = (slot.0, Kind::CHUNK);
+            (Purpose::Append, Item { name, slot, nonce, kind, body, tag: None })
+        }
+        Owner::Upload(nonce) => {
+            let (slot, kind) = (number, Kind::PIECE);
+            (Purpose::Objects, Item { name, slot, nonce, kind, body, tag: None })
+        }
+    };
+    log.items.create(purpose, item).await.map(drop)
+}
 
-    pub(super) async fn lowest_chunk(&self, upload: Nonce) -> Result<Option<u64>, Failure> {
-        let partition = self.layout.pieces(upload);
-        let range = Range { partition, from: 0, to: MAX_CHUNKS, most: 1, bytes: 1 };
-        let items = self.items.range(Purpose::Objects, range).await?;
-        Ok(items.first().map(|item| item.slot))
-    }
+pub(super) async fn chunk(
+    log: &ItemLog,
+    owner: Owner,
+    number: u64,
+) -> Result<Option<Bytes>, Failure> {
+    let purpose = match owner {
+        Owner::Entry(..) => Purpose::Read,
+        Owner::Upload(_) => Purpose::Objects,
+    };
+    let item = log.items.get(purpose, chunk_name(log, owner, number)).await?;
+    Ok(item.map(|item| item.body))
+}
+
+pub(super) async fn delete_chunks(
+    log: &ItemLog,
+    owner: Owner,
+    numbers: std::ops::Range<u64>,
+) -> Result<(), Failure> {
+    let purpose = match owner {
+        Owner::Entry(..) => Purpose::Trim,
+        Owner::Upload(_) => Purpose::Objects,
+    };
+    stream::iter(numbers)
+        .map(|number| log.items.delete(purpose, chunk_name(log, owner, number)))
+        .buffer_unordered(AT_ONCE)
+        .try_collect()
+        .await
+}
+
+pub(super) async fn lowest_chunk(log: &ItemLog, upload: Nonce) -> Result<Option<u64>, Failure> {
+    let partition = log.layout.pieces(upload);
+    let range = Range { partition, from: 0, to: MAX_CHUNKS, most: 1, bytes: 1 };
+    let items = log.items.range(Purpose::Objects, range).await?;
+    Ok(items.first().map(|item| item.slot))
 }

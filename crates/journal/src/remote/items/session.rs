@@ -9,7 +9,7 @@ use futures::future::join;
 
 use super::layout::{Kind, damaged, segment_end};
 use super::log::{ItemLog, SlotState};
-use super::{Item, Purpose, Range};
+use super::{Item, Purpose, Range, records, removal};
 use crate::remote::backend::{
     Answer, Content, Created, Key, Look, Owner, Record, Seen, Session, State, Stored,
 };
@@ -48,199 +48,195 @@ impl Session for ItemSession {
     }
 
     fn append(&self, entry: Stored, after: [Mark; 2]) -> Answer<Created> {
-        self.run(|log| async move { log.append(entry, after).await })
+        self.run(|log| async move { append(&log, entry, after).await })
     }
 
     fn look(&self, look: Look) -> Answer<Seen> {
-        self.run(|log| async move { log.look(look).await })
+        self.run(|log| async move { inspect(&log, look).await })
     }
 
     fn trim(&self, first: Slot) -> Answer<()> {
-        self.run(|log| async move { log.trim(first.0).await })
+        self.run(|log| async move { removal::trim(&log, first.0).await })
     }
 
     fn remove(&self) -> Answer<bool> {
-        self.run(|log| async move { log.remove().await })
+        self.run(|log| async move { removal::remove(&log).await })
     }
 
     fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()> {
-        self.run(|log| async move { log.put_chunk(owner, number, bytes).await })
+        self.run(|log| async move { records::put_chunk(&log, owner, number, bytes).await })
     }
 
     fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>> {
-        self.run(|log| async move { log.chunk(owner, number).await })
+        self.run(|log| async move { records::chunk(&log, owner, number).await })
     }
 
     fn delete_chunks(&self, owner: Owner, numbers: std::ops::Range<u64>) -> Answer<()> {
-        self.run(|log| async move { log.delete_chunks(owner, numbers).await })
+        self.run(|log| async move { records::delete_chunks(&log, owner, numbers).await })
     }
 
     fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>> {
-        self.run(|log| async move { log.lowest_chunk(upload).await })
+        self.run(|log| async move { records::lowest_chunk(&log, upload).await })
     }
 
     fn create_record(&self, record: Record) -> Answer<bool> {
-        self.run(
-            |log| async move { log.items.create(Purpose::Objects, log.record_item(record)?).await },
-        )
+        self.run(|log| async move {
+            log.items.create(Purpose::Objects, records::record_item(&log, record)?).await
+        })
     }
 
     fn record(&self, key: Key) -> Answer<Option<Record>> {
         self.run(|log| async move {
-            let item = log.items.get(Purpose::Objects, log.record_name(&key)?).await?;
+            let item = log.items.get(Purpose::Objects, records::record_name(&log, &key)?).await?;
             item.map(Record::read).transpose()
         })
     }
 
     fn records(&self, uploads: bool) -> Answer<Vec<Record>> {
-        self.run(move |log| async move { log.records(uploads).await })
+        self.run(move |log| async move { records::records(&log, uploads).await })
     }
 
     fn replace_record(&self, record: Record) -> Answer<bool> {
         self.run(|log| async move {
-            log.items.replace(Purpose::Objects, log.record_item(record)?).await
+            log.items.replace(Purpose::Objects, records::record_item(&log, record)?).await
         })
     }
 
     fn delete_record(&self, key: Key) -> Answer<()> {
-        self.run(
-            |log| async move { log.items.delete(Purpose::Objects, log.record_name(&key)?).await },
-        )
+        self.run(|log| async move {
+            log.items.delete(Purpose::Objects, records::record_name(&log, &key)?).await
+        })
     }
 }
 
-impl ItemLog {
-    /// Creates a slot. The one before it is known to be taken.
-    async fn append(&self, entry: Stored, after: [Mark; 2]) -> Result<Created, Failure> {
-        let slot = entry.slot.0;
-        // A trimmed slot may have been deleted, so creating it would prove nothing.
-        if slot < self.refresh(Purpose::Append).await? {
-            return Ok(Created::Nothing);
-        }
-        // The service does not check the preceding slot. A loss between this check and the create is detected by the
-        // next append, which also checks the entry before the last.
-        if self.items.may_lose() && !self.holds(&after).await? {
-            return Ok(Created::Nothing);
-        }
-        let (name, nonce) = (self.layout.slot(slot), entry.nonce);
-        let kind = match entry.content {
-            Content::Body => Kind::BODY,
-            Content::Chunks => Kind::CHUNKS,
-            Content::End => Kind::END,
-        };
-        let item = Item { name, slot, nonce, kind, body: entry.bytes, tag: None };
-        if !self.items.create(Purpose::Append, item.clone()).await? {
-            return Ok(Created::Nothing);
-        }
-        // A delayed request may have created the slot again after it was trimmed and deleted.
-        let first = self.refresh(Purpose::Append).await.map_err(Failure::after_effect)?;
-        if slot < first {
-            return Ok(Created::Nothing);
-        }
-        self.saw(&item);
-        Ok(Created::New)
+/// Creates a slot. The one before it is known to be taken.
+async fn append(log: &ItemLog, entry: Stored, after: [Mark; 2]) -> Result<Created, Failure> {
+    let slot = entry.slot.0;
+    // A trimmed slot may have been deleted, so creating it would prove nothing.
+    if slot < log.refresh(Purpose::Append).await? {
+        return Ok(Created::Nothing);
     }
-
-    /// Returns true if the journal still contains all of `entries`.
-    async fn holds(&self, entries: &[Mark]) -> Result<bool, Failure> {
-        let compared = self.compared(Purpose::Append, entries).await?;
-        let same = |(mark, found): &(Mark, Option<Nonce>)| {
-            found.is_some() && (mark.nonce.is_none() || mark.nonce == *found)
-        };
-        Ok(compared.iter().all(same))
+    // The service does not check the preceding slot. A loss between this check and the create is detected by the
+    // next append, which also checks the entry before the last.
+    if log.items.may_lose() && !holds(log, &after).await? {
+        return Ok(Created::Nothing);
     }
-
-    async fn look(&self, look: Look) -> Result<Seen, Failure> {
-        let mut reads = Vec::with_capacity(look.reads.len());
-        for (from, limit) in look.reads {
-            reads.push(Ok(self.entries(from.0, limit).await?));
-        }
-        let mut slots = Vec::with_capacity(look.slots.len());
-        for slot in look.slots {
-            slots.push(match self.slot(Purpose::Append, slot.0).await? {
-                SlotState::Item(item) => {
-                    Some((item.nonce, content(&item).unwrap_or(Content::Body)))
-                }
-                SlotState::Free | SlotState::Trimmed => None,
-            });
-        }
-        let (tail, known) = if look.tail {
-            self.state(&look.known).await?
-        } else {
-            // An empty read cannot return entries of another history, so comparing one entry is enough.
-            let is_idle = !reads.is_empty() && reads.iter().flatten().all(Vec::is_empty);
-            let older = usize::from(is_idle && look.known.len() > 1);
-            (self.tail(), self.compared(Purpose::Read, &look.known[older..]).await?)
-        };
-        let state = State { first: Slot(self.first()), tail: Slot(tail), successor: self.end() };
-        Ok(Seen { state, reads, slots, known })
+    let (name, nonce) = (log.layout.slot(slot), entry.nonce);
+    let kind = match entry.content {
+        Content::Body => Kind::BODY,
+        Content::Chunks => Kind::CHUNKS,
+        Content::End => Kind::END,
+    };
+    let item = Item { name, slot, nonce, kind, body: entry.bytes, tag: None };
+    if !log.items.create(Purpose::Append, item.clone()).await? {
+        return Ok(Created::Nothing);
     }
+    // A delayed request may have created the slot again after it was trimmed and deleted.
+    let first = log.refresh(Purpose::Append).await.map_err(Failure::after_effect)?;
+    if slot < first {
+        return Ok(Created::Nothing);
+    }
+    log.saw(&item);
+    Ok(Created::New)
+}
 
-    /// The entries from `from` on, without a gap. A follower mostly finds nothing in the next slot, so that is read by
-    /// name, which costs least; one that is behind reads a range.
-    async fn entries(&self, from: u64, limit: usize) -> Result<Vec<Stored>, Failure> {
-        let tail = self.tail();
-        if from < self.first() {
+/// Returns true if the journal still contains all of `entries`.
+async fn holds(log: &ItemLog, entries: &[Mark]) -> Result<bool, Failure> {
+    let compared = log.compared(Purpose::Append, entries).await?;
+    let same = |(mark, found): &(Mark, Option<Nonce>)| {
+        found.is_some() && (mark.nonce.is_none() || mark.nonce == *found)
+    };
+    Ok(compared.iter().all(same))
+}
+
+async fn inspect(log: &ItemLog, look: Look) -> Result<Seen, Failure> {
+    let mut reads = Vec::with_capacity(look.reads.len());
+    for (from, limit) in look.reads {
+        reads.push(Ok(entries(log, from.0, limit).await?));
+    }
+    let mut slots = Vec::with_capacity(look.slots.len());
+    for slot in look.slots {
+        slots.push(match log.slot(Purpose::Append, slot.0).await? {
+            SlotState::Item(item) => Some((item.nonce, content(&item).unwrap_or(Content::Body))),
+            SlotState::Free | SlotState::Trimmed => None,
+        });
+    }
+    let (tail, known) = if look.tail {
+        log.state(&look.known).await?
+    } else {
+        // An empty read cannot return entries of another history, so comparing one entry is enough.
+        let is_idle = !reads.is_empty() && reads.iter().flatten().all(Vec::is_empty);
+        let older = usize::from(is_idle && look.known.len() > 1);
+        (log.tail(), log.compared(Purpose::Read, &look.known[older..]).await?)
+    };
+    let state = State { first: Slot(log.first()), tail: Slot(tail), successor: log.end() };
+    Ok(Seen { state, reads, slots, known })
+}
+
+/// The entries from `from` on, without a gap. A follower mostly finds nothing in the next slot, so that is read by
+/// name, which costs least; one that is behind reads a range.
+async fn entries(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Stored>, Failure> {
+    let tail = log.tail();
+    if from < log.first() {
+        return Ok(Vec::new());
+    }
+    if tail > from + 1 || log.found.load(Ordering::Relaxed) >= BEHIND {
+        // A reader that is far behind may ask for slots that are trimmed but not deleted yet.
+        let far = tail > from.saturating_add(FAR);
+        let beginning =
+            async { if far { log.beginning(Purpose::Read).await.map(drop) } else { Ok(()) } };
+        let (items, beginning) = join(range(log, from, limit), beginning).await;
+        beginning?;
+        let (items, first) = (items?, log.refresh(Purpose::Read).await?);
+        if items.len() < 2 {
+            log.found.store(0, Ordering::Relaxed);
+        }
+        if from < first {
             return Ok(Vec::new());
         }
-        if tail > from + 1 || self.found.load(Ordering::Relaxed) >= BEHIND {
-            // A reader that is far behind may ask for slots that are trimmed but not deleted yet.
-            let far = tail > from.saturating_add(FAR);
-            let beginning =
-                async { if far { self.beginning(Purpose::Read).await.map(drop) } else { Ok(()) } };
-            let (items, beginning) = join(self.range(from, limit), beginning).await;
-            beginning?;
-            let (items, first) = (items?, self.refresh(Purpose::Read).await?);
-            if items.len() < 2 {
-                self.found.store(0, Ordering::Relaxed);
-            }
-            if from < first {
-                return Ok(Vec::new());
-            }
-            if !items.is_empty() {
-                return items.into_iter().map(stored).collect();
-            }
-        }
-        match self.slot(Purpose::Read, from).await? {
-            SlotState::Item(item) => {
-                self.found.fetch_add(1, Ordering::Relaxed);
-                Ok(vec![stored(item)?])
-            }
-            SlotState::Free | SlotState::Trimmed => {
-                self.found.store(0, Ordering::Relaxed);
-                Ok(Vec::new())
-            }
+        if !items.is_empty() {
+            return items.into_iter().map(stored).collect();
         }
     }
+    match log.slot(Purpose::Read, from).await? {
+        SlotState::Item(item) => {
+            log.found.fetch_add(1, Ordering::Relaxed);
+            Ok(vec![stored(item)?])
+        }
+        SlotState::Free | SlotState::Trimmed => {
+            log.found.store(0, Ordering::Relaxed);
+            Ok(Vec::new())
+        }
+    }
+}
 
-    /// The items that a query finds from `from` on, without a gap.
-    async fn range(&self, from: u64, limit: usize) -> Result<Vec<Item>, Failure> {
-        let mut items: Vec<Item> = Vec::new();
-        let (mut next, mut bytes) = (from, 0);
-        while items.len() < MAX_SLOTS && (bytes < limit || items.is_empty()) {
-            let to = segment_end(next);
-            let range = Range {
-                partition: self.layout.segment(next),
-                from: next,
-                to,
-                most: MAX_SLOTS - items.len(),
-                bytes: limit.saturating_sub(bytes).max(1),
-            };
-            for item in self.repeat(|| self.items.slots(range.clone())).await? {
-                if item.slot != next {
-                    // The next read fetches the missing slot by name, which finds the cause of the gap.
-                    return Ok(items);
-                }
-                bytes += item.body.len();
-                next += 1;
-                items.push(item);
+/// The items that a query finds from `from` on, without a gap.
+async fn range(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Item>, Failure> {
+    let mut items: Vec<Item> = Vec::new();
+    let (mut next, mut bytes) = (from, 0);
+    while items.len() < MAX_SLOTS && (bytes < limit || items.is_empty()) {
+        let to = segment_end(next);
+        let range = Range {
+            partition: log.layout.segment(next),
+            from: next,
+            to,
+            most: MAX_SLOTS - items.len(),
+            bytes: limit.saturating_sub(bytes).max(1),
+        };
+        for item in log.repeat(|| log.items.slots(range.clone())).await? {
+            if item.slot != next {
+                // The next read fetches the missing slot by name, which finds the cause of the gap.
+                return Ok(items);
             }
-            if next < to {
-                break;
-            }
+            bytes += item.body.len();
+            next += 1;
+            items.push(item);
         }
-        Ok(items)
+        if next < to {
+            break;
+        }
     }
+    Ok(items)
 }
 
 /// The content type of a slot's item; `None` if this version does not know it.

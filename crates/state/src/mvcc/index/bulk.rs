@@ -75,16 +75,14 @@ fn head_of(suffix: &[u8]) -> u64 {
 /// The nodes of one level, each with the separator from the one before it (empty for the first).
 type Row = Vec<(Box<[u8]>, Node)>;
 
-impl Index {
-    /// An index of these keys, which must be distinct.
-    pub(in crate::mvcc) fn build(mut keys: Vec<Keyed<'_>>) -> Self {
-        sort(&mut keys);
-        let mut row = leaves(&keys);
-        while row.len() > 1 {
-            row = parents(row);
-        }
-        row.pop().map_or_else(Self::default, |(_, root)| Self { root })
+/// An index of these keys, which must be distinct.
+pub(in crate::mvcc) fn build(mut keys: Vec<Keyed<'_>>) -> Index {
+    sort(&mut keys);
+    let mut row = leaves(&keys);
+    while row.len() > 1 {
+        row = parents(row);
     }
+    row.pop().map_or_else(Index::default, |(_, root)| Index { root })
 }
 
 fn leaves(keys: &[Keyed<'_>]) -> Row {

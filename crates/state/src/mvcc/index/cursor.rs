@@ -2,7 +2,7 @@
 
 use super::inner::Inner;
 use super::leaf::Leaf;
-use super::{Counts, Entry, Node};
+use super::{Counts, IndexEntry, Node};
 use crate::mvcc::segment::Segments;
 
 /// An iterator over the entries of an index in the order of their keys, tombstones included.
@@ -52,7 +52,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The next existing key. Skips subtrees that contain only tombstones.
-    pub(in crate::mvcc) fn next_live(&mut self) -> Option<Entry> {
+    pub(in crate::mvcc) fn next_live(&mut self) -> Option<IndexEntry> {
         loop {
             while self.slot < self.leaf.len() {
                 let entry = self.leaf.get(self.slot);
@@ -87,9 +87,9 @@ impl<'a> Cursor<'a> {
 }
 
 impl Iterator for Cursor<'_> {
-    type Item = Entry;
+    type Item = IndexEntry;
 
-    fn next(&mut self) -> Option<Entry> {
+    fn next(&mut self) -> Option<IndexEntry> {
         while self.slot >= self.leaf.len() {
             self.next_leaf(|_| true)?;
         }

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::{Counts, Entry, Keyed, common_prefix};
+use super::{Counts, IndexEntry, Keyed, common_prefix};
 use crate::ids::{ModRevision, Revision};
 use crate::mvcc::segment::Segments;
 
@@ -32,7 +32,7 @@ impl Default for Leaf {
 
 impl Leaf {
     /// A leaf with one key.
-    pub(super) fn single(key: &[u8], entry: Entry) -> Self {
+    pub(super) fn single(key: &[u8], entry: IndexEntry) -> Self {
         let mut leaf = Self { prefix: Arc::from(key), ..Self::default() };
         leaf.insert_at(0, 0, entry);
         leaf
@@ -71,9 +71,9 @@ impl Leaf {
         Counts { live: u32::from(self.live), entries: u32::from(self.len) }
     }
 
-    pub(super) fn get(&self, slot: usize) -> Entry {
+    pub(super) fn get(&self, slot: usize) -> IndexEntry {
         let at = ModRevision { main: Revision(self.mains[slot]), sub: self.subs[slot] >> 1 };
-        Entry { at, tombstone: self.subs[slot] & 1 == 1 }
+        IndexEntry { at, tombstone: self.subs[slot] & 1 == 1 }
     }
 
     /// The number of keys before `slot`.
@@ -120,7 +120,7 @@ impl Leaf {
     }
 
     /// Replaces the entry in `slot`. Returns the old one.
-    pub(super) fn replace(&mut self, slot: usize, entry: Entry) -> Entry {
+    pub(super) fn replace(&mut self, slot: usize, entry: IndexEntry) -> IndexEntry {
         let old = self.get(slot);
         self.live = self.live + u16::from(!entry.tombstone) - u16::from(!old.tombstone);
         self.subs[slot] = entry.packed_sub();
@@ -129,14 +129,14 @@ impl Leaf {
     }
 
     /// Inserts a new key at the slot that [`Leaf::search`] has returned. There must be room.
-    pub(super) fn insert(&mut self, slot: usize, key: &[u8], entry: Entry) {
+    pub(super) fn insert(&mut self, slot: usize, key: &[u8], entry: IndexEntry) {
         if !key.starts_with(&self.prefix) {
             self.shrink_prefix(common_prefix(&self.prefix, key));
         }
         self.insert_at(slot, head_of(&key[self.prefix.len()..]), entry);
     }
 
-    fn insert_at(&mut self, slot: usize, head: u32, entry: Entry) {
+    fn insert_at(&mut self, slot: usize, head: u32, entry: IndexEntry) {
         let len = self.len();
         self.heads.copy_within(slot..len, slot + 1);
         self.subs.copy_within(slot..len, slot + 1);
@@ -148,7 +148,7 @@ impl Leaf {
         self.live += u16::from(!entry.tombstone);
     }
 
-    pub(super) fn remove(&mut self, slot: usize) -> Entry {
+    pub(super) fn remove(&mut self, slot: usize) -> IndexEntry {
         let old = self.get(slot);
         let len = self.len();
         self.heads.copy_within(slot + 1..len, slot);

@@ -12,6 +12,7 @@ mod separators;
 use std::ops::{Add, AddAssign, Sub};
 use std::sync::Arc;
 
+pub(super) use bulk::build;
 pub(super) use cursor::Cursor;
 use inner::{FANOUT, Inner};
 use leaf::{LEAF, Leaf};
@@ -22,21 +23,21 @@ use crate::ids::ModRevision;
 
 /// The newest change of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
+pub(super) struct IndexEntry {
     /// The revision.
     pub(super) at: ModRevision,
     /// Whether it is a deletion.
     pub(super) tombstone: bool,
 }
 
-impl Entry {
+impl IndexEntry {
     /// The sub revision and the tombstone flag as a leaf stores them.
     fn packed_sub(self) -> u32 {
         self.at.sub << 1 | u32::from(self.tombstone)
     }
 }
 
-/// A key and its entry, for [`Index::build`].
+/// A key and its entry, for [`build`].
 pub(super) struct Keyed<'h> {
     /// Eight bytes of the key, by which it is currently sorted.
     head: u64,
@@ -46,7 +47,7 @@ pub(super) struct Keyed<'h> {
 }
 
 impl<'h> Keyed<'h> {
-    pub(super) fn new(key: &'h [u8], entry: Entry) -> Self {
+    pub(super) fn new(key: &'h [u8], entry: IndexEntry) -> Self {
         Self { head: 0, key, main: entry.at.main.0, packed_sub: entry.packed_sub() }
     }
 }
@@ -99,7 +100,7 @@ impl Node {
 
 /// The effect of putting a key into a node.
 struct Put {
-    old: Option<Entry>,
+    old: Option<IndexEntry>,
     /// The new node to the right, if the node was split, and the separator between the two.
     split: Option<(Box<[u8]>, Node)>,
 }
@@ -123,7 +124,7 @@ impl Index {
     }
 
     /// The newest change of `key`.
-    pub(super) fn get(&self, key: &[u8], history: &Segments) -> Option<Entry> {
+    pub(super) fn get(&self, key: &[u8], history: &Segments) -> Option<IndexEntry> {
         let mut node = &self.root;
         loop {
             match node {
@@ -160,7 +161,12 @@ impl Index {
     }
 
     /// Sets the newest change of `key`, which need not be in history yet. Returns the previous one.
-    pub(super) fn set(&mut self, key: &[u8], entry: Entry, history: &Segments) -> Option<Entry> {
+    pub(super) fn set(
+        &mut self,
+        key: &[u8],
+        entry: IndexEntry,
+        history: &Segments,
+    ) -> Option<IndexEntry> {
         let put = put(&mut self.root, key, entry, history, true);
         if let Some((separator, right)) = put.split {
             let left = std::mem::replace(&mut self.root, Node::Leaf(Arc::default()));
@@ -170,7 +176,7 @@ impl Index {
     }
 
     /// Removes `key`.
-    pub(super) fn remove(&mut self, key: &[u8], history: &Segments) -> Option<Entry> {
+    pub(super) fn remove(&mut self, key: &[u8], history: &Segments) -> Option<IndexEntry> {
         let old = take(&mut self.root, key, history);
         while let Node::Inner(inner) = &self.root
             && inner.children.len() < 2
@@ -192,7 +198,7 @@ impl Index {
     }
 }
 
-fn put(node: &mut Node, key: &[u8], entry: Entry, history: &Segments, last: bool) -> Put {
+fn put(node: &mut Node, key: &[u8], entry: IndexEntry, history: &Segments, last: bool) -> Put {
     match node {
         Node::Leaf(leaf) => put_in_leaf(leaf, key, entry, history, last),
         Node::Inner(inner) => put_in_inner(Arc::make_mut(inner), key, entry, history, last),
@@ -202,7 +208,7 @@ fn put(node: &mut Node, key: &[u8], entry: Entry, history: &Segments, last: bool
 fn put_in_leaf(
     leaf: &mut Arc<Leaf>,
     key: &[u8],
-    entry: Entry,
+    entry: IndexEntry,
     history: &Segments,
     last: bool,
 ) -> Put {
@@ -224,7 +230,7 @@ fn split_leaf(
     leaf: &mut Leaf,
     slot: usize,
     key: &[u8],
-    entry: Entry,
+    entry: IndexEntry,
     history: &Segments,
     last: bool,
 ) -> (Box<[u8]>, Node) {
@@ -244,7 +250,7 @@ fn split_leaf(
 fn put_in_inner(
     inner: &mut Inner,
     key: &[u8],
-    entry: Entry,
+    entry: IndexEntry,
     history: &Segments,
     last: bool,
 ) -> Put {
@@ -268,7 +274,7 @@ fn put_in_inner(
     Put { old, split: Some((separator, Node::Inner(Arc::new(right)))) }
 }
 
-fn take(node: &mut Node, key: &[u8], history: &Segments) -> Option<Entry> {
+fn take(node: &mut Node, key: &[u8], history: &Segments) -> Option<IndexEntry> {
     match node {
         Node::Leaf(leaf) => {
             let slot = leaf.search(key, history).ok()?;

@@ -54,7 +54,7 @@ impl Index {
 struct Pair {
     history: History,
     index: Index,
-    model: BTreeMap<Vec<u8>, Entry>,
+    model: BTreeMap<Vec<u8>, IndexEntry>,
     revision: i64,
 }
 
@@ -62,8 +62,8 @@ impl Pair {
     fn set(&mut self, key: &[u8], tombstone: bool) {
         self.revision += 1;
         let at = ModRevision { main: Revision(self.revision), sub: 0 };
-        let old = self.index.set(key, Entry { at, tombstone }, self.history.segments());
-        assert_eq!(old, self.model.insert(key.to_vec(), Entry { at, tombstone }));
+        let old = self.index.set(key, IndexEntry { at, tombstone }, self.history.segments());
+        assert_eq!(old, self.model.insert(key.to_vec(), IndexEntry { at, tombstone }));
         let mut kv = KvRef::deletion(key, at, at);
         (kv.tombstone, kv.version, kv.lease) = (tombstone, 1, LeaseId(0));
         self.history.append(&kv);
@@ -72,10 +72,10 @@ impl Pair {
     /// Makes the index again, at once.
     fn rebuild(&mut self) {
         let history = self.history.segments();
-        let keyed = |entry: &Entry| Keyed::new(history.indexed(entry.at).key, *entry);
+        let keyed = |entry: &IndexEntry| Keyed::new(history.indexed(entry.at).key, *entry);
         let mut keys: Vec<_> = self.model.values().map(keyed).collect();
         keys.sort_by_key(|keyed| keyed.main);
-        self.index = Index::build(keys);
+        self.index = super::build(keys);
     }
 
     fn remove(&mut self, key: &[u8]) {
@@ -86,7 +86,7 @@ impl Pair {
     fn check(&self) {
         let history = self.history.segments();
         self.index.root.check(history, b"", None);
-        let all: Vec<Entry> = self.index.seek(b"", history).collect();
+        let all: Vec<IndexEntry> = self.index.seek(b"", history).collect();
         assert_eq!(all, self.model.values().copied().collect::<Vec<_>>());
         let mut before = Counts::default();
         let mut cursor = self.index.seek_live(0);
@@ -132,7 +132,7 @@ proptest! {
                 _ => pair.set(key, false),
             }
             if nth == pin {
-                let entries: Vec<Entry> = pair.model.values().copied().collect();
+                let entries: Vec<IndexEntry> = pair.model.values().copied().collect();
                 pinned = Some((pair.index.clone(), pair.history.segments().clone(), entries));
             }
         }
@@ -202,8 +202,8 @@ fn an_index_built_at_once_has_full_leaves() {
 #[test]
 #[should_panic(expected = "each key once")]
 fn building_an_index_with_a_key_twice_is_a_bug() {
-    let entry = Entry { at: ModRevision::default(), tombstone: false };
-    Index::build((0..=LEAF).map(|_| Keyed::new(b"key", entry)).collect());
+    let entry = IndexEntry { at: ModRevision::default(), tombstone: false };
+    super::build((0..=LEAF).map(|_| Keyed::new(b"key", entry)).collect());
 }
 
 fn leaves(index: &Index) -> usize {

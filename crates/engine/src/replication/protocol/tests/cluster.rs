@@ -237,19 +237,7 @@ impl Cluster {
             Action::Apply { slot, body, .. } => {
                 drop(self.apply(id, slot, &Entry::decode(&body).unwrap(), None))
             }
-            Action::ReadJournal(from) => {
-                let entries = self.journal[from.0 as usize - 1..].to_vec();
-                for (slot, entry) in (from.0..).map(Slot).zip(&entries) {
-                    if slot.0 > self.member(id).state.position().0 {
-                        self.print(id, format!("reads slot {slot} from the journal"));
-                    }
-                    self.step(
-                        id,
-                        Event::Entry(Stored { slot, nonce: None, body: &entry.encode() }),
-                    );
-                }
-                self.step(id, Event::JournalRead(Ok(!entries.is_empty())));
-            }
+            Action::ReadJournal(from) => self.read_journal(id, from),
             Action::Connect { leader, .. } => self.connect(id, leader),
             Action::SendToLeader(FollowerMessage::Commands { epoch, first, body }) => {
                 let (leader, session) = (
@@ -276,6 +264,17 @@ impl Cluster {
             }
             other => self.print(id, format!("{other:?}")),
         }
+    }
+
+    fn read_journal(&mut self, id: MemberId, from: Slot) {
+        let entries = self.journal[from.0 as usize - 1..].to_vec();
+        for (slot, entry) in (from.0..).map(Slot).zip(&entries) {
+            if slot.0 > self.member(id).state.position().0 {
+                self.print(id, format!("reads slot {slot} from the journal"));
+            }
+            self.step(id, Event::Entry(Stored { slot, nonce: None, body: &entry.encode() }));
+        }
+        self.step(id, Event::JournalRead(Ok(!entries.is_empty())));
     }
 
     fn connect(&mut self, id: MemberId, leader: MemberId) {
