@@ -108,3 +108,14 @@ fn the_tables_of_the_manual_are_the_programs() {
         assert_eq!(source.matches(kind).count(), count, "{kind}");
     }
 }
+
+#[test]
+fn the_files_that_the_maps_name_exist() {
+    let sources = sources();
+    for page in ["ARCHITECTURE.md", "docs/invariants.md", "docs/journal-backends.md"] {
+        let text = fs::read_to_string(root().join(page)).expect("the page");
+        for name in text.split('`').skip(1).step_by(2).filter(|name| name.ends_with(".rs")) {
+            assert!(sources.iter().any(|path| path.ends_with(name)), "{page} names {name}");
+        }
+    }
+}
