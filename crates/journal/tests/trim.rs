@@ -93,3 +93,19 @@ fn failed_removal_is_retried_before_later_segments() {
         assert_eq!(records.first().map(|record| record.slot), Some(Slot(20)));
     }
 }
+
+#[test]
+fn trim_keeps_a_segment_that_replaced_an_empty_one() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (journal, _) = FileJournal::open(dir.path(), options()).expect("opened");
+    let larger_than_a_segment = Bytes::from(vec![7; 64 << 10]);
+    for (slot, body) in [(1, larger_than_a_segment), (2, Bytes::from("kept"))] {
+        let done = block_on(journal.append(Slot(slot), Nonce(slot.into()), body));
+        assert!(matches!(done, Append::Committed), "{slot}: {done:?}");
+    }
+    block_on(journal.trim(Slot(2))).expect("trimmed");
+    drop(journal);
+    let (journal, _) = FileJournal::open(dir.path(), options()).expect("opened again");
+    let records = block_on(journal.read(Slot(2), 1)).expect("read");
+    assert_eq!(records.first().map(|record| &record.body[..]), Some(&b"kept"[..]));
+}

@@ -345,7 +345,10 @@ impl Writer {
                 (self.size, self.end) = (size, HEADER);
                 self.buffer.clear();
                 self.parts.declared = self.durable;
-                self.parts.layout.write().segments.push_back(segment);
+                let segments = &mut self.parts.layout.write().segments;
+                // An empty segment had the same name, so its file was just replaced. A trim must not remove that name.
+                segments.pop_back_if(|last| last.path == segment.path);
+                segments.push_back(segment);
                 Ok(())
             }
             Err(ActivateSegmentError::Refused(error)) => Err(error),
