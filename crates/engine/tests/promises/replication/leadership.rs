@@ -150,7 +150,6 @@ async fn members_agree_under_rotating_partitions() {
     for seed in 0..8 {
         let odds = Odds { append: 0, other: 200, stall: 3 };
         let journal = Arc::new(Faulty::seeded(MemoryJournal::default(), seed, odds));
-        journal.heal();
         let cluster = Cluster::new(Arc::<Faulty<MemoryJournal>>::clone(&journal));
         let [first, second, third] = cluster.three().await;
         let all = [&first, &second, &third].map(|one| clients(one, 2, 60));
@@ -160,6 +159,7 @@ async fn members_agree_under_rotating_partitions() {
             tokio::time::sleep(Duration::from_millis(700)).await;
             cluster.network.cut(one, other, false);
         }
+        journal.heal();
         finish(all.into_iter().flatten().collect()).await;
         assert_agree(&[&first, &second, &third]).await;
         for one in [first, second, third] {
