@@ -344,7 +344,7 @@ func (c *client) probe(ctx context.Context, what string, once func() bool) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for ctx.Err() == nil {
-		next := time.Now().Add(cadence)
+		next := time.Now().Add(cadence + c.session.Slack)
 		open <- struct{}{}
 		answered := make(chan struct{})
 		group.Go(func() {

@@ -28,6 +28,8 @@ type Session struct {
 	Seed uint64
 	// Mixers is how many clients on each member share keys, beside its probes.
 	Mixers int
+	// Slack is added to the time between two probes, for a journal whose round trip is long.
+	Slack time.Duration
 	// Padding is how much longer than needed the values of probes are.
 	Padding int
 	// Tally is what was checked so far.

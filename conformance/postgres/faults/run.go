@@ -124,6 +124,9 @@ func (r *run) bringUp() {
 		padding = drawnPadding
 	}
 	r.session = must.Get(load.NewSession(r.ctx, r.members, r.seed, mixers, padding))
+	if r.store != nil {
+		r.session.Slack = 100 * time.Millisecond
+	}
 	fmt.Printf("seed %d: %d x %s %s\n", r.seed, count, r.version, r.cosmos)
 }
 
