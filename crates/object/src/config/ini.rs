@@ -20,7 +20,7 @@ impl Section {
 
     fn parse(text: &str, name: &str) -> Self {
         let (mut section, mut inside, mut parent) = (Self::default(), false, None);
-        for line in text.lines() {
+        for line in text.split(['\n', '\r']) {
             let content = without_comment(line).trim();
             if let Some(header) = content.strip_prefix('[') {
                 let header = header.split(']').next().unwrap_or_default().replace('"', "");
