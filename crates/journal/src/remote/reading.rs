@@ -195,6 +195,9 @@ impl Reader {
             look.known = self.log.relied_on(always);
             let seen = self.send(&session, &look).await.map_err(|failure| {
                 tracing::warn!(error = %failure, "reading the journal failed");
+                if let Failure::Refused(why @ JournalError::Diverged(_)) = &failure {
+                    self.log.known.conclude(why);
+                }
                 failure.into_journal()
             })?;
             let Err(why) = self.log.compare(&look, &seen) else {

@@ -91,3 +91,16 @@ async fn credentials_are_read_again_when_access_is_denied() {
     tokio::time::advance(Duration::from_secs(1)).await;
     assert!(bucket.unwrap().put("k", "v".into(), Condition::Absent).await.unwrap());
 }
+
+#[tokio::test]
+async fn an_emptied_bucket_counts_as_lost_entries() {
+    let store = MemoryStore::new(0.0);
+    fill(&store, 2).await;
+    let journal = open(&store, "c").await.unwrap();
+    journal.read(Slot(1), 100).await.unwrap();
+    store.0.lock().objects.clear();
+    let outcome = journal.append(Slot(3), Nonce(3), "body".into()).await;
+    assert!(matches!(outcome, Append::Unknown(JournalError::Diverged(_))), "{outcome:?}");
+    assert!(matches!(journal.tail().await, Err(JournalError::Diverged(_))));
+    assert!(store.0.lock().objects.is_empty());
+}

@@ -94,9 +94,18 @@ impl ItemLog {
         purpose: Purpose,
     ) -> Result<(Beginning, Option<String>), Failure> {
         let asked = Moment::now();
-        let (beginning, tag) = self.find_beginning(purpose).await?.ok_or_else(|| {
-            let log = &self.options.log;
-            JournalError::Damaged(format!("the mark of log {log:?} is gone; restore a backup"))
+        let mut found = self.find_beginning(purpose).await?;
+        if found.is_none() {
+            self.items.refresh().await?;
+            found = self.find_beginning(purpose).await?;
+        }
+        let (beginning, tag) = found.ok_or_else(|| {
+            let why = format!("the mark of log {:?} is gone", self.options.log);
+            if self.items.may_lose() {
+                // The service was emptied, or restored to a time before the log was created.
+                return JournalError::Diverged(why);
+            }
+            JournalError::Damaged(format!("{why}; restore a backup"))
         })?;
         self.extent.lock().begins(beginning.first, asked);
         Ok((beginning, tag))
