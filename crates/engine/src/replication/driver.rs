@@ -52,6 +52,7 @@ impl Driver {
             session: rand::random(),
             level: node.shared.options.level,
             election_timeout: options.election_timeout,
+            request_timeout: node.shared.options.request_timeout,
             digest_interval: options.digest_every,
             max_message_bytes: node.shared.options.max_batch_bytes,
         };

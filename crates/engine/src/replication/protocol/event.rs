@@ -22,6 +22,7 @@ pub(crate) struct Config {
     pub(crate) session: u64,
     pub(crate) level: Level,
     pub(crate) election_timeout: Duration,
+    pub(crate) request_timeout: Duration,
     pub(crate) digest_interval: Duration,
     /// Forwarded commands are split into messages of about this size.
     pub(crate) max_message_bytes: usize,

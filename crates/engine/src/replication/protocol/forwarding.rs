@@ -53,6 +53,10 @@ impl Outstanding {
                 }
             }
         }
+        // The journal advances, so a command that has timed out is no sign of a stalled leader: its refusal was lost.
+        while self.longest_wait(step) > step.config.request_timeout {
+            self.0.pop_first();
+        }
     }
 
     pub(super) fn refused(

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use super::event::{Action, Step};
 use crate::replication::message::{FollowerMessage, LeaseRequest, LeaseResponse};
 
+/// The requests in flight to the leader. They share the connection's queue with commands and must not fill it.
+const MAX_IN_FLIGHT: usize = 512;
+
 /// Where a lease request goes in the member's present role.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Route {
@@ -33,6 +36,8 @@ impl LeaseRequests {
         request: LeaseRequest,
         route: Route,
     ) {
+        let is_full = route == Route::Leader && self.sent.len() >= MAX_IN_FLIGHT;
+        let route = if is_full { Route::Wait } else { route };
         match route {
             Route::Local => step.push(Action::ServeLease { id, request }),
             Route::Leader => {
@@ -47,12 +52,23 @@ impl LeaseRequests {
         requests.insert(id, request);
     }
 
-    pub(super) fn response(&mut self, step: &mut Step<'_>, id: u64, response: &LeaseResponse) {
+    pub(super) fn response(
+        &mut self,
+        step: &mut Step<'_>,
+        id: u64,
+        response: &LeaseResponse,
+        route: Route,
+    ) {
         let Some(request) = self.sent.remove(&id) else { return };
         if *response == LeaseResponse::Unknown {
             self.waiting.insert(id, request);
         } else {
             step.push(Action::CompleteLease { id, response: response.clone() });
+            if route == Route::Leader
+                && let Some((id, request)) = self.waiting.pop_first()
+            {
+                self.add(step, id, request, route);
+            }
         }
     }
 

@@ -41,6 +41,8 @@ pub(super) struct Protocol {
     catch_up: CatchUp,
     leases: LeaseRequests,
     digests: Digests,
+    /// The journal has refused an append since the last tick. A claim is not repeated before the next one.
+    refused: bool,
     /// The cluster's level and the member that holds it back, as last logged.
     logged_level: Option<(Level, Option<String>)>,
 }
@@ -78,6 +80,7 @@ impl Protocol {
             catch_up: CatchUp::new(now),
             leases: LeaseRequests::default(),
             digests: Digests::new(now, state.position()),
+            refused: false,
             logged_level: None,
         }
     }
@@ -119,13 +122,18 @@ impl Protocol {
                 follower.handle(&mut step, event, &mut self.catch_up, &mut self.leases)
             }
         }
+        if self.refused {
+            step.actions.retain(|action| !matches!(action, Action::Append(_)));
+        }
         step.actions
     }
 
     fn handle_in_any_role(&mut self, step: &mut Step<'_>, event: &Event<'_>) {
         let (route, leads) = (self.role.lease_route(), self.role() == Role::Leader);
         match event {
+            Event::AppendRefused(..) => self.refused = true,
             Event::Tick => {
+                self.refused = false;
                 self.leases.retry(step, route);
                 if leads {
                     self.digests.propose_if_due(step);
@@ -140,7 +148,7 @@ impl Protocol {
             Event::LeaseRequest { id, request } => self.leases.add(step, *id, *request, route),
             Event::LeaseResponse { id, response }
             | Event::Received(LeaderMessage::Lease { id, response }) => {
-                self.leases.response(step, *id, response);
+                self.leases.response(step, *id, response, route);
             }
             Event::LeaseCancelled(id) => self.leases.cancel(*id),
             Event::DigestComputed(position, digest) => {

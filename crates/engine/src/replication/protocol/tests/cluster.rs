@@ -343,11 +343,11 @@ impl Cluster {
     }
 }
 
-fn entry(epoch: Epoch, commands: Vec<Command>) -> Entry {
+pub(super) fn entry(epoch: Epoch, commands: Vec<Command>) -> Entry {
     Entry { epoch, clock: Timestamp::default(), commands, origins: Vec::new() }
 }
 
-fn add(member: MemberId) -> Command {
+pub(super) fn add(member: MemberId) -> Command {
     Command::MemberAdd { member, peer_urls: vec![format!("http://m{}", member.0)], learner: false }
 }
 

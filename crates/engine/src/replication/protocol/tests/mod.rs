@@ -16,6 +16,7 @@
 //! | `status` | prints each member's role, epoch, slot and revision |
 
 mod cluster;
+mod limits;
 
 use std::time::Duration;
 use std::{env, fs};
@@ -30,6 +31,7 @@ pub(super) fn config(member: MemberId) -> Config {
         session: 1,
         level: Level::FIRST,
         election_timeout: Duration::from_secs(1),
+        request_timeout: Duration::from_secs(7),
         digest_interval: Duration::MAX,
         max_message_bytes: 1 << 20,
     }
