@@ -1,7 +1,9 @@
 //! The read barrier, which makes a read linearizable on any member.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use futures::future::BoxFuture;
 use journal::{Journal, JournalError, Slot};
 use state::Position;
 
@@ -19,46 +21,70 @@ struct Round {
     arrived: u64,
     /// The last entry of the journal.
     end: Position,
+    /// The request in flight, with its `arrived`. It outlives a read that times out. Otherwise, once reads have queued
+    /// up to their time-out, each would cancel its own request and none would ever finish.
+    next: Option<(u64, BoxFuture<'static, Result<Slot, JournalError>>)>,
 }
 
 impl Barrier {
     /// The position of the last entry that may have been acknowledged before this call.
-    pub(crate) async fn pass(&self, journal: &dyn Journal) -> Result<Position, JournalError> {
+    pub(crate) async fn pass(&self, journal: &Arc<dyn Journal>) -> Result<Position, JournalError> {
         let ticket = self.arrived.fetch_add(1, Ordering::AcqRel) + 1;
         let mut round = self.latest.lock().await;
-        // A round counts for this read only if it started after the read arrived.
-        if round.arrived >= ticket {
-            return Ok(round.end);
+        loop {
+            // A round counts for this read only if it started after the read arrived.
+            if round.arrived >= ticket {
+                return Ok(round.end);
+            }
+            let (arrived, request) = round.next.get_or_insert_with(|| {
+                let journal = Arc::clone(journal);
+                (
+                    self.arrived.load(Ordering::Acquire),
+                    Box::pin(async move { journal.tail().await }),
+                )
+            });
+            let (arrived, result) = (*arrived, request.await);
+            round.next = None;
+            let Slot(tail) = result?;
+            (round.arrived, round.end) = (arrived, Position(tail.saturating_sub(1)));
         }
-        let arrived = self.arrived.load(Ordering::Acquire);
-        let Slot(tail) = journal.tail().await?;
-        let end = Position(tail.saturating_sub(1));
-        *round = Round { arrived, end };
-        Ok(end)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
+    use futures::FutureExt;
     use journal::MemoryJournal;
 
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn all_pass_and_none_with_an_answer_from_before_it_came() {
-        let (journal, barrier) = (Arc::new(MemoryJournal::default()), Arc::new(Barrier::default()));
+        let (journal, barrier): (Arc<dyn Journal>, _) =
+            (Arc::new(MemoryJournal::default()), Arc::new(Barrier::default()));
         for slot in 1..50 {
             let body = bytes::Bytes::new();
             journal.append(Slot(slot), journal::Nonce(slot.into()), body).await;
             let readers = (0..8).map(|_| {
                 let (journal, barrier) = (Arc::clone(&journal), Arc::clone(&barrier));
-                tokio::spawn(async move { barrier.pass(&*journal).await })
+                tokio::spawn(async move { barrier.pass(&journal).await })
             });
             for passed in futures::future::join_all(readers).await {
                 assert_eq!(passed.unwrap(), Ok(Position(slot)));
             }
         }
+    }
+
+    #[test]
+    fn a_round_outlives_the_reads_that_give_up_on_it() {
+        let (journal, barrier): (Arc<dyn Journal>, _) =
+            (Arc::new(MemoryJournal::default()), Barrier::default());
+        let (respond, response) = tokio::sync::oneshot::channel();
+        barrier.latest.try_lock().unwrap().next = Some((2, response.map(Result::unwrap).boxed()));
+        assert_eq!(barrier.pass(&journal).now_or_never(), None);
+        respond.send(Ok(Slot(8))).unwrap();
+        assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Position(7))));
+        // The third read arrived after that round began, so it asks the journal.
+        assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Position(0))));
     }
 }

@@ -133,7 +133,7 @@ impl DriverHandle {
     async fn end_of_journal(&self) -> Result<Position, EngineError> {
         let mut backoff = MIN_BACKOFF;
         loop {
-            match self.barrier.pass(&*self.journal).await {
+            match self.barrier.pass(&self.journal).await {
                 Ok(end) => return Ok(end),
                 Err(JournalError::Diverged(why)) => {
                     drop(self.send(Input::Stop(StopReason::Diverged, why.clone())).await);
