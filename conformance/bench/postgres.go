@@ -39,7 +39,7 @@ func OnPostgres(ctx context.Context) error {
 		{Targets: []string{"meridian"}, Start: p.startMeridian, Scenarios: requests},
 	}, Goals: []Goal{
 		{"put, 1 client", "p50", "INSERT", 1.3},
-		{"put, 256 clients", "throughput", "etcd", 2},
+		{"put, 256 clients", "throughput", "etcd", 3},
 		{"put, 256 clients", "throughput", "kine", 10},
 		{"kube-apiserver's update, 256 clients", "throughput", "etcd", 2},
 		{"kube-apiserver's update, 256 clients", "throughput", "kine", 10},
