@@ -111,6 +111,7 @@ func (a address) Dial() (*grpc.ClientConn, error) {
 // startKine gives kine the primary alone, since it knows no list of hosts.
 func (p *onPostgres) startKine(ctx context.Context, _ string) (s *System, err error) {
 	defer must.Return(&err)
+	must.Get(process.Run(ctx, options.Root()+"/build-module.sh", "github.com/k3s-io/kine@v0.17.5"))
 	name, primary := must.Get(p.create(ctx)), must.Get(p.database.Primary(ctx))
 	at := address(fmt.Sprintf("127.0.0.1:%d", must.Get(process.FreePorts(1))[0]))
 	running := must.Get(process.Start(process.Spec{Binary: options.Tool("kine"), Dir: p.database.Dir, Args: []string{
