@@ -97,12 +97,6 @@ pub(super) fn values<'a>(op: &'a Op, found: &mut Vec<&'a [u8]>) {
     }
 }
 
-/// Compares two lists of events, ignoring `prev`.
-pub(super) fn same_events(left: &[Event], right: &[Event]) -> bool {
-    let same = |(left, right): (&Event, &Event)| left.kind == right.kind && left.kv == right.kv;
-    left.len() == right.len() && left.iter().zip(right).all(same)
-}
-
 /// Describes how a reply differs from the expected one.
 pub(super) fn difference(expected: &Reply, got: &Reply) -> Option<String> {
     (expected != got).then(|| match (expected, got) {

@@ -449,3 +449,9 @@ pub struct HashAt {
     /// The hash.
     pub hash: u32,
 }
+
+/// Compares two lists of events, ignoring `prev`.
+pub(super) fn same_events(left: &[Event], right: &[Event]) -> bool {
+    let same = |(left, right): (&Event, &Event)| left.kind == right.kind && left.kv == right.kv;
+    left.len() == right.len() && left.iter().zip(right).all(same)
+}

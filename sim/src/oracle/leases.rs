@@ -9,6 +9,7 @@ use super::effect;
 use super::finding::{Findings, invariant};
 use super::history::{
     Call, EventKind, History, LeaseId, Op, Outcome, Put, Refusal, Reply, Revision, Time,
+    same_events,
 };
 use super::show;
 use super::timeline::Timeline;
@@ -84,7 +85,7 @@ pub(super) fn end_of_lease(timeline: &Timeline, revision: Revision) -> Option<Le
         return None;
     }
     let all = effect::of_lease_end(first.lease, timeline, base);
-    effect::same_events(&all, events).then_some(first.lease)
+    same_events(&all, events).then_some(first.lease)
 }
 
 impl Leases {

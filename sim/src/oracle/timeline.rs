@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::effect;
 use super::finding::{Findings, invariant};
-use super::history::{Event, EventKind, GroundTruth, KeyRange, Kv, Log, Revision};
+use super::history::{Event, EventKind, GroundTruth, KeyRange, Kv, Log, Revision, same_events};
 use super::show;
 
 /// The empty store has this revision.
@@ -157,7 +156,7 @@ fn merge<'a>(log: &'a Log, revisions: &mut Revisions<'a>, findings: &mut Finding
             None => {
                 revisions.insert(revision, (member, events));
             }
-            Some((_, known)) if effect::same_events(known, events) => {}
+            Some((_, known)) if same_events(known, events) => {}
             Some((other, known)) => findings.add(
                 invariant::AGREEMENT,
                 format!(

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Context;
 use super::effect;
 use super::finding::{Findings, invariant};
-use super::history::{Call, Event, EventKind, LeaseId, Op, Outcome, Reply, Revision};
+use super::history::{Call, Event, EventKind, LeaseId, Op, Outcome, Reply, Revision, same_events};
 use super::leases::{LeaseEnd, Leases, end_of_lease};
 use super::matching;
 use super::show;
@@ -60,7 +60,7 @@ fn check_call(
             return;
         }
     };
-    if wrote && !effect::same_events(&effect.events, context.timeline.events(at)) {
+    if wrote && !same_events(&effect.events, context.timeline.events(at)) {
         let (requested, holds) =
             (show::list(&effect.events), show::list(context.timeline.events(at)));
         let text = format!("{call}; it asked for ({requested}), but revision {at} holds ({holds})");
@@ -248,7 +248,7 @@ fn fits(context: &Context<'_>, call: &Call, revision: Revision) -> bool {
     }
     let base = Revision(revision.0 - 1);
     effect::of(&call.op, context.timeline, base)
-        .is_ok_and(|effect| effect::same_events(&effect.events, context.timeline.events(revision)))
+        .is_ok_and(|effect| same_events(&effect.events, context.timeline.events(revision)))
 }
 
 fn in_time(context: &Context<'_>, call: &Call, revision: Revision) -> bool {
