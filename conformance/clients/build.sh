@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds programs of this folder into conformance/bin/clients: build.sh NAME..., where NAME is go-VERSION for an official Go client, python, node or java.
+# Builds programs of this folder into conformance/bin/clients: build.sh NAME..., where NAME is go-VERSION for an official Go client, python, node, java or cpp.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 bin="$here/../bin/clients"
@@ -37,6 +37,7 @@ for program; do
             (cd "$here/java" && mvn -q -B compile)
             wrapper java "java -cp '$here/java/target/classes:$here/java/target/dependency/*' Main"
             ;;
+        cpp) "$here/cpp/build.sh" "$protos" "$bin/cpp" ;;
         *) echo "no client: $program" >&2; exit 2 ;;
     esac
 done

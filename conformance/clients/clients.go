@@ -21,7 +21,7 @@ import (
 // Quick and More are what build.sh builds for every run, and for a full one too.
 const (
 	Quick = "go-3.5.0 go-3.7.1 python"
-	More  = "go-3.3.27 go-3.4.16 go-3.5.1 go-3.5.9 go-3.6.5 node java"
+	More  = "go-3.3.27 go-3.4.16 go-3.5.1 go-3.5.9 go-3.6.5 node java cpp"
 )
 
 // A program gives up by itself after a minute.
