@@ -289,3 +289,39 @@ proptest! {
 fn skipping_an_entry_is_a_bug() {
     State::new().apply(Position(2), &entry(Epoch(0), (&[], 0, false)));
 }
+
+/// `count` keys of `length` bytes, written by transactions of `together` puts.
+fn filled(count: usize, length: usize, together: usize) -> State {
+    let put = |number: usize| {
+        let (key, value) = (format!("{number:0length$}").into(), vec![number as u8; 576].into());
+        state::Op::Put(state::Put { key, value, ..Default::default() })
+    };
+    let transaction = |first| {
+        let success = (first..first + together).map(put).collect();
+        Command::Txn(state::Txn { success, ..Default::default() })
+    };
+    let (mut state, commands) =
+        (State::new(), (0..count).step_by(together).map(transaction).collect());
+    state.apply(
+        Position(1),
+        &Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() },
+    );
+    assert_eq!(state.view().len(), count);
+    state
+}
+
+/// Moves all values to one file. Returns the memory of a key, apart from its own bytes.
+fn overhead_on_disk(count: usize, length: usize, together: usize) -> usize {
+    let (mut state, mut files) = (filled(count, length, together), Files::default());
+    let digest = state.digest();
+    (0..2).for_each(|_| files.step(&mut state, 0, usize::MAX));
+    assert_eq!((files.reload(&state).digest(), state.sizes().movable), (digest, 0));
+    (state.sizes().keys as usize).div_ceil(count) - length
+}
+
+#[test]
+fn a_key_of_73_bytes_takes_110_unless_its_segment_needs_a_wide_table() {
+    assert_eq!(overhead_on_disk(512, 73, 256), 110 - 73);
+    assert_eq!(overhead_on_disk(514, 73, 257), 41, "a sub revision above 255");
+    assert_eq!(overhead_on_disk(280, 60_000, 1), 43, "more than 16 MiB of keys");
+}

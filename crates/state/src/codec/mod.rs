@@ -49,6 +49,7 @@ impl fmt::Display for DecodeError {
 impl std::error::Error for DecodeError {}
 
 /// Reads a buffer from its start. Strings are slices of the buffer.
+#[derive(Clone)]
 pub(crate) struct Reader<'a> {
     bytes: &'a Bytes,
     at: usize,

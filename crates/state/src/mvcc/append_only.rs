@@ -1,6 +1,6 @@
 //! A byte buffer to which one owner appends records while any number of threads read the published ones.
 //!
-//! Records grow from the front, and a table with twelve bytes for each record grows from the back, so no space is lost
+//! Records grow from the front, and a table with an entry for each record grows from the back, so no space is lost
 //! whatever the size of the records. This is the only unsafe code of the crate.
 #![allow(unsafe_code)]
 
@@ -9,8 +9,7 @@ use std::mem::MaybeUninit;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The overhead of a record: its entry in the table.
-pub(super) const MARK_BYTES: usize = 12;
+use super::mark::{Mark, Width};
 
 type Cell = UnsafeCell<MaybeUninit<u8>>;
 
@@ -18,6 +17,7 @@ type Cell = UnsafeCell<MaybeUninit<u8>>;
 pub(super) struct Buffer {
     cells: Box<[Cell]>,
     published: AtomicU32,
+    width: Width,
 }
 
 // SAFETY: a cell is written at most once, by the one `Appender` of this buffer (it is not `Clone`
@@ -31,13 +31,6 @@ pub(super) struct Appender {
     used: usize,
 }
 
-/// The table entry of a record: its revision relative to the segment, as main and sub, and the end of its bytes.
-#[derive(Clone, Copy)]
-struct Mark {
-    at: (u32, u32),
-    end: u32,
-}
-
 impl Buffer {
     /// The number of published records.
     pub(super) fn len(&self) -> usize {
@@ -47,6 +40,11 @@ impl Buffer {
     /// The size of the buffer in memory.
     pub(super) fn capacity(&self) -> usize {
         self.cells.len()
+    }
+
+    /// The bytes that the table would take in addition if its entries were wide.
+    pub(super) fn saved(&self) -> usize {
+        self.len() * self.width.saved()
     }
 
     /// The bytes of the published records, without their table entries.
@@ -68,11 +66,8 @@ impl Buffer {
 
     fn mark(&self, slot: usize) -> Mark {
         assert!(slot < self.len(), "record {slot} is not published");
-        let from = self.cells.len() - (slot + 1) * MARK_BYTES;
-        let bytes = self.published_bytes(from, MARK_BYTES);
-        let word =
-            |i: usize| u32::from_le_bytes([bytes[i], bytes[i + 1], bytes[i + 2], bytes[i + 3]]);
-        Mark { at: (word(0), word(4)), end: word(8) }
+        let bytes = self.width.bytes();
+        self.width.decode(self.published_bytes(self.cells.len() - (slot + 1) * bytes, bytes))
     }
 
     /// The bytes must belong to a published record or to its table entry; `record` and `mark` ensure that.
@@ -87,11 +82,16 @@ impl Buffer {
 impl Appender {
     /// An empty buffer. Its memory is not touched until it is written.
     pub(super) fn new(capacity: usize) -> Self {
+        Self::with_width(capacity, Width::Wide)
+    }
+
+    /// An empty buffer for records whose table entries `width` can hold.
+    pub(super) fn with_width(capacity: usize, width: Width) -> Self {
         assert!(u32::try_from(capacity).is_ok(), "a segment has less than 4 GiB");
         let cells = Box::<[Cell]>::new_uninit_slice(capacity);
         // SAFETY: a `MaybeUninit` needs no initialisation, and `UnsafeCell` adds no requirement.
         let cells = unsafe { cells.assume_init() };
-        let buffer = Arc::new(Buffer { cells, published: AtomicU32::new(0) });
+        let buffer = Arc::new(Buffer { cells, published: AtomicU32::new(0), width });
         Self { buffer, used: 0 }
     }
 
@@ -102,7 +102,7 @@ impl Appender {
 
     /// True if there is room for a record of `len` bytes.
     pub(super) fn fits(&self, len: usize) -> bool {
-        let table = (self.buffer.len() + 1) * MARK_BYTES;
+        let table = (self.buffer.len() + 1) * self.buffer.width.bytes();
         self.used + len + table <= self.buffer.capacity()
     }
 
@@ -115,11 +115,9 @@ impl Appender {
             self.write(self.used, part);
             self.used += part.len();
         }
-        let mut mark = [0; MARK_BYTES];
-        mark[..4].copy_from_slice(&at.0.to_le_bytes());
-        mark[4..8].copy_from_slice(&at.1.to_le_bytes());
-        mark[8..].copy_from_slice(&(self.used as u32).to_le_bytes());
-        self.write(self.buffer.capacity() - (slot + 1) * MARK_BYTES, &mark);
+        let width = self.buffer.width;
+        let mark = width.encode(Mark { at, end: self.used as u32 });
+        self.write(self.buffer.capacity() - (slot + 1) * width.bytes(), &mark[..width.bytes()]);
         self.buffer.published.store(slot as u32 + 1, Ordering::Release);
     }
 
@@ -138,6 +136,7 @@ impl Appender {
 
 #[cfg(test)]
 mod tests {
+    use super::super::mark::MARK_BYTES;
     use super::*;
 
     #[test]

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::BufMut;
 
-use super::append_only::{Appender, MARK_BYTES};
+use super::append_only::Appender;
+use super::mark::MARK_BYTES;
 use super::record::{HEADER_MAX, KvRef};
 use super::segment::{Location, Segment, Segments};
 use crate::codec::{DecodeError, Reader, put_unsigned};
@@ -74,6 +75,8 @@ pub(super) struct Totals {
     pub(super) on_disk: usize,
     /// The part of `used` that belongs to segments without a value file.
     pub(super) movable: usize,
+    /// The part of `used` that narrow tables save.
+    pub(super) saved: usize,
 }
 
 impl Totals {
@@ -82,6 +85,7 @@ impl Totals {
         change(&mut self.allocated, segment.capacity());
         change(&mut self.used, segment.used());
         change(&mut self.dead, dead.bytes);
+        change(&mut self.saved, segment.saved());
         match segment.file() {
             Some(_) => change(&mut self.on_disk, segment.file_bytes()),
             None => change(&mut self.movable, segment.used()),

@@ -18,6 +18,7 @@ mod index;
 mod layout;
 mod load;
 mod lookup;
+mod mark;
 mod newest;
 mod page;
 mod prefetch;

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use super::append_only::{Buffer, MARK_BYTES};
+use super::append_only::Buffer;
+use super::mark::MARK_BYTES;
 use super::record::KvRef;
 use super::value::{Value, ValueFile};
 use crate::ids::{ModRevision, Revision};
@@ -42,7 +43,12 @@ impl Segment {
     }
 
     pub(super) fn capacity(&self) -> usize {
-        self.buffer.capacity() + self.file_bytes()
+        self.buffer.capacity() + self.saved() + self.file_bytes()
+    }
+
+    /// The part of [`Segment::used`] that takes no memory because the table is narrow.
+    pub(super) fn saved(&self) -> usize {
+        self.buffer.saved()
     }
 
     /// The bytes of all records, dead ones included.

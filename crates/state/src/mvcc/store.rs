@@ -13,8 +13,8 @@ use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::outcome::Refusal;
 use crate::range::{KeyRange, RangeQuery};
 
-/// The limit of changes in one revision: the index stores a sub revision in 31 bits.
-pub(crate) const MAX_CHANGES: u32 = u32::MAX >> 1;
+/// The limit of changes in one revision: the index stores a sub revision in 30 bits.
+pub(crate) const MAX_CHANGES: u32 = u32::MAX >> 2;
 
 /// The overhead of a key in [`Sizes::live`]. A constant, so that the size is the same on every member.
 const KEY_OVERHEAD: u64 = 32;
@@ -217,7 +217,7 @@ impl Mvcc {
             in_use: (totals.used - totals.dead) as u64,
             on_disk: totals.on_disk as u64,
             movable: totals.movable as u64,
-            keys: (totals.used - totals.on_disk - totals.movable) as u64 + index,
+            keys: (totals.used - totals.on_disk - totals.movable - totals.saved) as u64 + index,
             live: self.live_bytes,
         }
     }

@@ -14,8 +14,9 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 
-use super::append_only::{Appender, MARK_BYTES};
+use super::append_only::Appender;
 use super::index::common_prefix;
+use super::mark::{MARK_BYTES, Width};
 use super::record::{self, KvRef};
 use super::segment::Segment;
 use super::value::{Value, ValueFile};
@@ -85,13 +86,30 @@ impl KeyTable {
         reader: &mut Reader<'_>,
         file: Option<Arc<dyn ValueFile>>,
     ) -> Result<Self, DecodeError> {
+        let start = reader.clone();
+        if file.is_some()
+            && let Some(table) = Self::read_as(Width::Narrow, reader, file.clone())?
+        {
+            return Ok(table);
+        }
+        *reader = start;
+        Ok(Self::read_as(Width::Wide, reader, file)?.expect("a wide table holds every record"))
+    }
+
+    /// Returns `None` at the first record that `width` cannot hold.
+    fn read_as(
+        width: Width,
+        reader: &mut Reader<'_>,
+        file: Option<Arc<dyn ValueFile>>,
+    ) -> Result<Option<Self>, DecodeError> {
         let count = reader.count()?;
         let (memory_bytes, file_bytes) = (reader.unsigned32()? as usize, reader.unsigned32()?);
         let base = reader.signed()?;
         if count == 0 || memory_bytes / count > reader.remaining() + MARK_BYTES {
             return reader.damaged("a key table of an impossible size");
         }
-        let mut appender = Appender::new(memory_bytes);
+        let capacity = memory_bytes.saturating_sub(count * width.saved());
+        let mut appender = Appender::with_width(capacity, width);
         let buffer = Arc::clone(appender.buffer());
         let (mut leased, mut main, mut last_key) = (Vec::new(), 0_u32, &[][..]);
         for slot in 0..count {
@@ -101,6 +119,9 @@ impl KeyTable {
             if shared > last_key.len() || !appender.fits(header.len() + shared + rest.len()) {
                 return reader.damaged("a record of an impossible size");
             }
+            if !width.holds(sub, capacity as u32) {
+                return Ok(None);
+            }
             appender.push((main, sub), [header, &last_key[..shared], rest]);
             last_key = &buffer.record(slot)[header.len()..];
             if record::is_leased(header) {
@@ -108,6 +129,6 @@ impl KeyTable {
             }
         }
         let first = ModRevision { main: Revision(base), sub: buffer.at(0).1 };
-        Ok(Self { segment: Segment::new(first, buffer).with_file(file, file_bytes), leased })
+        Ok(Some(Self { segment: Segment::new(first, buffer).with_file(file, file_bytes), leased }))
     }
 }

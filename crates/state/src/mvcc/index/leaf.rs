@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use super::tagged::{Tag, TaggedSub};
 use super::{Counts, IndexEntry, Keyed, common_prefix};
 use crate::codec::{DecodeError, Reader, put_signed, put_string, put_unsigned};
 use crate::ids::{ModRevision, Revision};
@@ -12,6 +13,9 @@ use crate::mvcc::segment::Segments;
 /// The capacity of a leaf, chosen so that it fits into an allocation of 2 KiB with its reference counts.
 pub(super) const LEAF: usize = 124;
 
+/// The entries with the right tag that a search tries, so that colliding keys cannot make it linear.
+const TAG_ATTEMPTS: usize = 2;
+
 #[derive(Clone)]
 pub(super) struct Leaf {
     prefix: Arc<[u8]>,
@@ -19,15 +23,21 @@ pub(super) struct Leaf {
     live: u16,
     /// The four bytes after the prefix, padded with zeros, big-endian.
     heads: [u32; LEAF],
-    /// The sub revision times two, plus one for a tombstone.
-    subs: [u32; LEAF],
+    subs: [TaggedSub; LEAF],
     mains: [i64; LEAF],
 }
 
 impl Default for Leaf {
     fn default() -> Self {
         let prefix = Arc::from([]);
-        Self { prefix, len: 0, live: 0, heads: [0; LEAF], subs: [0; LEAF], mains: [0; LEAF] }
+        Self {
+            prefix,
+            len: 0,
+            live: 0,
+            heads: [0; LEAF],
+            subs: [TaggedSub::untagged(0); LEAF],
+            mains: [0; LEAF],
+        }
     }
 }
 
@@ -35,7 +45,7 @@ impl Leaf {
     /// A leaf with one key.
     pub(super) fn single(key: &[u8], entry: IndexEntry) -> Self {
         let mut leaf = Self { prefix: Arc::from(key), ..Self::default() };
-        leaf.insert_at(0, 0, entry);
+        leaf.insert(0, key, entry);
         leaf
     }
 
@@ -52,7 +62,7 @@ impl Leaf {
     fn filled(mut self, keys: &[Keyed<'_>]) -> Self {
         for (slot, keyed) in keys.iter().enumerate() {
             self.heads[slot] = head_of(&keyed.key[self.prefix.len()..]);
-            self.subs[slot] = keyed.packed_sub;
+            self.subs[slot] = TaggedSub::new(keyed.packed_sub, Tag::of(keyed.key));
             self.mains[slot] = keyed.main;
         }
         self.len = keys.len() as u16;
@@ -73,20 +83,23 @@ impl Leaf {
     }
 
     pub(super) fn get(&self, slot: usize) -> IndexEntry {
-        let at = ModRevision { main: Revision(self.mains[slot]), sub: self.subs[slot] >> 1 };
-        IndexEntry { at, tombstone: self.subs[slot] & 1 == 1 }
+        let at = ModRevision {
+            main: Revision(self.mains[slot]),
+            sub: self.subs[slot].packed_sub() >> 1,
+        };
+        IndexEntry { at, tombstone: self.subs[slot].is_tombstone() }
     }
 
     /// The number of keys before `slot`.
     pub(super) fn counts_before(&self, slot: usize) -> Counts {
-        let dead: u32 = self.subs[..slot].iter().map(|sub| sub & 1).sum();
+        let dead: u32 = self.subs[..slot].iter().map(|sub| u32::from(sub.is_tombstone())).sum();
         Counts { live: slot as u32 - dead, entries: slot as u32 }
     }
 
     /// The slot of the existing key with the index `nth`.
     pub(super) fn nth_live(&self, mut nth: u32) -> usize {
         for slot in 0..self.len() {
-            if self.subs[slot] & 1 == 0 {
+            if !self.subs[slot].is_tombstone() {
                 if nth == 0 {
                     return slot;
                 }
@@ -104,9 +117,14 @@ impl Leaf {
         let head = head_of(suffix);
         let heads = &self.heads[..self.len()];
         let mut low = heads.partition_point(|other| *other < head);
-        let mut high = low;
-        while high < heads.len() && heads[high] == head {
-            high += 1;
+        let mut high = low + heads[low..].partition_point(|other| *other == head);
+        if high - low > TAG_ATTEMPTS {
+            let tag = Tag::of(key);
+            let mut tagged =
+                (low..high).filter(|slot| self.subs[*slot].has(tag)).take(TAG_ATTEMPTS);
+            if let Some(slot) = tagged.find(|slot| self.key(*slot, history) == key) {
+                return Ok(slot);
+            }
         }
         while low < high {
             let middle = low + (high - low) / 2;
@@ -120,11 +138,12 @@ impl Leaf {
         Err(low)
     }
 
-    /// Replaces the entry in `slot`. Returns the old one.
-    pub(super) fn replace(&mut self, slot: usize, entry: IndexEntry) -> IndexEntry {
+    /// Replaces the entry of `key`, which is in `slot`. Returns the old one.
+    pub(super) fn replace(&mut self, slot: usize, key: &[u8], entry: IndexEntry) -> IndexEntry {
         let old = self.get(slot);
         self.live = self.live + u16::from(!entry.tombstone) - u16::from(!old.tombstone);
-        self.subs[slot] = entry.packed_sub();
+        let tag = self.subs[slot].tag().unwrap_or_else(|| Tag::of(key));
+        self.subs[slot] = TaggedSub::new(entry.packed_sub(), tag);
         self.mains[slot] = entry.at.main.0;
         old
     }
@@ -134,16 +153,12 @@ impl Leaf {
         if !key.starts_with(&self.prefix) {
             self.shrink_prefix(common_prefix(&self.prefix, key));
         }
-        self.insert_at(slot, head_of(&key[self.prefix.len()..]), entry);
-    }
-
-    fn insert_at(&mut self, slot: usize, head: u32, entry: IndexEntry) {
         let len = self.len();
         self.heads.copy_within(slot..len, slot + 1);
         self.subs.copy_within(slot..len, slot + 1);
         self.mains.copy_within(slot..len, slot + 1);
-        self.heads[slot] = head;
-        self.subs[slot] = entry.packed_sub();
+        self.heads[slot] = head_of(&key[self.prefix.len()..]);
+        self.subs[slot] = TaggedSub::new(entry.packed_sub(), Tag::of(key));
         self.mains[slot] = entry.at.main.0;
         self.len += 1;
         self.live += u16::from(!entry.tombstone);
@@ -241,7 +256,7 @@ impl Leaf {
         for slot in 0..self.len() {
             put_unsigned(out, (self.heads[slot] - head).into());
             put_signed(out, self.mains[slot] - main);
-            put_unsigned(out, self.subs[slot].into());
+            put_unsigned(out, self.subs[slot].packed_sub().into());
             (head, main) = (self.heads[slot], self.mains[slot]);
         }
     }
@@ -257,7 +272,7 @@ impl Leaf {
             head = head.wrapping_add(reader.unsigned32()?);
             main = main.wrapping_add(reader.signed()?);
             (leaf.heads[slot], leaf.mains[slot], leaf.subs[slot]) =
-                (head, main, reader.unsigned32()?);
+                (head, main, TaggedSub::untagged(reader.unsigned32()?));
         }
         (leaf.len, leaf.live) = (len as u16, leaf.counts_before(len).live as u16);
         Ok(leaf)
@@ -271,6 +286,7 @@ impl Leaf {
         for (slot, key) in keys.iter().enumerate() {
             let suffix = key.strip_prefix(&*self.prefix).expect("the prefix is common");
             assert_eq!(self.heads[slot], head_of(suffix));
+            assert!(self.subs[slot].tag().is_none() || self.subs[slot].has(Tag::of(key)));
             assert_eq!(self.get(slot).tombstone, history.indexed(self.get(slot).at).tombstone);
         }
         assert_eq!(self.counts(), self.counts_before(self.len()));

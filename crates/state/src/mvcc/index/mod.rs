@@ -9,6 +9,7 @@ mod inner;
 mod leaf;
 mod separators;
 mod stored;
+mod tagged;
 
 use std::ops::{Add, AddAssign, Sub};
 use std::sync::Arc;
@@ -215,7 +216,7 @@ fn put_in_leaf(
     last: bool,
 ) -> Put {
     match leaf.search(key, history) {
-        Ok(slot) => Put { old: Some(Arc::make_mut(leaf).replace(slot, entry)), split: None },
+        Ok(slot) => Put { old: Some(Arc::make_mut(leaf).replace(slot, key, entry)), split: None },
         Err(slot) if !leaf.is_full() => {
             Arc::make_mut(leaf).insert(slot, key, entry);
             Put { old: None, split: None }
