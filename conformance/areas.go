@@ -99,6 +99,7 @@ var areas = []area{
 	{"bench-encryption", "4 min", "1 min", "CPU per put without and with encryption, in pairs", nil, nil, encryption.Cost},
 	{"bench-idle", "5 min", "1 min", "what a hundred thousand idle streams cost", with(etcd), nil, bench.Idle},
 	{"bench-cluster", "18 min", "4 min", "the load of a Kubernetes cluster of 1,000 nodes, on etcd and on Meridian", with(etcd, controllers, kwok), nil, controlplane.Main},
+	{"bench-members", "36 min", "6 min", "the same on three etcds, and on three members with each journal", with(etcd, controllers, kwok, database, seaweedFS), nil, controlplane.Members},
 	{"bench-postgres", "20 min", "3 min", "members on PostgreSQL beside three etcds, kine and a bare INSERT", with(etcd, database), nil, bench.OnPostgres},
 	{"bench-bucket", "8 min", "2 min", "members on a bucket: latency, throughput, billed requests", with(seaweedFS), nil, bench.OnBucket},
 	{"bench-cosmos", "8 min", "2 min", "members on the emulated account: latency, throughput, request units", nil, nil, bench.OnCosmos},

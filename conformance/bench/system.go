@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,10 +55,13 @@ type (
 // Both are the targets of most benchmarks.
 var Both = []string{"etcd", "meridian"}
 
-// Binary is the server of a target.
+// Binary is the server of a target. A target that is a path names another build of Meridian.
 func (o Options) Binary(target string) string {
 	if target == "etcd" {
 		return options.Tool("etcd")
+	}
+	if filepath.IsAbs(target) {
+		return target
 	}
 	return o.Meridian
 }

@@ -19,7 +19,6 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"conformance/cluster"
 	"conformance/kubernetes"
 	"conformance/must"
 	"conformance/pki"
@@ -35,7 +34,7 @@ type plane struct {
 	client    client.Interface
 	// api sends requests by their paths.
 	api      rest.Interface
-	store    *cluster.Server
+	store    store
 	programs []*process.Process
 	log      *os.File
 	requests requestLog
@@ -45,14 +44,14 @@ type plane struct {
 }
 
 // start brings everything up, the store first, and waits until each part works.
-func start(ctx context.Context, binary string, size size) (*plane, error) {
+func start(ctx context.Context, size size, startStore func(*plane)) (*plane, error) {
 	// Flush the dirty pages of an earlier run, so that they do not slow down this one.
 	syscall.Sync()
 	p := &plane{size: size}
 	p.running, p.end = context.WithCancel(context.Background())
 	err := must.Try(func() {
 		p.prepare()
-		p.startStore(binary)
+		startStore(p)
 		p.startServer(ctx)
 		p.startControllers(ctx)
 		p.startKwok()
@@ -78,13 +77,6 @@ func (p *plane) prepare() {
 	p.client, p.api = clients, clients.CoreV1().RESTClient()
 }
 
-// startStore gives the store the flags that kubeadm gives etcd.
-func (p *plane) startStore(binary string) {
-	flags := append(p.authority.ServerFlags("store"), "--snapshot-count=10000", "--watch-progress-notify-interval=5s")
-	p.store = must.Get(cluster.StartServer(cluster.ServerOptions{Binary: binary, Dir: p.dir, Args: flags,
-		Secure: must.Get(p.authority.Client("client"))}))
-}
-
 func (p *plane) run(output io.Writer, name string, args ...string) {
 	p.programs = append(p.programs, must.Get(process.Start(process.Spec{Binary: program(name), Args: args, Dir: p.dir,
 		Output: output, Log: filepath.Join(p.dir, name+".log")})))
@@ -93,7 +85,7 @@ func (p *plane) run(output io.Writer, name string, args ...string) {
 // startServer has events end after two minutes and history be compacted every minute, so that both happen within a run.
 func (p *plane) startServer(ctx context.Context) {
 	generated := filepath.Join(p.dir, "generated-apiserver")
-	flags := append(kubernetes.ServerFlags(p.authority, p.url, "https://"+p.store.Endpoint, generated),
+	flags := append(kubernetes.ServerFlags(p.authority, p.url, p.store.urls, generated),
 		"--max-requests-inflight=800", "--max-mutating-requests-inflight=400",
 		"--event-ttl=2m", "--etcd-compaction-interval=1m", "--vmodule=httplog=3")
 	p.log = must.Get(os.Create(filepath.Join(p.dir, "kube-apiserver.log")))
@@ -144,7 +136,7 @@ func (p *plane) await(ctx context.Context, what string, do func(context.Context)
 // guard fails when the store or a program of the control plane ends by itself.
 func guard(ctx context.Context, p *plane) error {
 	for ctx.Err() == nil {
-		for _, running := range append(p.programs, p.store.Process()) {
+		for _, running := range append(p.store.processes(), p.programs...) {
 			if failure := running.Failure(); failure != "" {
 				return errors.New(failure)
 			}
@@ -171,9 +163,7 @@ func (p *plane) Stop() {
 	for _, running := range p.programs {
 		running.Kill()
 	}
-	if p.store != nil {
-		p.store.Kill()
-	}
+	p.store.stop()
 	if p.log != nil {
 		p.log.Close()
 	}

@@ -59,11 +59,11 @@ func TestDifferentWorkIsNoticed(t *testing.T) {
 	}{
 		{"the same", "", worked(8000, 0)},
 		{"nearly the same", "", worked(7900, 5)},
-		{"fewer leases", "PUT leases: etcd 8000.0, Meridian 7000.0", worked(7000, 0)},
+		{"fewer leases", "PUT leases: etcd 8000.0, meridian 7000.0", worked(7000, 0)},
 		{"requests refused", failures, worked(8000, 50)},
 		{"a longer phase", elapsed, append(worked(8000, 0), bench.Figure{Name: elapsed, Unit: "s", Value: 85})},
 	} {
-		var table bench.Table
+		table := bench.Table{Targets: bench.Both}
 		table.Add("etcd", "steady", append(worked(8000, 0), bench.Figure{Name: elapsed, Unit: "s", Value: 80}))
 		table.Add("meridian", "steady", c.other)
 		if err := compareWork(&table); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {

@@ -17,8 +17,18 @@ import (
 	"conformance/process"
 )
 
-// Main is the area bench-cluster.
+// clusters are the targets with three members: etcd, and Meridian on each journal.
+var clusters = []string{"etcd", "bucket", "cosmos", "postgres"}
+
+// Main is the area bench-cluster: one server.
 func Main(ctx context.Context) error {
+	return measure(ctx, bench.Both, func(p *plane, _ context.Context, binary, _ string) { p.startAlone(binary) })
+}
+
+// Members is the area bench-members: three members on each journal.
+func Members(ctx context.Context) error { return measure(ctx, clusters, (*plane).startMembers) }
+
+func measure(ctx context.Context, targets []string, startStore func(p *plane, ctx context.Context, binary, target string)) error {
 	nodes := flag.Int("nodes", 1000, "nodes that kwok simulates")
 	pods := flag.Int("pods", 1500, "pods, in deployments of 30")
 	o := bench.Parse(2, 80*time.Second, map[string]string{"nodes": "50", "pods": "300", "each": "20s"})
@@ -27,7 +37,9 @@ func Main(ctx context.Context) error {
 		return fmt.Errorf("-nodes must be positive, and -pods at least %d", 3*replicas)
 	}
 	cluster := bench.Suite[*plane]{
-		Start: func(ctx context.Context, target string) (*plane, error) { return start(ctx, o.Binary(target), size) },
+		Start: func(ctx context.Context, target string) (*plane, error) {
+			return start(ctx, size, func(p *plane) { startStore(p, ctx, o.Binary(target), target) })
+		},
 		Guard: guard,
 		Scenarios: []bench.Scenario[*plane]{
 			{Name: "fill", Setup: true, Run: phase(o.Each*5/4, (*plane).fill)},
@@ -35,7 +47,7 @@ func Main(ctx context.Context) error {
 			{Name: "rollout", Run: phase(o.Each*3/4, (*plane).rollOut)},
 		},
 	}
-	table, err := bench.Benchmark[*plane]{Options: o, Targets: bench.Both, Suites: []bench.Suite[*plane]{cluster},
+	table, err := bench.Benchmark[*plane]{Options: o, Targets: targets, Suites: []bench.Suite[*plane]{cluster},
 		Programs: []string{program("kube-apiserver"), program("kwok")}}.Run(ctx)
 	if err != nil {
 		return err
@@ -50,11 +62,11 @@ type run = func(context.Context, *plane) []bench.Figure
 // phase measures the store's resource use and the API server's requests during a workload of fixed duration.
 func phase(length time.Duration, happen func(*plane, context.Context, time.Duration)) run {
 	return func(ctx context.Context, p *plane) []bench.Figure {
-		begin, before, asked := time.Now(), p.store.Usage(), p.storeRequests(ctx)
+		begin, before, asked := time.Now(), p.store.usage(), p.storeRequests(ctx)
 		p.requests.take()
 		happen(p, ctx, length)
 		process.Pause(ctx, length-time.Since(begin))
-		after, now, requests := p.store.Usage(), p.storeRequests(ctx), must.Get(p.requests.take())
+		after, now, requests := p.store.usage(), p.storeRequests(ctx), must.Get(p.requests.take())
 		return append([]bench.Figure{
 			{Name: "store CPU", Unit: "s", Value: (after.CPU - before.CPU).Seconds()},
 			{Name: "store memory", Unit: "MB", Value: float64(after.Resident) / 1e6},

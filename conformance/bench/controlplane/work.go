@@ -56,20 +56,22 @@ func figures(answers []answer) []bench.Figure {
 	return all
 }
 
-// compareWork fails if the two stores were not given the same work in the same time.
+// compareWork fails if a store was not given the same work as etcd in the same time.
 func compareWork(table *bench.Table) error {
 	var different []error
 	for _, row := range table.Rows {
-		etcd, meridian := table.Rounds(row, "etcd"), table.Rounds(row, "meridian")
-		for round := range min(len(etcd), len(meridian)) {
-			if !same(row.Figure, etcd[round], meridian[round]) {
-				different = append(different, fmt.Errorf("%s, round %d: %s: etcd %.1f, Meridian %.1f",
-					row.Scenario, round+1, row.Figure, etcd[round], meridian[round]))
+		for _, target := range table.Targets {
+			etcd, other := table.Rounds(row, "etcd"), table.Rounds(row, target)
+			for round := range min(len(etcd), len(other)) {
+				if !same(row.Figure, etcd[round], other[round]) {
+					different = append(different, fmt.Errorf("%s, round %d: %s: etcd %.1f, %s %.1f",
+						row.Scenario, round+1, row.Figure, etcd[round], target, other[round]))
+				}
 			}
 		}
 	}
 	if different != nil {
-		return fmt.Errorf("the two stores were not given the same work:\n%w", errors.Join(different...))
+		return fmt.Errorf("the stores were not given the same work:\n%w", errors.Join(different...))
 	}
 	return nil
 }
