@@ -98,7 +98,7 @@ pub(crate) async fn recover(
 ) -> Result<Recovered, OpenError> {
     loop {
         let mut values = no_values.clone();
-        let (state, checkpoint) = from_checkpoint(folder, encryption, &mut values)?;
+        let (state, checkpoint) = from_checkpoint(folder, encryption, &mut values, &mut |_, _| {})?;
         let begun = state.position();
         check_stored(state.cluster().level(), own, format!("the checkpoint at slot {begun}"))?;
         if objects.is_some() {
@@ -141,17 +141,14 @@ fn newest_position(folder: Option<&Path>) -> Position {
     newest.and_then(|path| checkpoint::position_of(&path)).unwrap_or_default()
 }
 
-/// Called with each replayed entry and the state after it.
-pub(crate) type Applied<'a> = &'a mut (dyn FnMut(&Record, &Entry, &State) + Send);
-
-/// Applies all entries after a checkpoint.
+/// Applies all entries after a checkpoint. `applied` is called with each and the state after it.
 pub(crate) async fn replay(
     journal: &dyn Journal,
     mut state: State,
     mut values: ValueFolder,
     checkpoint: Written,
     own: Level,
-    applied: Applied<'_>,
+    applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
     let started = Instant::now();
     let tail = tail(journal).await?;
@@ -190,11 +187,12 @@ pub(crate) async fn replay(
     Ok(Recovered { state, values, checkpoint, tail_bytes })
 }
 
-/// The state of the newest checkpoint, and what is known of its file.
-fn from_checkpoint(
+/// The state of the newest checkpoint, and what is known of its file. `loaded` receives the bytes done and the total.
+pub(crate) fn from_checkpoint(
     folder: Option<&Path>,
     encryption: &Encryption,
     values: &mut ValueFolder,
+    loaded: &mut dyn FnMut(u64, u64),
 ) -> Result<(State, Written), OpenError> {
     let Some(folder) = folder else { return Ok((State::new(), Written::default())) };
     let failed = |error| OpenError::Io(format!("cannot list {}: {error}", folder.display()));
@@ -205,7 +203,8 @@ fn from_checkpoint(
     let at = file.modified().ok().map(timestamp);
     let mut progress = ProgressLog::new("loading the checkpoint", file.len());
     let loaded = checkpoint::load(&path, encryption, values, &mut |done| {
-        progress.update(file.len().saturating_sub(done))
+        progress.update(file.len().saturating_sub(done));
+        loaded(done, file.len());
     })?;
     let (state, full_due_in) = (loaded.state, loaded.manifest.map(|manifest| manifest.full_due_in));
     let written = Written {

@@ -17,7 +17,7 @@ use std::path::Path;
 pub use database::{Database, Loaded, Transcribed};
 pub use destination::{ARCHIVE, Destination, RESTORING};
 pub use member::{Member, Translate};
-pub use own::{checkpoint, directory, is_directory_of_ours};
+pub use own::{Directory, checkpoint, is_directory_of_ours};
 pub use shared::{EmptyJournal, ReservedJournal};
 
 /// Receives the number of bytes that are done, and the total.

@@ -4,12 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use encryption::Encryption;
-use journal::{FileJournal, FileOptions};
-use state::{Level, State};
+use journal::{FileJournal, FileOptions, Journal, Record};
+use state::{Entry, Level, State};
 
 use super::{Progress, StoreError};
+use crate::checkpoint::{self, Written};
+use crate::level::check_stored;
 use crate::values::ValueFolder;
-use crate::{checkpoint, recover};
+use crate::{entries, recover};
 
 /// Where a data directory has its checkpoints.
 const CHECKPOINTS: &str = "checkpoints";
@@ -38,26 +40,54 @@ pub fn is_directory_of_ours(dir: &Path) -> bool {
     names.map(|file| file.file_name()).any(|name| name.to_string_lossy().ends_with(".journal"))
 }
 
-/// The state of a data directory: its newest checkpoint and the entries after it. As at a server's start, the directory
-/// is locked and an incomplete last write is removed.
-///
-/// # Errors
-/// [`StoreError`] if it is in use or damaged.
-pub async fn directory(dir: &Path, encryption: &Encryption) -> Result<State, StoreError> {
-    let opened = FileJournal::open(dir, FileOptions::default());
-    let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
-    let encryption = encryption.for_other_store();
-    let (journal, folder) = (encryption.journal(Arc::new(journal)), dir.join(CHECKPOINTS));
-    let recovered = recover::recover(
-        &*journal,
-        Some(&folder),
-        None,
-        Level::NEWEST,
-        &encryption,
-        &ValueFolder::temporary(),
-    )
-    .await?;
-    let mut state = recovered.state;
-    state.start_new_journal();
-    Ok(state)
+/// A data directory whose newest checkpoint is loaded. As at a server's start, the directory is locked and an
+/// incomplete last write is removed.
+pub struct Directory {
+    journal: Arc<dyn Journal>,
+    state: State,
+    values: ValueFolder,
+    checkpoint: Written,
+}
+
+impl Directory {
+    /// Loads the newest checkpoint.
+    ///
+    /// # Errors
+    /// The directory is in use or damaged.
+    pub fn open(
+        dir: &Path,
+        encryption: &Encryption,
+        progress: Progress<'_>,
+    ) -> Result<Self, StoreError> {
+        let opened = FileJournal::open(dir, FileOptions::default());
+        let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
+        let encryption = encryption.for_other_store();
+        let journal = encryption.journal(Arc::new(journal));
+        let (folder, mut values) = (dir.join(CHECKPOINTS), ValueFolder::temporary());
+        let (state, checkpoint) =
+            recover::from_checkpoint(Some(&folder), &encryption, &mut values, progress)?;
+        let origin = format!("the checkpoint at slot {}", state.position());
+        check_stored(state.cluster().level(), Level::NEWEST, origin)?;
+        Ok(Self { journal, state, values, checkpoint })
+    }
+
+    /// Applies the entries after the checkpoint. The total of `progress` is estimated from those read so far.
+    ///
+    /// # Errors
+    /// The journal is damaged.
+    pub async fn replay(self, progress: Progress<'_>) -> Result<State, StoreError> {
+        let Self { journal, state, values, checkpoint } = self;
+        let end = entries::tail(&*journal).await?;
+        let (mut count, mut bytes) = (0, 0);
+        let mut applied = |record: &Record, _: &Entry, _: &State| {
+            count += 1;
+            bytes += record.body.len() as u64;
+            progress(bytes, bytes + bytes / count * end.0.saturating_sub(record.slot.next().0));
+        };
+        let replayed =
+            recover::replay(&*journal, state, values, checkpoint, Level::NEWEST, &mut applied);
+        let mut state = replayed.await?.state;
+        state.start_new_journal();
+        Ok(state)
+    }
 }

@@ -67,7 +67,7 @@ fn pages_that_are_damaged() {
 fn streaming_and_loading_report_the_same_damage() {
     let store = Store::of("rights.db");
     let length = fs::metadata(&store.source).expect("a file").len();
-    let (mut told, mut refused) = (0, 0);
+    let (mut accepted, mut refused) = (0, 0);
     for at in (0..length).step_by(199) {
         flip(&store, at);
         if let Ok(database) = Database::open(&store.source) {
@@ -78,7 +78,7 @@ fn streaming_and_loading_report_the_same_damage() {
                 Ok(Some(made)) => {
                     let state = loaded.expect("sound").state;
                     assert_eq!(made.digest, state.digest(), "byte {at}");
-                    told += 1;
+                    accepted += 1;
                 }
                 // It is loaded then, or not.
                 Ok(None) => {}
@@ -93,7 +93,7 @@ fn streaming_and_loading_report_the_same_damage() {
         }
         flip(&store, at);
     }
-    assert!(told > 20 && refused > 4, "{told} were told, {refused} refused");
+    assert!(accepted > 20 && refused > 4, "{accepted} accepted, {refused} refused");
 }
 
 #[test]

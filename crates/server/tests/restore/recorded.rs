@@ -117,7 +117,8 @@ fn a_restored_directory_is_a_valid_source() {
     let checkpoint = once.join("checkpoints/00000000000000000000.checkpoint");
     for source in [&once, &checkpoint] {
         let again = Store::of("snapshot.db");
-        again.restore_from(source, &[]).expect("restored");
+        let said = again.restore_from(source, &[]).expect("restored");
+        assert!(said.contains("reading the checkpoint: 100 %"), "{said}");
         let state = state_in(&again.target());
         assert_eq!(state.digest(), store.restored().digest());
         let kept = fs::read_to_string(again.target().join("identity")).expect("an identity");

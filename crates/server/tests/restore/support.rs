@@ -62,9 +62,10 @@ impl Store {
 /// The state of a data directory.
 pub(crate) fn state_in(dir: &Path) -> State {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+    let opened = engine::restore::Directory::open(dir, &Default::default(), &mut |_, _| {});
     runtime
         .expect("a runtime")
-        .block_on(engine::restore::directory(dir, &Default::default()))
+        .block_on(opened.expect("a directory").replay(&mut |_, _| {}))
         .expect("a state")
 }
 

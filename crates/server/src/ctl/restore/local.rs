@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encryption::Encryption;
 use engine::restore::{
-    Database, Destination, Loaded, Member, StoreError, Transcribed, checkpoint, directory,
+    Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
     is_directory_of_ours,
 };
 use tokio::runtime::Runtime;
@@ -64,9 +64,11 @@ impl LocalSource<'_> {
             return self.load_etcd_directory(lines);
         }
         if is_directory_of_ours(path) {
-            let state = lines.phase("reading the data directory", |_| {
-                runtime.block_on(directory(path, self.encryption))
+            let directory = lines.phase("reading the checkpoint", |step| {
+                Directory::open(path, self.encryption, step)
             })?;
+            let state = lines
+                .phase("replaying the journal", |step| runtime.block_on(directory.replay(step)))?;
             let identity = fs::read_to_string(path.join(start::IDENTITY));
             let identity = identity.ok().and_then(|text| start::parse_identity(&text));
             return Ok((Loaded { state, notes: Vec::new() }, identity));
