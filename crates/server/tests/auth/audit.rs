@@ -10,12 +10,12 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
-use crate::others::running::{Process, free_address, meridian, run};
-use crate::others::support::soon;
-use crate::support::{
+use crate::auth::support::{
     READ_WRITE, USER_ADD, add_role, add_user, call, enable, eventually, login, put, put_of, range,
     range_of, token,
 };
+use crate::process::running::{Process, free_address, meridian, run};
+use crate::support::soon;
 use pb::request_op::Request as Op;
 
 const PUT: &str = "/etcdserverpb.KV/Put";

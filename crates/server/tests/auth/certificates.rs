@@ -14,7 +14,7 @@ use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
-use crate::support::{AuthServer, READ_WRITE, disable, put_of, simple, token};
+use crate::auth::support::{AuthServer, READ_WRITE, disable, put_of, simple, token};
 
 fn context(common_name: Option<&str>, metadata: &[(&'static str, &str)]) -> Context {
     let certificate = common_name

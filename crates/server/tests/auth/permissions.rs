@@ -3,7 +3,7 @@
 use meridian::wire::etcdserverpb as pb;
 use tonic::Status;
 
-use crate::support::{
+use crate::auth::support::{
     AuthServer, BAD_TOKEN, CallResult, Client, DENIED, NO_USER, READ, READ_WRITE, WRITE,
     assert_error, call, put, put_of, range, range_of, revoke_role,
 };

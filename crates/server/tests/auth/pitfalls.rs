@@ -6,7 +6,7 @@ use meridian::rpc::Limits;
 use meridian::wire::etcdserverpb as pb;
 use tonic::{Code, Status};
 
-use crate::support::{
+use crate::auth::support::{
     AuthServer, BAD_TOKEN, CallResult, Client, DENIED, NO_USER, READ, READ_WRITE, WRITE,
     assert_error, call, eventually, put, put_of, range_of,
 };

@@ -8,7 +8,7 @@ use tonic::Code;
 use tracing_subscriber::layer::{Context as Layered, SubscriberExt};
 use tracing_subscriber::{Layer, Registry};
 
-use crate::support::{
+use crate::auth::support::{
     AuthServer, READ_WRITE, USER_ADD, assert_error, call, disable, put, range, token,
 };
 

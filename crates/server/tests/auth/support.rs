@@ -12,7 +12,7 @@ use meridian::wire::{authpb, etcdserverpb as pb};
 use prost::Message;
 use tonic::{Code, Status};
 
-pub(crate) use super::others::support::{Client, Server, eventually, refused};
+pub(crate) use crate::support::{Client, Server, eventually, refused};
 
 pub(crate) const DENIED: (Code, &str) = (Code::PermissionDenied, "etcdserver: permission denied");
 pub(crate) const NO_USER: (Code, &str) = (Code::InvalidArgument, "etcdserver: user name is empty");

@@ -9,7 +9,7 @@ use meridian::config::{AuthToken, JwtOptions, SignMethod};
 use meridian::wire::etcdserverpb as pb;
 use tonic::Request;
 
-use crate::support::{
+use crate::auth::support::{
     AuthServer, BAD_TOKEN, Client, OLD_REVISION, READ_WRITE, Server, add_user, assert_error,
     eventually, login, put, range, range_of, simple, token, with_auth,
 };

@@ -4,7 +4,7 @@ use meridian::wire::{authpb, etcdserverpb as pb};
 use prost::Message;
 use tonic::{Code, Status};
 
-use crate::support::{
+use crate::auth::support::{
     AuthServer, BAD_TOKEN, CallResult, Client, DENIED, NO_USER, READ, READ_WRITE, Server, USER_ADD,
     add_role, add_user, assert_error, call, disable, enable, grant, grant_role, login, put, range,
     refused, revoke_role, token,

@@ -6,7 +6,7 @@ use meridian::wire::etcdserverpb as pb;
 use tokio::sync::mpsc::Sender;
 use tonic::Streaming;
 
-use crate::support::{
+use crate::auth::support::{
     AuthServer, Client, READ, READ_WRITE, Server, WRITE, add_user, enable, grant_role, put,
     revoke_role,
 };

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::http::{Exchange, post};
-use super::support::Server;
+use crate::support::Server;
 
 const KEY: &str = r#"{"key":"Zm9v"}"#;
 

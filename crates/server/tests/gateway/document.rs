@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-use super::support::Server;
+use crate::support::Server;
 
 const FILE: &str = "../../docs/openapi.json";
 
-/// `UPDATE=1 cargo test -p meridian --test gateway document` regenerates the file.
+/// `UPDATE=1 cargo test -p meridian --test end_to_end gateway::document` regenerates the file.
 #[test]
 fn checked_in_document_is_current() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(FILE);

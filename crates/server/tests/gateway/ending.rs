@@ -3,7 +3,7 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::http::Exchange;
-use super::support::{Server, eventually};
+use crate::support::{Server, eventually};
 
 const CLIENTS: usize = 20;
 

@@ -1,7 +1,7 @@
 //! Oversized and deeply nested bodies get an error and do not harm the server.
 
 use super::http::{Exchange, post};
-use super::support::Server;
+use crate::support::Server;
 
 #[tokio::test]
 async fn oversized_bodies_are_rejected() {

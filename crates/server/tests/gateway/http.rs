@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-use super::support::Server;
+use crate::support::Server;
 
 /// A test that waits longer than this for a byte has failed.
 const TIMEOUT: Duration = Duration::from_secs(60);

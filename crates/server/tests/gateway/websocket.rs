@@ -8,7 +8,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::http::{Exchange, post};
-use super::support::{Server, eventually};
+use crate::support::{Server, eventually};
 
 type Socket = WebSocketStream<BufReader<TcpStream>>;
 

@@ -7,14 +7,10 @@ mod targets;
 
 mod mutate;
 
-use std::time::{Duration, Instant};
-
 use mutate::Random;
 
-/// Time per target, within the minimum and maximum number of runs.
-const TIME_PER_TARGET: Duration = Duration::from_millis(1500);
-const MIN_RUNS: u64 = 50;
-const MAX_RUNS: u64 = 20_000;
+/// Mutations for each target.
+const RUNS: u64 = 2_000;
 /// Limit on address space growth. Allocating from an unchecked length field exceeds it.
 const MEMORY: u64 = 700 << 20;
 
@@ -32,16 +28,13 @@ fn mutated_inputs_cause_no_panic_or_unbounded_allocation() {
         let seeds = (target.seeds)();
         assert!(!seeds.is_empty());
         seeds.iter().for_each(|seed| (target.run)(seed));
-        let (begun, mut runs) = (Instant::now(), 0);
-        while runs < MIN_RUNS || (runs < MAX_RUNS && begun.elapsed() < TIME_PER_TARGET) {
-            runs += 1;
+        for number in 1..=RUNS {
             // The run number reproduces a failure.
-            let mut random = Random(runs);
+            let mut random = Random(number);
             let input = random.mutated(&seeds);
             let run = std::panic::catch_unwind(|| (target.run)(&input));
-            assert!(run.is_ok(), "{} fails on mutation {runs}: {input:?}", target.name);
+            assert!(run.is_ok(), "{} fails on mutation {number}: {input:?}", target.name);
         }
-        eprintln!("{}: {runs} mutations of {} seeds", target.name, seeds.len());
         let taken = peak().saturating_sub(before);
         assert!(taken < MEMORY, "{} took {} MiB", target.name, taken >> 20);
     }

@@ -7,7 +7,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::running::{Process, free_address, meridian};
-use super::support::everything;
+use crate::support::everything;
 
 const SECRET: &str = "a-known-value";
 const KEYS: &str = "--encryption-config=keys.yaml";

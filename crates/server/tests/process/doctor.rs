@@ -9,7 +9,7 @@ use meridian::wire::etcdserverpb as pb;
 use serde_json::Value;
 
 use super::running::{Process, free_address, meridian};
-use super::support::Client;
+use crate::support::Client;
 
 /// These checks depend on the machine that runs the test.
 const MACHINE: [&str; 3] = ["disk-space", "latency", "lag"];

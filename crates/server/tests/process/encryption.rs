@@ -10,8 +10,8 @@ use meridian::wire::etcdserverpb as pb;
 use tempfile::TempDir;
 
 use super::running::{Process, free_address, meridian, run};
-use super::support::everything;
 use super::values::{assert_whole, unpack_old_store};
+use crate::support::everything;
 
 const OLD: &str = "aescbc: {keys: [{name: old, secret: c2VjcmV0IGlzIHNlY3VyZQ==}]}";
 const NEW: &str = "aesgcm: {keys: [{name: new, secret: dGhpcyBpcyBwYXNzd29yZA==}]}";
@@ -175,7 +175,12 @@ async fn restore_encrypts_and_a_changed_block_is_named() {
     drop(store.start(&[FLAG], 0).await);
     fs::rename(store.path("data"), store.path("source")).expect("renamed");
     store.configure(&[NEW, OLD]);
-    run(store.command(&["restore", "source", "--data-dir=data", FLAG])).said(0, &["ready"]);
+    let restored = store
+        .command(&["restore", "source", "--data-dir=data", FLAG])
+        .output()
+        .expect("the binary");
+    let log = String::from_utf8_lossy(&restored.stderr);
+    assert!(restored.status.success() && log.contains("replaying the journal: 100 %"), "{log}");
     assert!(!store.contains("data", VALUE));
     store.configure(&[NEW]);
     drop(store.start(&[FLAG], 1).await);

@@ -17,7 +17,7 @@ async fn sigterm_and_sigint_shut_down_gracefully() {
         let mut client = process.client().await;
         client.put("a", "1").await;
         // An open watch does not delay the shutdown.
-        let watch = super::support::Client::talk::<_, meridian::wire::etcdserverpb::WatchResponse>;
+        let watch = crate::support::Client::talk::<_, meridian::wire::etcdserverpb::WatchResponse>;
         let path = "/etcdserverpb.Watch/Watch";
         let create = meridian::wire::etcdserverpb::WatchRequest::default();
         let (requests, _responses) = watch(&mut client, path).await;

@@ -9,7 +9,7 @@ use meridian::start::DIVERGED;
 
 use super::running::{Process, free_address, meridian, run};
 use super::standby::Pair;
-use super::support::everything;
+use crate::support::everything;
 
 /// The name and addresses of a member, stable across restarts.
 struct MemberSpec {

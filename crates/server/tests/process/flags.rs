@@ -66,7 +66,7 @@ async fn unsynced_data_survives_a_process_kill() {
     process.signal("KILL");
     drop(tokio::task::spawn_blocking(move || process.ended()).await.unwrap());
     let again = Process::start(dir.path());
-    let all = again.client().await.range(super::support::everything()).await.unwrap();
+    let all = again.client().await.range(crate::support::everything()).await.unwrap();
     assert_eq!(all.count, 100);
 }
 

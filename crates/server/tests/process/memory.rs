@@ -7,7 +7,7 @@ use meridian::wire::etcdserverpb as pb;
 use tonic::Streaming;
 
 use super::running::Process;
-use super::support::{Client, everything};
+use crate::support::{Client, everything};
 
 const MIB: u64 = 1 << 20;
 const RANGE: &str = "/etcdserverpb.KV/Range";

@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::running::{free_address, meridian, run};
-use super::support::Client;
+use crate::support::Client;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time to wait when asserting that no message arrives.

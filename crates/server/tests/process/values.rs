@@ -9,7 +9,7 @@ use meridian::wire::etcdserverpb as pb;
 use tempfile::TempDir;
 
 use super::running::{Process, free_address, meridian, run};
-use super::support::everything;
+use crate::support::everything;
 
 /// The old program's HashKV.
 const HASH: u32 = 2790322113;

@@ -11,8 +11,8 @@ use rustls::ClientConnection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::served::{Served, grpc, rest, within};
-use crate::support::{Leaf, TestPki};
+use crate::tls::served::{Served, grpc, rest, within};
+use crate::tls::support::{Leaf, TestPki};
 
 /// Times one handshake and a put.
 async fn timed_put(address: SocketAddr, client: &ClientConfig) -> Duration {
@@ -101,7 +101,7 @@ async fn truncated_client_hello_closes_the_connection() {
 async fn random_bytes_are_rejected_on_every_port() {
     let pki = TestPki::new();
     let plain = (meridian::serve::Traffic::All, meridian::serve::Encryption::Plaintext);
-    let secure = (meridian::serve::Traffic::All, crate::served::encryption(&pki.plain()));
+    let secure = (meridian::serve::Traffic::All, crate::tls::served::encryption(&pki.plain()));
     let served = Served::on(vec![secure, plain]).await;
     let client = pki.client(None);
     let hello = hello(&client);
@@ -125,7 +125,7 @@ async fn random_bytes_are_rejected_on_every_port() {
         rest(&mut socket).await;
     }
     timed_put(served.address(), &client).await;
-    crate::rpc::Client::of(served.addresses[1]).await.put("a", "2").await;
+    crate::support::Client::of(served.addresses[1]).await.put("a", "2").await;
     served.end().await;
 }
 

@@ -11,7 +11,7 @@ use rcgen::{
 use rustls::{CipherSuite, ProtocolVersion};
 use tls::ServerVerifier;
 
-use crate::support::{Ca, Leaf, TestPki, client_of_versions, connect_as, fixture, handshake};
+use crate::tls::support::{Ca, Leaf, TestPki, client_of_versions, connect_as, fixture, handshake};
 
 #[tokio::test]
 async fn trusted_client_is_accepted_and_identified() {

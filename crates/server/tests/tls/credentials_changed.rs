@@ -8,7 +8,7 @@ use std::sync::Arc;
 use meridian::config::Tls;
 use meridian::security::Credentials;
 
-use crate::support::{
+use crate::tls::support::{
     Ca, Leaf, TestPki, connect_as, handshake, handshake_or_reason, replace, warnings,
 };
 

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tls::{Names, Roots, ServerVerifier};
 
-use crate::support::{Ca, Leaf, Pair, TestPki, connect_as, fixture, handshake_or_reason};
+use crate::tls::support::{Ca, Leaf, Pair, TestPki, connect_as, fixture, handshake_or_reason};
 
 /// One certificate is the server's, the client's and the CA of both: `openssl req -x509`.
 #[tokio::test]

@@ -7,7 +7,7 @@ use meridian::config::{SelfSigned, Tls};
 use meridian::security::Credentials;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::support::{Ca, Leaf, TestPki, client, fixture, handshake, warnings};
+use crate::tls::support::{Ca, Leaf, TestPki, client, fixture, handshake, warnings};
 
 fn open_error(tls: &Tls) -> String {
     Credentials::open(tls).expect_err("unusable files").to_string()

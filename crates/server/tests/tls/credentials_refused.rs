@@ -8,7 +8,7 @@ use rustls::version::{TLS12, TLS13};
 use tokio::io::AsyncWriteExt;
 use tokio_rustls::TlsAcceptor;
 
-use crate::support::{Ca, Leaf, TestPki, client, client_of_versions, connect_as, handshake};
+use crate::tls::support::{Ca, Leaf, TestPki, client, client_of_versions, connect_as, handshake};
 
 #[track_caller]
 fn assert_reason(reason: Option<String>, part: &str) {

@@ -8,9 +8,9 @@ use meridian::wire::etcdserverpb as pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::rpc::Client;
-use crate::served::{Served, dial, encryption, exchange, grpc, http1, within};
-use crate::support::{Leaf, TestPki};
+use crate::support::Client;
+use crate::tls::served::{Served, dial, encryption, exchange, grpc, http1, within};
+use crate::tls::support::{Leaf, TestPki};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 

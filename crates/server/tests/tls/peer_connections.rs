@@ -22,8 +22,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::served::{Served, encryption, within};
-use crate::support::{Leaf, TestPki};
+use crate::tls::served::{Served, encryption, within};
+use crate::tls::support::{Leaf, TestPki};
 
 const CLUSTER: u64 = 0xc1;
 const HELLO: Hello =
@@ -381,7 +381,7 @@ async fn the_peer_port_serves_only_peers_and_the_version() {
         socket.read_to_string(&mut response).await.unwrap();
         assert!(response.starts_with(begins) && response.contains(holds), "{path}: {response}");
     }
-    let mut client = crate::rpc::Client::of(port.served.address()).await;
-    let refused = client.range(crate::rpc::everything()).await.unwrap_err();
+    let mut client = crate::support::Client::of(port.served.address()).await;
+    let refused = client.range(crate::support::everything()).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::Unimplemented);
 }

@@ -5,8 +5,8 @@ use rustls::ClientConfig;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::served::{Served, dial, encryption, within};
-use crate::support::TestPki;
+use crate::tls::served::{Served, dial, encryption, within};
+use crate::tls::support::TestPki;
 
 const PINGS: usize = 10;
 const FRAME: usize = 17;

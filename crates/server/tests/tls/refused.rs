@@ -9,9 +9,9 @@ use rustls::ClientConfig;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use crate::others::running::{Process, free_address};
-use crate::served::{dial, exchange, grpc, http1, rest, within};
-use crate::support::{Ca, Leaf, Pair, TestPki, replace};
+use crate::process::running::{Process, free_address};
+use crate::tls::served::{dial, exchange, grpc, http1, rest, within};
+use crate::tls::support::{Ca, Leaf, Pair, TestPki, replace};
 
 /// A server with mutual TLS and a revocation list on its client, http and metrics listeners.
 struct MutualTlsServer {

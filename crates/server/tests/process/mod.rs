@@ -12,14 +12,10 @@ mod flags;
 mod frames;
 mod memory;
 mod misbehaving;
-mod running;
+pub(crate) mod running;
 mod starting;
 mod supervised;
 mod values;
-
-#[path = "../rpc/support.rs"]
-#[allow(dead_code, reason = "shared with the tests of the services")]
-mod support;
 
 #[path = "../../../postgres/tests/standby/mod.rs"]
 mod standby;

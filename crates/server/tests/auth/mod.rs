@@ -2,7 +2,6 @@
 
 mod audit;
 mod certificates;
-mod others;
 mod permissions;
 mod pitfalls;
 mod secrets;

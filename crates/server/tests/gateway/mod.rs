@@ -5,7 +5,4 @@ mod document;
 mod ending;
 mod hostile;
 mod http;
-#[allow(dead_code, unreachable_pub)]
-#[path = "../rpc/support.rs"]
-mod support;
 mod websocket;

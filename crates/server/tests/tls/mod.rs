@@ -7,11 +7,8 @@ mod credentials_kinds;
 mod credentials_opened;
 mod credentials_refused;
 mod listeners;
-mod others;
 mod peer_connections;
 mod pings;
 mod refused;
 mod served;
 mod support;
-
-pub(crate) use others::support as rpc;

@@ -1,0 +1,9 @@
+//! Tests of whole servers. They share one program, so that those that wait for a time-out overlap with the others.
+
+mod auth;
+mod gateway;
+mod process;
+#[path = "rpc/support.rs"]
+#[allow(dead_code, reason = "shared with the tests of the services")]
+mod support;
+mod tls;
