@@ -43,7 +43,7 @@ func judgeStore(ctx context.Context, common options.Common, store *objectstore.S
 		server, err := cluster.StartServer(cluster.ServerOptions{Binary: common.Meridian, Env: env,
 			Args: []string{"--journal=" + journal, "--initial-cluster-token=other"}})
 		defer server.Remove()
-		if err == nil || !strings.Contains(server.LastWords(), words) {
+		if err == nil || !strings.Contains(server.ExitReason(), words) {
 			must.Do(fmt.Errorf("expected the start to fail with %q: %v", words, err))
 		}
 		fmt.Println("refused:", words)

@@ -58,7 +58,7 @@ func judge(r *run, kind string, backlog int) (err error) {
 func (r *run) refusals(url string) {
 	refused := func(url, words string) {
 		server := r.server(r.binary, "--archive="+url)
-		expect(server.Restart() != nil && strings.Contains(server.LastWords(), words), "%s: no %q in %s", url, words, server.LastWords())
+		expect(server.Restart() != nil && strings.Contains(server.ExitReason(), words), "%s: no %q in %s", url, words, server.ExitReason())
 		_, err := os.Stat(server.Data())
 		expect(os.IsNotExist(err), "a refused server has created its data directory")
 	}

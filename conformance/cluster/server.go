@@ -177,8 +177,8 @@ func (s *Server) LogPath() string { return filepath.Join(s.Dir, "server.log") }
 // LogTail returns the last lines of the server's log.
 func (s *Server) LogTail(lines int) string { return process.Tail(s.LogPath(), lines) }
 
-// LastWords is the line of the log that says why the process ended, if there is one.
-func (s *Server) LastWords() string {
+// ExitReason is the line of the log that says why the process ended, if there is one.
+func (s *Server) ExitReason() string {
 	for line := range strings.Lines(s.LogTail(200)) {
 		for _, sign := range []string{"panic", `"level":"fatal"`, "fatal error"} {
 			if strings.Contains(line, sign) {

@@ -141,7 +141,7 @@ func (p *Pair) referenceEnded() string {
 	server := p.sides[0].members[0].server
 	select {
 	case <-server.Process().Done():
-		return server.LastWords()
+		return server.ExitReason()
 	case <-time.After(requestLimit):
 		return ""
 	}

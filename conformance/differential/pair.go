@@ -116,7 +116,7 @@ func (p *Pair) doCall(step Step) (diffs []Diff) {
 	for i, side := range p.sides {
 		for _, each := range side.members {
 			if !each.server.Alive() {
-				diffs = append(diffs, Diff{Path: "process of " + beside.Names[i], Got: "ended: " + each.server.LastWords()})
+				diffs = append(diffs, Diff{Path: "process of " + beside.Names[i], Got: "ended: " + each.server.ExitReason()})
 			}
 		}
 	}

@@ -128,7 +128,7 @@ func (r *run) outage() {
 		r.put(m, 4)
 		r.verify(m.Server, "on "+m.Name+" without the KMS and the leader")
 	}
-	r.expect(leader.Restart() != nil && strings.Contains(leader.LastWords(), r.kms.socket), "a start without the KMS names it")
+	r.expect(leader.Restart() != nil && strings.Contains(leader.ExitReason(), r.kms.socket), "a start without the KMS names it")
 	r.kms.start()
 	must.Do(leader.Restart())
 }

@@ -48,7 +48,7 @@ func (p *pair) compare(c command) error {
 	}
 	for i, side := range p.sides {
 		if !side.server.Alive() {
-			p.report.Wrong("%s: %s: the process of %s ended: %s", p.name, c.line, beside.Names[i], side.server.LastWords())
+			p.report.Wrong("%s: %s: the process of %s ended: %s", p.name, c.line, beside.Names[i], side.server.ExitReason())
 		}
 	}
 	return nil

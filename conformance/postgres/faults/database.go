@@ -160,7 +160,7 @@ func (i *injection) refusesWithoutTable(m *cluster.Member) {
 			must.Do(fmt.Errorf("%s serves revision %d, of an empty store", m.Name, reply.Header.Revision))
 		}
 	}
-	words := logMessage(m.LastWords())
+	words := logMessage(m.ExitReason())
 	i.note("%s (still up: %v) says: %s", m.Name, m.Alive(), words)
 	if !strings.Contains(words, journalTable) {
 		must.Do(fmt.Errorf("%s does not say that a table is gone: %s", m.Name, words))

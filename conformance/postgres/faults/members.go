@@ -123,7 +123,7 @@ func fillAndKill(i *injection) {
 	})
 	m.Kill()
 	if err := m.Restart(); err != nil {
-		i.note("it does not start: %s", logMessage(m.LastWords()))
+		i.note("it does not start: %s", logMessage(m.ExitReason()))
 	}
 }
 

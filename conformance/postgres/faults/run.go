@@ -252,7 +252,7 @@ func (r *run) awaitService(l *load.Load, when string, all []*cluster.Member) {
 func (r *run) reviveEnded() {
 	for _, m := range r.members.Members {
 		if !m.Alive() {
-			fmt.Printf("  %s ended by itself: %s\n", m.Name, logMessage(m.LastWords()))
+			fmt.Printf("  %s ended by itself: %s\n", m.Name, logMessage(m.ExitReason()))
 			r.deserted = append(r.deserted, m)
 			r.revive(m)
 		}
@@ -270,7 +270,7 @@ func (r *run) revive(m *cluster.Member) (again int) {
 			return again
 		}
 		if m.Kill(); r.ctx.Err() != nil || time.Since(began) > recoverLimit {
-			must.Do(fmt.Errorf("%s does not serve: %w; it says %s", m.Name, err, m.LastWords()))
+			must.Do(fmt.Errorf("%s does not serve: %w; it says %s", m.Name, err, m.ExitReason()))
 		}
 		process.Pause(r.ctx, time.Second)
 	}

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
 use crate::stats::Stats;
-use crate::wire::Wire;
+use crate::wire::ServiceContainer;
 
 /// How long opening waits for an unavailable account.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -19,13 +19,14 @@ pub(crate) async fn connect(
     address: &Address,
     deadline: Duration,
     stats: &Arc<Stats>,
-) -> Result<Wire, Failure> {
+) -> Result<ServiceContainer, Failure> {
     let began = Instant::now();
     loop {
-        let failure = match Wire::open(address.clone(), deadline, Arc::clone(stats)).await {
-            Ok(wire) => return Ok(wire),
-            Err(failure) => failure,
-        };
+        let failure =
+            match ServiceContainer::open(address.clone(), deadline, Arc::clone(stats)).await {
+                Ok(wire) => return Ok(wire),
+                Err(failure) => failure,
+            };
         let is_transient = matches!(failure.kind, Kind::Ambiguous | Kind::Throttled);
         if !is_transient || began.elapsed() >= OPEN_TIMEOUT {
             return Err(failure);

@@ -56,7 +56,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const RANGE: &str = "SELECT * FROM c WHERE c.slot >= @from AND c.slot < @to ORDER BY c.slot";
 
 /// The connection to a container of the real service.
-pub(crate) struct Wire {
+pub(crate) struct ServiceContainer {
     address: Address,
     deadline: Duration,
     pace: Pace,
@@ -80,7 +80,7 @@ struct State {
     closed: Option<Failure>,
 }
 
-impl Wire {
+impl ServiceContainer {
     /// Reads and validates the account, and opens the container.
     pub(crate) async fn open(
         address: Address,
@@ -274,7 +274,7 @@ impl Wire {
     }
 }
 
-impl Wire {
+impl ServiceContainer {
     async fn create(&self, purpose: Purpose, item: Item) -> Result<bool, Failure> {
         let sdk_client = self.sdk_client()?;
         let (options, body) = (writing(&sdk_client.writing, None), raw(&item)?);
@@ -348,7 +348,7 @@ fn known<'a, T: 'a>(
     async move { Ok(answer.await?) }.boxed()
 }
 
-impl Items for Wire {
+impl Items for ServiceContainer {
     fn create(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, remote::Failure>> {
         known(Self::create(self, purpose, item))
     }
@@ -405,7 +405,7 @@ impl Items for Wire {
     }
 }
 
-impl Container for Wire {
+impl Container for ServiceContainer {
     fn guarantee(&self) -> Guarantee {
         Guarantee::of(&self.state.read().account)
     }

@@ -10,11 +10,11 @@ use crate::tests::account::address;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
-async fn wire(address: Address) -> (Wire, Arc<Stats>) {
+async fn wire(address: Address) -> (ServiceContainer, Arc<Stats>) {
     let plan = Plan::make(address.clone(), Throughput::Autoscale(100_000)).await.expect("a plan");
     plan.apply().await.expect("made");
     let stats = Arc::<Stats>::default();
-    (Wire::open(address, DEADLINE, Arc::clone(&stats)).await.expect("open"), stats)
+    (ServiceContainer::open(address, DEADLINE, Arc::clone(&stats)).await.expect("open"), stats)
 }
 
 fn item(partition: &str, slot: u64, body: &'static [u8]) -> Item {
@@ -78,7 +78,7 @@ async fn ranges_are_in_order_and_stop_where_they_should() {
 async fn missing_container_is_reported_with_the_remedy() {
     let Some(address) = address() else { return };
     let nowhere = Address { container: "nowhere".into(), ..address };
-    let Err(refused) = Wire::open(nowhere, DEADLINE, Arc::default()).await else {
+    let Err(refused) = ServiceContainer::open(nowhere, DEADLINE, Arc::default()).await else {
         panic!("there is no such container");
     };
     assert_eq!(refused.kind, Kind::Missing, "{refused}");

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote::{
-    self, Answer, Backend, BatchResult, Created, Key, Limits, Mark, Owner, ReadBatch, Record,
+    self, Backend, BatchResult, Created, Key, Limits, Mark, Owner, ReadBatch, Record, Response,
     Retry, Role, Session, Stored,
 };
 use journal::{Nonce, Slot};
@@ -117,7 +117,7 @@ struct LogSession(Arc<Connection>);
 
 impl LogSession {
     /// Runs `work` on the connection. Dropping the future abandons it.
-    fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<Connection>) -> F) -> Answer<T>
+    fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<Connection>) -> F) -> Response<T>
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
@@ -131,7 +131,7 @@ impl Session for LogSession {
         self.0.is_open()
     }
 
-    fn append(&self, entry: Stored, after: [Mark; 2]) -> Answer<Created> {
+    fn append(&self, entry: Stored, after: [Mark; 2]) -> Response<Created> {
         let before = match after[1] {
             Mark { slot: Slot(0), .. } => Value::Bytes(Bytes::new()),
             Mark { nonce: Some(nonce), .. } => nonce.into(),
@@ -143,61 +143,61 @@ impl Session for LogSession {
         async move { Ok(answer.await?) }.boxed()
     }
 
-    fn read_batch(&self, batch: ReadBatch) -> Answer<BatchResult> {
+    fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult> {
         self.run(|connection| async move {
             entries::read_batch(&connection, batch).await.inspect_err(|_| connection.mark_broken())
         })
     }
 
-    fn trim(&self, first: Slot) -> Answer<()> {
+    fn trim(&self, first: Slot) -> Response<()> {
         self.run(move |connection| async move { removal::trim(&connection, first.0).await })
     }
 
-    fn remove(&self) -> Answer<bool> {
+    fn remove(&self) -> Response<bool> {
         self.run(|connection| async move { removal::remove(&connection).await })
     }
 
-    fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()> {
+    fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Response<()> {
         self.run(move |connection| async move {
             records::put_chunk(&connection, owner, number, bytes).await
         })
     }
 
-    fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>> {
+    fn chunk(&self, owner: Owner, number: u64) -> Response<Option<Bytes>> {
         self.run(move |connection| async move { records::chunk(&connection, owner, number).await })
     }
 
-    fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Answer<()> {
+    fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Response<()> {
         self.run(move |connection| async move {
             records::delete_chunks(&connection, owner, numbers).await
         })
     }
 
-    fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>> {
+    fn lowest_chunk(&self, upload: Nonce) -> Response<Option<u64>> {
         self.run(move |connection| async move { records::lowest_chunk(&connection, upload).await })
     }
 
-    fn create_record(&self, record: Record) -> Answer<bool> {
+    fn create_record(&self, record: Record) -> Response<bool> {
         self.run(|connection| async move { records::create_record(&connection, record).await })
     }
 
-    fn record(&self, key: Key) -> Answer<Option<Record>> {
+    fn record(&self, key: Key) -> Response<Option<Record>> {
         self.run(|connection| async move { records::record(&connection, key).await })
     }
 
-    fn records(&self, uploads: bool) -> Answer<Vec<Record>> {
+    fn records(&self, uploads: bool) -> Response<Vec<Record>> {
         self.run(move |connection| async move { records::records(&connection, uploads).await })
     }
 
-    fn replace_record(&self, record: Record) -> Answer<bool> {
+    fn replace_record(&self, record: Record) -> Response<bool> {
         self.run(|connection| async move { records::replace_record(&connection, record).await })
     }
 
-    fn delete_record(&self, key: Key) -> Answer<()> {
+    fn delete_record(&self, key: Key) -> Response<()> {
         self.run(|connection| async move { records::delete_record(&connection, &key).await })
     }
 
-    fn sync(&self) -> Answer<()> {
+    fn sync(&self) -> Response<()> {
         self.run(|connection| async move { connection.limited(connection.link.barrier()).await })
     }
 }

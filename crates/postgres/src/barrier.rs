@@ -20,7 +20,7 @@ use tokio_postgres::{Client, Row, Statement};
 use crate::failure::{Failure, Kind, POOLER};
 use crate::guarantee::Server;
 use crate::managed::Service;
-use crate::query::{Answer, Value, column, query};
+use crate::query::{SqlResult, Value, column, query};
 use crate::statements::{self as sql, prepare};
 
 /// The first version with `pg_logical_emit_message(..., flush)`.
@@ -46,7 +46,7 @@ pub(crate) struct Identity(pub(crate) Arc<str>);
 impl Identity {
     /// Checks that the first column is this session's identity, and returns the second: the time of
     /// the last configuration reload.
-    pub(crate) fn check(&self, rows: &[Row]) -> Answer<String> {
+    pub(crate) fn check(&self, rows: &[Row]) -> SqlResult<String> {
         let row = rows.first().ok_or_else(no_row)?;
         if column::<Option<&str>>(row, 0)? != Some(&*self.0) {
             return Err(Failure::new(Kind::Pooler, POOLER));
@@ -76,7 +76,7 @@ struct Record {
 
 impl Barrier {
     /// Prepares the statements; `None` if the server has no such function.
-    pub(crate) async fn prepare(client: &Client, server: &Server) -> Answer<Option<Self>> {
+    pub(crate) async fn prepare(client: &Client, server: &Server) -> SqlResult<Option<Self>> {
         let commit = match prepare(client, sql::BARRIER).await {
             Ok(commit) => commit,
             Err(failure) if failure.kind == Kind::Unsupported => {
@@ -107,7 +107,7 @@ impl Barrier {
         &self,
         client: &Arc<Client>,
         session: &Identity,
-    ) -> BoxFuture<'static, Answer<(String, bool)>> {
+    ) -> BoxFuture<'static, SqlResult<(String, bool)>> {
         let (client, session) = (Arc::clone(client), session.clone());
         let Some(record) = self.record.clone().filter(Record::should_try) else {
             let committed = query(client, &self.commit, []);
@@ -150,7 +150,7 @@ impl Record {
         client: &Arc<Client>,
         session: &Identity,
         position: Value,
-    ) -> Answer<Option<String>> {
+    ) -> SqlResult<Option<String>> {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         let flush_wait = *self.flush_wait.lock();
         for poll in 1.. {

@@ -11,7 +11,7 @@ use tokio_postgres::{Row, Statement};
 use crate::database::Database;
 use crate::failure::{Failure, Kind};
 use crate::link::Link;
-use crate::query::{Answer, Value, change, query};
+use crate::query::{SqlResult, Value, change, query};
 use crate::statements::{self as sql, prepare};
 
 /// The text and the types of a statement.
@@ -50,7 +50,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn new(database: Arc<Database>, link: Link, role: Role) -> Answer<Self> {
+    pub(crate) async fn new(database: Arc<Database>, link: Link, role: Role) -> SqlResult<Self> {
         let (mut append, mut last) = (None, None);
         let texts: &[Sql] = match role {
             Role::Append => {
@@ -71,7 +71,7 @@ impl Connection {
         Ok(Self { database, link, statements, append, last, is_broken })
     }
 
-    pub(crate) fn statement(&self, (text, _): Sql) -> Answer<&Statement> {
+    pub(crate) fn statement(&self, (text, _): Sql) -> SqlResult<&Statement> {
         let found = self.statements.iter().find(|(known, _)| *known == text);
         found
             .map(|(_, statement)| statement)
@@ -90,12 +90,12 @@ impl Connection {
     }
 
     /// Makes a result ambiguous if the server has sent a durability warning since the count was
-    /// `doubts`.
-    pub(crate) fn validate<T>(&self, doubts: u64, answer: Answer<T>) -> Answer<T> {
-        let answer = if self.link.doubts() == doubts {
+    /// `warnings`.
+    pub(crate) fn validate<T>(&self, warnings: u64, answer: SqlResult<T>) -> SqlResult<T> {
+        let answer = if self.link.warnings() == warnings {
             answer
         } else {
-            self.database.stats.doubted();
+            self.database.stats.count_warning();
             let why = "the server warned that a write may not be on its standbys";
             Err(Failure::new(Kind::Ambiguous, why))
         };
@@ -114,7 +114,7 @@ impl Connection {
         &self,
         text: Sql,
         values: [Value; N],
-    ) -> Answer<Vec<Row>> {
+    ) -> SqlResult<Vec<Row>> {
         let asked = query(self.link.client(), self.statement(text)?, values);
         self.limited(asked).await
     }
@@ -124,16 +124,19 @@ impl Connection {
         &self,
         text: Sql,
         values: [Value; N],
-    ) -> Answer<u64> {
+    ) -> SqlResult<u64> {
         let changed = change(self.link.client(), self.statement(text)?, values);
         self.limited(changed).await
     }
 
-    pub(crate) async fn limited<T>(&self, answer: impl Future<Output = Answer<T>>) -> Answer<T> {
-        let (doubts, deadline) = (self.link.doubts(), self.database.options.deadline);
+    pub(crate) async fn limited<T>(
+        &self,
+        answer: impl Future<Output = SqlResult<T>>,
+    ) -> SqlResult<T> {
+        let (warnings, deadline) = (self.link.warnings(), self.database.options.deadline);
         let answer = timeout(deadline, answer).await.unwrap_or_else(|_| {
             Err(Failure::new(Kind::Ambiguous, format!("no answer within {deadline:?}")))
         });
-        self.validate(doubts, answer)
+        self.validate(warnings, answer)
     }
 }

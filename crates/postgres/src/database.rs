@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
 use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};
-use crate::link::{Answer, Link, Purpose};
+use crate::link::{Link, Purpose, SqlResult};
 use crate::query::Value;
 use crate::session::hide_values;
 use crate::stats::Stats;
@@ -106,7 +106,7 @@ impl Database {
     }
 
     /// A connection to the primary.
-    pub(crate) async fn connect(&self) -> Answer<Link> {
+    pub(crate) async fn connect(&self) -> SqlResult<Link> {
         let generation = self.generation();
         let purpose = Purpose::Journal { unsafe_no_fsync: self.options.unsafe_no_fsync };
         let mut link = Link::open(&self.address, purpose).await?;
@@ -151,7 +151,7 @@ impl Database {
 
     /// Rechecks the server's settings. If they are no longer safe, invalidates all existing
     /// connections.
-    pub(crate) async fn recheck_settings(&self, link: &Link) -> Answer<()> {
+    pub(crate) async fn recheck_settings(&self, link: &Link) -> SqlResult<()> {
         let durability = self.address.durability;
         match inspect_server(&link.client(), self.options.unsafe_no_fsync, durability).await {
             Ok(server) => {

@@ -23,7 +23,7 @@ use crate::connection::Connection;
 use crate::database::checksum;
 use crate::failure::{Failure, Kind};
 use crate::guarantee::Dialect;
-use crate::query::{Answer, Value, column, nonce_of, query, slot_of};
+use crate::query::{SqlResult, Value, column, nonce_of, query, slot_of};
 use crate::schema::kind;
 use crate::statements as sql;
 
@@ -38,7 +38,7 @@ pub(crate) fn append(
     connection: &Arc<Connection>,
     entry: Stored,
     before: Value,
-) -> BoxFuture<'static, Answer<Created>> {
+) -> BoxFuture<'static, SqlResult<Created>> {
     let Some(statement) = &connection.append else {
         let why = Failure::new(Kind::Local, "the connection is not for appends");
         return async { Err(why) }.boxed();
@@ -60,11 +60,11 @@ pub(crate) fn append(
         Value::from(slot - 1),
         before,
     ];
-    let (sent, doubts) = (Instant::now(), connection.link.doubts());
+    let (sent, warnings) = (Instant::now(), connection.link.warnings());
     let answer = connection.link.append(statement, values);
     let connection = Arc::clone(connection);
     async move {
-        match connection.validate(doubts, answer.await) {
+        match connection.validate(warnings, answer.await) {
             Ok(_) if connection.link.generation != connection.database.generation() => {
                 let why = "the server's settings are no longer safe";
                 Err(Failure::new(Kind::Ambiguous, why))
@@ -103,12 +103,15 @@ async fn nothing_new(connection: &Connection, batch: &ReadBatch) -> Option<Batch
 }
 
 /// Sends everything at once, the barrier last.
-pub(crate) async fn read_batch(connection: &Connection, batch: ReadBatch) -> Answer<BatchResult> {
+pub(crate) async fn read_batch(
+    connection: &Connection,
+    batch: ReadBatch,
+) -> SqlResult<BatchResult> {
     if let Some(result) = nothing_new(connection, &batch).await {
         return Ok(result);
     }
-    let (began, doubts, client) =
-        (Instant::now(), connection.link.doubts(), || connection.link.client());
+    let (began, warnings, client) =
+        (Instant::now(), connection.link.warnings(), || connection.link.client());
     let log = || connection.database.text();
     let (mut reads, mut slots) = (Vec::new(), Vec::new());
     for (from, limit) in &batch.reads {
@@ -131,18 +134,18 @@ pub(crate) async fn read_batch(connection: &Connection, batch: ReadBatch) -> Ans
         let (reads, slots) = (try_join_all(reads).await?, try_join_all(slots).await?);
         let (end, trimmed) = (end.await?, trimmed.await?);
         barrier.await?;
-        Answer::Ok((reads, slots, end, trimmed))
+        SqlResult::Ok((reads, slots, end, trimmed))
     };
-    let (reads, slots, end, trimmed) = connection.validate(doubts, answers.await)?;
+    let (reads, slots, end, trimmed) = connection.validate(warnings, answers.await)?;
     connection.database.stats.barrier.record(began.elapsed());
     if connection.link.is_reconfigured() {
         connection.database.reconfigured.notify_one();
     }
-    let found = |mark: Mark| Answer::Ok((mark, optional_nonce(&end, 3)?));
+    let found = |mark: Mark| SqlResult::Ok((mark, optional_nonce(&end, 3)?));
     Ok(BatchResult {
         state: state(&end, &trimmed)?,
         reads: reads.into_iter().map(|rows: Vec<Row>| read_entries(connection, &rows)).collect(),
-        slots: slots.iter().map(|rows| held(rows)).collect::<Answer<_>>()?,
+        slots: slots.iter().map(|rows| held(rows)).collect::<SqlResult<_>>()?,
         known: batch.known.last().copied().map(found).transpose()?.into_iter().collect(),
     })
 }
@@ -152,7 +155,7 @@ fn read_entries(connection: &Connection, rows: &[Row]) -> Result<Vec<Stored>, Jo
 }
 
 fn read_entry(connection: &Connection, row: &Row) -> Result<Stored, JournalError> {
-    let fields = || -> Answer<_> {
+    let fields = || -> SqlResult<_> {
         let (slot, nonce, kind) = (slot_of(row, 0)?, nonce_of(row, 1)?, column::<i64>(row, 2)?);
         Ok((slot, nonce, kind, column::<i64>(row, 3)?, column::<&[u8]>(row, 4)?))
     };
@@ -176,7 +179,7 @@ fn read_entry(connection: &Connection, row: &Row) -> Result<Stored, JournalError
     Ok(Stored { slot: Slot(slot), nonce, content, bytes: Bytes::copy_from_slice(bytes) })
 }
 
-fn state(end: &[Row], trimmed: &[Row]) -> Answer<State> {
+fn state(end: &[Row], trimmed: &[Row]) -> SqlResult<State> {
     let lost = || Failure::new(Kind::Schema, "the log is no longer in the database");
     let last = end.first().ok_or_else(lost)?;
     let first = Slot(slot_of(trimmed.first().ok_or_else(lost)?, 0)?);
@@ -188,12 +191,12 @@ fn state(end: &[Row], trimmed: &[Row]) -> Answer<State> {
     Ok(State { first, tail: slot, successor: Some(Successor(successor)) })
 }
 
-fn optional_nonce(rows: &[Row], at: usize) -> Answer<Option<Nonce>> {
+fn optional_nonce(rows: &[Row], at: usize) -> SqlResult<Option<Nonce>> {
     let bytes = rows.first().map(|row| column::<Option<&[u8]>>(row, at)).transpose()?.flatten();
     Ok(bytes.map(|bytes| Nonce(bytes.try_into().map_or(0, u128::from_le_bytes))))
 }
 
-fn held(rows: &[Row]) -> Answer<Option<(Nonce, Content)>> {
+fn held(rows: &[Row]) -> SqlResult<Option<(Nonce, Content)>> {
     let Some(row) = rows.first() else { return Ok(None) };
     let content = if column::<i64>(row, 1)? == kind::END { Content::End } else { Content::Body };
     Ok(Some((nonce_of(row, 0)?, content)))

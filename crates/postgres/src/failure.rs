@@ -192,10 +192,10 @@ fn of_database(error: &DbError) -> Failure {
 /// warning has no SQLSTATE of its own, so its source file distinguishes it from others, such as
 /// those about transaction id wraparound or collations. Shutdown and system errors count too.
 pub(crate) fn is_durability_warning(notice: &DbError) -> bool {
-    is_doubt(notice.parsed_severity(), notice.code().code(), notice.file())
+    affects_durability(notice.parsed_severity(), notice.code().code(), notice.file())
 }
 
-fn is_doubt(severity: Option<Severity>, state: &str, file: Option<&str>) -> bool {
+fn affects_durability(severity: Option<Severity>, state: &str, file: Option<&str>) -> bool {
     let informs = [Severity::Notice, Severity::Info, Severity::Log, Severity::Debug];
     if severity.is_some_and(|severity| informs.contains(&severity)) {
         return false;
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn only_the_wait_for_standbys_casts_doubt() {
         let warning = Some(Severity::Warning);
-        for (severity, state, file, doubt) in [
+        for (severity, state, file, expected) in [
             (warning, "01000", Some("syncrep.c"), true),
             (warning, "57P01", Some("syncrep.c"), true),
             (warning, "01000", Some("varsup.c"), false),
@@ -263,7 +263,7 @@ mod tests {
             (None, "01000", None, true),
             (Some(Severity::Notice), "01000", None, false),
         ] {
-            assert_eq!(is_doubt(severity, state, file), doubt, "{state} {file:?}");
+            assert_eq!(affects_durability(severity, state, file), expected, "{state} {file:?}");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::database::Options;
 use crate::failure::{Failure, Kind, POOLER};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::link::{Link, Purpose};
-use crate::query::{Answer, column, nonce_of};
+use crate::query::{SqlResult, column, nonce_of};
 use crate::{schema, statements as sql};
 
 /// The facts about one database at one moment. Holds no password.
@@ -127,7 +127,7 @@ pub async fn inspect(
     Ok(found)
 }
 
-async fn catalog(client: &Client) -> Answer<Catalog> {
+async fn catalog(client: &Client) -> SqlResult<Catalog> {
     let tables = schema::NAMES.as_slice();
     let row = &client.query_typed_one(CATALOG, &[(&tables, Type::TEXT_ARRAY)]).await?;
     Ok(Catalog {
@@ -148,7 +148,7 @@ async fn catalog(client: &Client) -> Answer<Catalog> {
 }
 
 /// A member hides values by itself if the role may, so this tries that for one transaction.
-async fn logged_values(client: &Client) -> Answer<Vec<String>> {
+async fn logged_values(client: &Client) -> SqlResult<Vec<String>> {
     let mut denied = Vec::new();
     for row in client.query_typed(sql::LOGS_VALUES, &[]).await? {
         let (name, logs): (&str, Option<bool>) = (column(&row, 0)?, column(&row, 1)?);
@@ -163,7 +163,7 @@ async fn logged_values(client: &Client) -> Answer<Vec<String>> {
 
 /// A pooler in transaction mode gives this client's server process to another one, or moves this
 /// client to another process. One in statement mode rejects `BEGIN`.
-async fn check_pooler(client: &Client, address: &Address) -> Answer<()> {
+async fn check_pooler(client: &Client, address: &Address) -> SqlResult<()> {
     // A lack of connections is reported from the catalog.
     let Ok(link) = Link::open(address, Purpose::Inspection).await else { return Ok(()) };
     let (other, own) = (link.client(), backend_pid(client).await?);
@@ -175,12 +175,12 @@ async fn check_pooler(client: &Client, address: &Address) -> Answer<()> {
     if shared { Err(pooler()) } else { Ok(()) }
 }
 
-async fn backend_pid(client: &Client) -> Answer<i32> {
+async fn backend_pid(client: &Client) -> SqlResult<i32> {
     column(&client.query_typed_one("SELECT pg_backend_pid()", &[]).await?, 0)
 }
 
 /// Returns true if the journal has no entry or another one in an untrimmed slot.
-async fn lacks(client: &Client, log: &str, applied: Mark) -> Answer<bool> {
+async fn lacks(client: &Client, log: &str, applied: Mark) -> SqlResult<bool> {
     let slot = i64::try_from(applied.slot.0).unwrap_or(i64::MAX);
     let query = "SELECT trim_to > $2, nonce IS NULL, nonce FROM meridian_log l \
         LEFT JOIN meridian_journal j ON j.log = l.log AND slot = $2 WHERE l.log = $1";

@@ -23,7 +23,7 @@ use crate::failure::{Failure, Kind, POOLER, is_durability_warning};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::host::Host;
 use crate::password::PasswordEnvironment;
-pub(crate) use crate::query::Answer;
+pub(crate) use crate::query::SqlResult;
 use crate::query::{Value, change};
 use crate::schema;
 use crate::session::Session;
@@ -56,7 +56,7 @@ pub(crate) enum Purpose {
 /// A connection to the primary.
 pub(crate) struct Link {
     client: Arc<Client>,
-    doubts: Arc<AtomicU64>,
+    warnings: Arc<AtomicU64>,
     driver: JoinHandle<()>,
     /// None where the server is not PostgreSQL itself.
     session: Option<Session>,
@@ -82,7 +82,7 @@ impl std::fmt::Debug for Link {
 impl Link {
     /// Connects to the first writable server among all hosts and their addresses. The error lists
     /// the failure of each.
-    pub(crate) async fn open(address: &Address, purpose: Purpose) -> Answer<Self> {
+    pub(crate) async fn open(address: &Address, purpose: Purpose) -> SqlResult<Self> {
         let mut hosts: Vec<_> = address.hosts.iter().zip(&address.addresses).collect();
         if address.shuffled {
             hosts.shuffle(&mut rand::rng());
@@ -98,7 +98,7 @@ impl Link {
     }
 
     /// Tries all addresses of a host's name.
-    async fn look_up(address: &Address, host: &Host, purpose: Purpose) -> Answer<Self> {
+    async fn look_up(address: &Address, host: &Host, purpose: Purpose) -> SqlResult<Self> {
         if host.name.starts_with('/') || host.name.parse::<IpAddr>().is_ok() {
             return Self::ready(address, host, None, purpose).await;
         }
@@ -125,7 +125,7 @@ impl Link {
         host: &Host,
         mut addresses: Vec<IpAddr>,
         purpose: Purpose,
-    ) -> Answer<Self> {
+    ) -> SqlResult<Self> {
         if let [ip] = addresses[..] {
             return Self::ready(address, host, Some(ip), purpose).await;
         }
@@ -143,7 +143,7 @@ impl Link {
         host: &Host,
         ip: Option<IpAddr>,
         purpose: Purpose,
-    ) -> Answer<Self> {
+    ) -> SqlResult<Self> {
         let limit = address.timeouts.connect.saturating_add(SETUP_TIMEOUT);
         let opening = tokio::time::timeout(limit, Self::to(address, host, ip, purpose));
         let late = || Failure::new(Kind::Unreachable, format!("not ready within {limit:?}"));
@@ -155,21 +155,21 @@ impl Link {
         host: &Host,
         ip: Option<IpAddr>,
         purpose: Purpose,
-    ) -> Answer<Self> {
+    ) -> SqlResult<Self> {
         let config = configure(address, host, ip)?;
         let unix = host.name.starts_with('/');
-        let doubts = Arc::new(AtomicU64::new(0));
+        let warnings = Arc::new(AtomicU64::new(0));
         let (client, driver) = if unix || address.ssl.mode == SslMode::Disable {
             let (client, connection) = config.connect(NoTls).await.map_err(unreachable)?;
-            (client, tokio::spawn(drive(connection, Arc::clone(&doubts))))
+            (client, tokio::spawn(drive(connection, Arc::clone(&warnings))))
         } else {
             let tls = Tls::read(&address.ssl).map_err(|why| Failure::new(Kind::Local, why))?;
             let (client, connection) = config.connect(tls).await.map_err(unreachable)?;
-            (client, tokio::spawn(drive(connection, Arc::clone(&doubts))))
+            (client, tokio::spawn(drive(connection, Arc::clone(&warnings))))
         };
         let mut link = Self {
             client: Arc::new(client),
-            doubts,
+            warnings,
             driver,
             session: None,
             dialect: Dialect::Portable,
@@ -186,7 +186,7 @@ impl Link {
         Ok(link)
     }
 
-    async fn set_up(&mut self, address: &Address, unsafe_no_fsync: bool) -> Answer<()> {
+    async fn set_up(&mut self, address: &Address, unsafe_no_fsync: bool) -> SqlResult<()> {
         let server = inspect_server(&self.client, unsafe_no_fsync, address.durability).await?;
         if server.stuck >= MAX_STUCK_SESSIONS {
             let why = format!(
@@ -208,7 +208,7 @@ impl Link {
 
     /// Refuses a pooler that does not keep a session together. While `other` has a transaction open, such a pooler has
     /// to run our statement in another session than before.
-    pub(crate) async fn refuse_pooler(&self, other: &Self) -> Answer<()> {
+    pub(crate) async fn refuse_pooler(&self, other: &Self) -> SqlResult<()> {
         let Some(session) = &self.session else { return Ok(()) };
         other.client.batch_execute("BEGIN").await.map_err(|error| match error.as_db_error() {
             // A real server accepts `BEGIN`.
@@ -224,7 +224,7 @@ impl Link {
     }
 
     /// The statement that appends, for [`Self::append`].
-    pub(crate) async fn prepare_append(&self) -> Answer<Statement> {
+    pub(crate) async fn prepare_append(&self) -> SqlResult<Statement> {
         match &self.session {
             Some(session) => prepare_append(&self.client, &session.identity.0).await,
             None => prepare(&self.client, sql::APPEND).await,
@@ -237,7 +237,7 @@ impl Link {
         &self,
         statement: &Statement,
         values: [Value; N],
-    ) -> BoxFuture<'static, Answer<u64>> {
+    ) -> BoxFuture<'static, SqlResult<u64>> {
         let appended = change(self.client(), statement, values);
         let Some(session) = &self.session else { return appended };
         let kept = session.confirm_standby(&self.client);
@@ -251,7 +251,7 @@ impl Link {
 
     /// Sends a barrier now. When it comes back, everything that was asked on this link before is as durable as an
     /// acknowledged write, and was answered by the primary.
-    pub(crate) fn barrier(&self) -> BoxFuture<'static, Answer<()>> {
+    pub(crate) fn barrier(&self) -> BoxFuture<'static, SqlResult<()>> {
         match &self.session {
             Some(session) => session.barrier(&self.client),
             None => ready(Ok(())).boxed(),
@@ -259,7 +259,7 @@ impl Link {
     }
 
     /// The statement for [`Self::last_entry`], where there is one.
-    pub(crate) async fn prepare_last(&self) -> Answer<Option<Statement>> {
+    pub(crate) async fn prepare_last(&self) -> SqlResult<Option<Statement>> {
         match &self.session {
             Some(_) => prepare(&self.client, sql::LAST).await.map(Some),
             None => Ok(None),
@@ -271,7 +271,7 @@ impl Link {
         &self,
         last: Option<&Statement>,
         log: Value,
-    ) -> Answer<Option<(u64, Nonce)>> {
+    ) -> SqlResult<Option<(u64, Nonce)>> {
         match self.session.as_ref().zip(last) {
             Some((session, last)) => session.last_entry(&self.client, last, log).await,
             None => Ok(None),
@@ -289,8 +289,8 @@ impl Link {
 
     /// The number of durability warnings so far. A result is valid only if this did not change
     /// during the statement.
-    pub(crate) fn doubts(&self) -> u64 {
-        self.doubts.load(Ordering::SeqCst)
+    pub(crate) fn warnings(&self) -> u64 {
+        self.warnings.load(Ordering::SeqCst)
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -299,9 +299,9 @@ impl Link {
 }
 
 /// Returns the first success of staggered attempts. The next starts when one fails or is slow.
-async fn first_of<T, F: Future<Output = (String, Answer<T>)>>(
+async fn first_of<T, F: Future<Output = (String, SqlResult<T>)>>(
     mut attempts: impl ExactSizeIterator<Item = F>,
-) -> Answer<T> {
+) -> SqlResult<T> {
     let mut reasons = Vec::new();
     let mut kind = Kind::Unreachable;
     let mut running = FuturesUnordered::new();
@@ -356,7 +356,7 @@ fn unreachable(error: tokio_postgres::Error) -> Failure {
     Failure::new(kind, format!("{text}{advice}"))
 }
 
-fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> Answer<Config> {
+fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> SqlResult<Config> {
     let environment = PasswordEnvironment::of_process();
     let password = address
         .passwords
@@ -402,7 +402,7 @@ fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> Answer<Confi
 
 /// Drives the connection until it ends and counts durability warnings. Each arrives before the
 /// result that it concerns.
-async fn drive<S, T>(mut connection: Connection<S, T>, doubts: Arc<AtomicU64>)
+async fn drive<S, T>(mut connection: Connection<S, T>, warnings: Arc<AtomicU64>)
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
     T: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
@@ -413,7 +413,7 @@ where
         match message {
             Ok(AsyncMessage::Notice(notice)) => {
                 if is_durability_warning(&notice) {
-                    doubts.fetch_add(1, Ordering::SeqCst);
+                    warnings.fetch_add(1, Ordering::SeqCst);
                 }
                 log(&notice, &mut logged);
             }

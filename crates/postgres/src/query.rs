@@ -14,7 +14,7 @@ use tokio_postgres::{Client, Row, Statement};
 use crate::failure::{Failure, Kind};
 
 /// The result of a statement.
-pub(crate) type Answer<T> = Result<T, Failure>;
+pub(crate) type SqlResult<T> = Result<T, Failure>;
 
 /// A statement parameter. Bytes are not copied before they are encoded.
 #[derive(Clone, Debug)]
@@ -64,7 +64,7 @@ pub(crate) fn query<const N: usize>(
     client: Arc<Client>,
     statement: &Statement,
     values: [Value; N],
-) -> BoxFuture<'static, Answer<Vec<Row>>> {
+) -> BoxFuture<'static, SqlResult<Vec<Row>>> {
     let statement = statement.clone();
     launch(async move {
         let values = values.each_ref().map(|value| value as &(dyn ToSql + Sync));
@@ -77,7 +77,7 @@ pub(crate) fn change<const N: usize>(
     client: Arc<Client>,
     statement: &Statement,
     values: [Value; N],
-) -> BoxFuture<'static, Answer<u64>> {
+) -> BoxFuture<'static, SqlResult<u64>> {
     let statement = statement.clone();
     launch(async move {
         let values = values.each_ref().map(|value| value as &(dyn ToSql + Sync));
@@ -89,19 +89,19 @@ pub(crate) fn change<const N: usize>(
 pub(crate) fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
     row: &'a Row,
     at: usize,
-) -> Answer<T> {
+) -> SqlResult<T> {
     row.try_get(at).map_err(|error| {
         Failure::new(Kind::Schema, format!("a table has unexpected columns: {error}"))
     })
 }
 
-pub(crate) fn slot_of(row: &Row, at: usize) -> Answer<u64> {
+pub(crate) fn slot_of(row: &Row, at: usize) -> SqlResult<u64> {
     u64::try_from(column::<i64>(row, at)?)
         .map_err(|_| Failure::new(Kind::Schema, "a slot is below zero"))
 }
 
 /// Decodes a nonce. A value of the wrong length becomes 0, which no append uses.
-pub(crate) fn nonce_of(row: &Row, at: usize) -> Answer<Nonce> {
+pub(crate) fn nonce_of(row: &Row, at: usize) -> SqlResult<Nonce> {
     let bytes: &[u8] = column(row, at)?;
     Ok(Nonce(bytes.try_into().map_or(0, u128::from_le_bytes)))
 }

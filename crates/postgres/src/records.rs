@@ -10,7 +10,7 @@ use tokio_postgres::Row;
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Kind};
-use crate::query::{Answer, Value, column, nonce_of, slot_of};
+use crate::query::{SqlResult, Value, column, nonce_of, slot_of};
 use crate::statements as sql;
 
 /// The value of `parts` that marks an upload.
@@ -32,7 +32,7 @@ fn name(key: &Key) -> Value {
     }
 }
 
-fn read(row: &Row) -> Answer<Record> {
+fn read(row: &Row) -> SqlResult<Record> {
     let (upload, started) = (nonce_of(row, 1)?, column::<i64>(row, 2)?);
     let (size, chunks) = (slot_of(row, 3)?, column::<i64>(row, 4)?);
     if chunks == UPLOAD {
@@ -46,7 +46,7 @@ fn read(row: &Row) -> Answer<Record> {
 }
 
 /// Treats a duplicate row as success.
-fn ignore_duplicate(changed: Answer<u64>) -> Answer<()> {
+fn ignore_duplicate(changed: SqlResult<u64>) -> SqlResult<()> {
     match changed {
         Err(failure) if failure.kind == Kind::Duplicate => Ok(()),
         changed => changed.map(drop),
@@ -58,7 +58,7 @@ pub(crate) async fn put_chunk(
     owner: Owner,
     number: u64,
     bytes: Bytes,
-) -> Answer<()> {
+) -> SqlResult<()> {
     let (log, bytes) = (connection.database.text(), Value::Bytes(bytes));
     ignore_duplicate(match owner {
         Owner::Entry(slot, nonce) => {
@@ -75,7 +75,7 @@ pub(crate) async fn chunk(
     connection: &Connection,
     owner: Owner,
     number: u64,
-) -> Answer<Option<Bytes>> {
+) -> SqlResult<Option<Bytes>> {
     let log = connection.database.text();
     let rows = match owner {
         Owner::Entry(slot, nonce) => {
@@ -94,7 +94,7 @@ pub(crate) async fn delete_chunks(
     connection: &Connection,
     owner: Owner,
     numbers: Range<u64>,
-) -> Answer<()> {
+) -> SqlResult<()> {
     let log = connection.database.text();
     match owner {
         Owner::Entry(slot, nonce) => {
@@ -108,13 +108,13 @@ pub(crate) async fn delete_chunks(
     Ok(())
 }
 
-pub(crate) async fn lowest_chunk(connection: &Connection, upload: Nonce) -> Answer<Option<u64>> {
+pub(crate) async fn lowest_chunk(connection: &Connection, upload: Nonce) -> SqlResult<Option<u64>> {
     let rows =
         connection.query(sql::LOWEST_CHUNK, [connection.database.text(), upload.into()]).await?;
     rows.first().map(|row| slot_of(row, 0)).transpose()
 }
 
-pub(crate) async fn create_record(connection: &Connection, record: Record) -> Answer<bool> {
+pub(crate) async fn create_record(connection: &Connection, record: Record) -> SqlResult<bool> {
     let (started, size, chunks) = match record.note {
         Note::Object { size, chunks, .. } => (Value::Int(now()), size, Value::from(chunks)),
         Note::Upload { touched } => (touched.into(), 0, Value::Int(UPLOAD)),
@@ -127,20 +127,20 @@ pub(crate) async fn create_record(connection: &Connection, record: Record) -> An
     }
 }
 
-pub(crate) async fn record(connection: &Connection, key: Key) -> Answer<Option<Record>> {
+pub(crate) async fn record(connection: &Connection, key: Key) -> SqlResult<Option<Record>> {
     let rows = connection.query(sql::OBJECT_OF, [connection.database.text(), name(&key)]).await?;
     rows.first().map(read).transpose()
 }
 
-pub(crate) async fn records(connection: &Connection, uploads: bool) -> Answer<Vec<Record>> {
+pub(crate) async fn records(connection: &Connection, uploads: bool) -> SqlResult<Vec<Record>> {
     let rows = connection.query(sql::OBJECTS, [connection.database.text()]).await?;
-    let records = rows.iter().map(read).collect::<Answer<Vec<_>>>()?;
+    let records = rows.iter().map(read).collect::<SqlResult<Vec<_>>>()?;
     let wanted = |record: &Record| matches!(record.key, Key::Upload(_)) == uploads;
     Ok(records.into_iter().filter(wanted).collect())
 }
 
 /// Only upload records are ever replaced.
-pub(crate) async fn replace_record(connection: &Connection, record: Record) -> Answer<bool> {
+pub(crate) async fn replace_record(connection: &Connection, record: Record) -> SqlResult<bool> {
     let Note::Upload { touched } = record.note else {
         return Err(Failure::new(Kind::Local, "an object is never replaced"));
     };
@@ -152,6 +152,6 @@ pub(crate) async fn replace_record(connection: &Connection, record: Record) -> A
     Ok(connection.change(sql::TOUCH_UPLOAD, values).await? == 1)
 }
 
-pub(crate) async fn delete_record(connection: &Connection, key: &Key) -> Answer<()> {
+pub(crate) async fn delete_record(connection: &Connection, key: &Key) -> SqlResult<()> {
     connection.change(sql::REMOVE_OBJECT, [connection.database.text(), name(key)]).await.map(drop)
 }

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use crate::connection::Connection;
 use crate::failure::{Failure, Kind};
 use crate::guarantee::Dialect;
-use crate::query::{Answer, nonce_of, slot_of};
+use crate::query::{SqlResult, nonce_of, slot_of};
 use crate::statements as sql;
 
 /// Slots that one statement removes.
@@ -22,14 +22,14 @@ const VACUUM_AFTER: u64 = 5000;
 const VACUUM_DEADLINE: Duration = Duration::from_secs(600);
 
 /// Marks the slots before `first` as trimmed.
-pub(crate) async fn trim(connection: &Connection, first: u64) -> Answer<()> {
+pub(crate) async fn trim(connection: &Connection, first: u64) -> SqlResult<()> {
     connection.change(sql::TRIM, [connection.database.text(), first.into()]).await?;
     connection.database.removal.first.fetch_max(first, Ordering::Relaxed);
     Ok(())
 }
 
 /// Deletes some trimmed rows. Returns true if there may be more.
-pub(crate) async fn remove(connection: &Connection) -> Answer<bool> {
+pub(crate) async fn remove(connection: &Connection) -> SqlResult<bool> {
     let removal = &connection.database.removal;
     let first = removal.first.load(Ordering::Relaxed);
     // Keep the row before the first readable slot as its predecessor.
@@ -50,7 +50,7 @@ pub(crate) async fn remove(connection: &Connection) -> Answer<bool> {
     Ok(false)
 }
 
-async fn remove_slots(connection: &Connection, before: u64) -> Answer<bool> {
+async fn remove_slots(connection: &Connection, before: u64) -> SqlResult<bool> {
     let removal = &connection.database.removal;
     let cleared = removal.cleared.load(Ordering::Relaxed);
     if cleared >= before {
@@ -67,7 +67,7 @@ async fn remove_slots(connection: &Connection, before: u64) -> Answer<bool> {
     Ok(true)
 }
 
-async fn remove_parts(connection: &Connection, before: u64) -> Answer<bool> {
+async fn remove_parts(connection: &Connection, before: u64) -> SqlResult<bool> {
     let rows =
         connection.query(sql::LOWEST_PART, [connection.database.text(), before.into()]).await?;
     let Some(row) = rows.first() else { return Ok(false) };
@@ -78,7 +78,7 @@ async fn remove_parts(connection: &Connection, before: u64) -> Answer<bool> {
 }
 
 /// Reclaims the space of deleted rows, if the role may vacuum.
-async fn vacuum(connection: &Connection) -> Answer<()> {
+async fn vacuum(connection: &Connection) -> SqlResult<()> {
     if connection.link.dialect == Dialect::Portable {
         return Ok(());
     }

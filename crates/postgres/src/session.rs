@@ -16,7 +16,7 @@ use crate::address::Timeouts;
 use crate::barrier::{Barrier, Identity};
 use crate::failure::{Failure, Kind};
 use crate::guarantee::{Durability, Server};
-use crate::query::{Answer, Value, column, nonce_of, query};
+use crate::query::{SqlResult, Value, column, nonce_of, query};
 use crate::statements::{self as sql, prepare};
 
 /// The maximum interval between full barriers on an idle log.
@@ -42,7 +42,7 @@ impl Session {
         server: &Server,
         timeouts: &Timeouts,
         durability: Durability,
-    ) -> Answer<Self> {
+    ) -> SqlResult<Self> {
         let mark = format!("{:032x}", rand::rng().random::<u128>());
         client.batch_execute(&settings(&mark, timeouts)).await?;
         hide_values(client).await;
@@ -74,7 +74,7 @@ impl Session {
     }
 
     /// Sends a barrier now; see [`Barrier`].
-    pub(crate) fn barrier(&self, client: &Arc<Client>) -> BoxFuture<'static, Answer<()>> {
+    pub(crate) fn barrier(&self, client: &Arc<Client>) -> BoxFuture<'static, SqlResult<()>> {
         let Some(barrier) = &self.barrier else { return ready(Ok(())).boxed() };
         let before = self.configured.lock().clone();
         let passed = barrier.pass(client, &self.identity);
@@ -98,7 +98,10 @@ impl Session {
     /// With `durability=standby`, checks that commits so far have waited for a standby. Removing
     /// the standby from the configuration silently releases waiting commits, but the session
     /// reloads the configuration before its next statement.
-    pub(crate) fn confirm_standby(&self, client: &Arc<Client>) -> BoxFuture<'static, Answer<()>> {
+    pub(crate) fn confirm_standby(
+        &self,
+        client: &Arc<Client>,
+    ) -> BoxFuture<'static, SqlResult<()>> {
         let Some(check) = &self.check else { return ready(Ok(())).boxed() };
         let (identity, before) = (self.identity.clone(), self.configured.lock().clone());
         let asked = query(Arc::clone(client), check, []);
@@ -112,7 +115,7 @@ impl Session {
         client: &Arc<Client>,
         last: &Statement,
         log: Value,
-    ) -> Answer<Option<(u64, Nonce)>> {
+    ) -> SqlResult<Option<(u64, Nonce)>> {
         if self.last_barrier.lock().is_none_or(|at| at.elapsed() > MAX_BARRIER_INTERVAL) {
             return Ok(None);
         }
@@ -126,7 +129,7 @@ impl Session {
     }
 
     /// Refuses a server that runs this session's statements elsewhere.
-    pub(crate) async fn check_identity(&self, client: &Client) -> Answer<()> {
+    pub(crate) async fn check_identity(&self, client: &Client) -> SqlResult<()> {
         let statement = "SELECT current_setting('meridian.session', true), ''";
         self.identity.check(&client.query_typed(statement, &[]).await?).map(drop)
     }

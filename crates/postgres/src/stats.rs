@@ -12,7 +12,7 @@ pub struct Stats {
     /// From sending reads to the end of the barrier behind them.
     pub barrier: Latency,
     pub(crate) client: Arc<remote::Stats>,
-    doubts: AtomicU64,
+    warnings: AtomicU64,
     weakened: AtomicU64,
 }
 
@@ -25,8 +25,8 @@ impl Deref for Stats {
 }
 
 impl Stats {
-    pub(crate) fn doubted(&self) {
-        self.doubts.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn count_warning(&self) {
+        self.warnings.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn weakened(&self) {
@@ -41,7 +41,7 @@ impl Stats {
 
     /// Times the server warned that an answer is not to be relied on.
     #[must_use]
-    pub fn doubts(&self) -> u64 {
-        self.doubts.load(Ordering::Relaxed)
+    pub fn warnings(&self) -> u64 {
+        self.warnings.load(Ordering::Relaxed)
     }
 }

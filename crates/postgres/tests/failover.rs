@@ -11,7 +11,7 @@ use postgres_journal::{Address, Options, PostgresJournal};
 
 use crate::standby::Pair;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn open(pair: &Pair) -> PostgresJournal {
     let address = Address::parse(&pair.url()).expect("an address");
@@ -22,7 +22,7 @@ async fn open(pair: &Pair) -> PostgresJournal {
 /// Retries an append until its outcome is known.
 async fn append(journal: &PostgresJournal, slot: u64, nonce: u128) -> Append {
     let began = Instant::now();
-    while began.elapsed() < PATIENCE {
+    while began.elapsed() < TIMEOUT {
         match journal.append(Slot(slot), Nonce(nonce), Bytes::from_static(b"body")).await {
             Append::Unknown(JournalError::Unavailable(_)) => {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -35,7 +35,7 @@ async fn append(journal: &PostgresJournal, slot: u64, nonce: u128) -> Append {
 
 async fn tail(journal: &PostgresJournal) -> Result<Slot, JournalError> {
     let began = Instant::now();
-    while began.elapsed() < PATIENCE {
+    while began.elapsed() < TIMEOUT {
         match journal.tail().await {
             Err(JournalError::Unavailable(_)) => {
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -124,7 +124,7 @@ fn a_server_whose_transaction_ids_run_out_warns_and_is_used() {
         assert!(matches!(outcome, Append::Committed), "{outcome:?}");
     }
     assert_eq!(block_on(journal.tail()), Ok(Slot(4)));
-    assert_eq!(journal.stats().doubts(), 0);
+    assert_eq!(journal.stats().warnings(), 0);
     drop(journal);
     let warned = script(
         "psql",

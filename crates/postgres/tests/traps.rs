@@ -16,7 +16,7 @@ use journal::{Append, Journal, JournalError, Nonce, Slot};
 use parking_lot::{Mutex, MutexGuard};
 use postgres_journal::{Kind, Level, Options, PostgresJournal};
 
-use crate::proxy::{Proxy, Wire};
+use crate::proxy::{Mode, Proxy};
 use crate::server::{Reset, address, count, name, open, open_at, run, runtime, set, until, url};
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
@@ -84,7 +84,7 @@ fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
     assert!(settle(&journal, 2, 2), "it is ours");
     assert_eq!(block_on(reader.tail()), Ok(Slot(3)));
     assert_eq!(block_on(reader.read(Slot(1), 1000)).expect("read").len(), 2);
-    assert!(journal.stats().doubts() >= 1 && journal.stats().unknown_outcomes() >= 2);
+    assert!(journal.stats().warnings() >= 1 && journal.stats().unknown_outcomes() >= 2);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn hung_connection_is_dropped_and_the_append_resolved() {
     let options = Options { log: name(), ..Options::default() };
     let journal = open_at(&through, options.clone()).expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
-    proxy.set(Wire::QuestionsHeld);
+    proxy.set(Mode::RequestsHeld);
     let began = Instant::now();
     assert!(settle(&journal, 2, 2), "it is ours, whichever of the two that were sent landed");
     assert!(began.elapsed() < options.deadline, "{:?}", began.elapsed());
@@ -112,7 +112,7 @@ fn hung_connection_is_dropped_and_the_append_resolved() {
     assert_eq!(tail, Some(Slot(3)));
     assert!(began.elapsed() < options.deadline * 2, "{:?}", began.elapsed());
     // The delayed statement finally arrives and changes nothing.
-    proxy.set(Wire::Open);
+    proxy.set(Mode::Open);
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(rows(&options.log), 2);
     assert!(matches!(append(&journal, 3, 3), Append::Committed));
@@ -241,11 +241,11 @@ fn an_answer_that_is_lost_after_the_commit_is_found_by_its_nonce() {
     let options = options();
     let (proxy, journal) = behind_proxy(options.clone());
     assert!(settle(&journal, 1, 1));
-    proxy.set(Wire::AnswersLost);
+    proxy.set(Mode::ResponsesLost);
     let lost = append(&journal, 2, 2);
     assert!(matches!(lost, Append::Unknown(_)), "{lost:?}");
     assert_eq!(rows(&options.log), 2, "it was written all the same");
-    proxy.set(Wire::Open);
+    proxy.set(Mode::Open);
     assert!(settle(&journal, 2, 2), "our own row is no loss");
     assert!(!settle(&journal, 2, 3), "another's is");
     assert_eq!(block_on(journal.tail()), Ok(Slot(3)));
@@ -258,19 +258,19 @@ fn delayed_append_competes_by_arrival_order() {
     let (proxy, journal) = behind_proxy(options.clone());
     let rival = open(options.clone()).expect("open");
     assert!(settle(&journal, 1, 1));
-    proxy.set(Wire::QuestionsHeld);
+    proxy.set(Mode::RequestsHeld);
     let began = Instant::now();
     let held = append(&journal, 2, 2);
     assert!(matches!(held, Append::Unknown(_)), "{held:?}");
     assert!(began.elapsed() < options.deadline * 10, "the deadline did not hold");
     assert_eq!(block_on(rival.tail()), Ok(Slot(2)), "absent, which proves nothing");
     assert!(settle(&rival, 2, 22));
-    proxy.set(Wire::Open);
+    proxy.set(Mode::Open);
     assert!(!settle(&journal, 2, 2), "the rival has it");
 
-    proxy.set(Wire::QuestionsHeld);
+    proxy.set(Mode::RequestsHeld);
     assert!(matches!(append(&journal, 3, 3), Append::Unknown(_)));
-    proxy.set(Wire::Open);
+    proxy.set(Mode::Open);
     assert!(settle(&journal, 3, 3));
     assert!(!settle(&rival, 3, 33));
     assert_eq!(rows(&options.log), 3);

@@ -4,10 +4,10 @@
 //! it, and only then trims the journal. A store without value files gets full checkpoints, others incremental ones.
 
 mod applied;
-mod at_once;
 mod file;
 mod job;
 mod keys;
+mod parallel;
 mod reader;
 mod shared;
 
@@ -23,10 +23,10 @@ use state::{IncrementalCheckpoint, State};
 use tokio::sync::oneshot;
 
 pub(crate) use applied::read as read_applied;
-pub(crate) use at_once::{AtOnce, write_at_once};
 pub(crate) use file::{list, newest, position_of};
 pub(crate) use job::Written;
 pub use keys::CheckpointKeys;
+pub(crate) use parallel::{ParallelWriter, write_at_once};
 pub(crate) use reader::{Loaded, load, read, unforeseeable_hash};
 pub(crate) use shared::{discard_local, fetch, replace, unreachable};
 

@@ -10,7 +10,7 @@ use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Digest, Position, State};
 
 use super::StoreError;
-use crate::checkpoint::{self, AtOnce};
+use crate::checkpoint::{self, ParallelWriter};
 
 /// The name of the marker file.
 pub const RESTORING: &str = "RESTORING";
@@ -91,13 +91,13 @@ impl Destination {
     }
 
     /// Begins a checkpoint that is given block by block.
-    pub(super) fn at_once(&self, position: Position) -> Result<AtOnce, StoreError> {
-        let begun = AtOnce::begin(&self.checkpoints(), position, &self.encryption);
+    pub(super) fn parallel(&self, position: Position) -> Result<ParallelWriter, StoreError> {
+        let begun = ParallelWriter::begin(&self.checkpoints(), position, &self.encryption);
         begun.map_err(|error| self.write_error(&error))
     }
 
     /// Makes that checkpoint durable and returns its size.
-    pub(super) fn finish_writing(&self, file: AtOnce) -> Result<u64, StoreError> {
+    pub(super) fn finish_writing(&self, file: ParallelWriter) -> Result<u64, StoreError> {
         file.finish().map_err(|error| self.write_error(&error))
     }
 

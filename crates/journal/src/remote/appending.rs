@@ -14,7 +14,7 @@ use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use super::backend::{Answer, Content, Created, Role, Session, State, Stored};
+use super::backend::{Content, Created, Response, Role, Session, State, Stored};
 use super::connection::Connection;
 use super::failure::{Failure, unavailable};
 use super::known::Mark;
@@ -90,7 +90,7 @@ pub(super) struct Appender {
     waiting: BTreeMap<Slot, VecDeque<Pending>>,
     waiting_count: usize,
     sent: VecDeque<Sent>,
-    answers: FuturesOrdered<Answer<Created>>,
+    answers: FuturesOrdered<Response<Created>>,
     /// Appends whose slots are being read.
     resolving: FuturesUnordered<BoxFuture<'static, Resolution>>,
     tail_poll: Option<BoxFuture<'static, Result<State, JournalError>>>,

@@ -17,7 +17,7 @@ use super::retry::Retry;
 use crate::{JournalError, Nonce, Slot, Successor};
 
 /// The response to a request that has already been sent.
-pub type Answer<T> = BoxFuture<'static, Result<T, Failure>>;
+pub type Response<T> = BoxFuture<'static, Result<T, Failure>>;
 
 /// A database that keeps logs.
 pub trait Backend: Send + Sync + 'static {
@@ -211,47 +211,47 @@ pub trait Session: Send + Sync + 'static {
     /// request reads both entries first.
     ///
     /// The caller applies a timeout. Requests take effect in the order of the calls.
-    fn append(&self, entry: Stored, after: [Mark; 2]) -> Answer<Created>;
+    fn append(&self, entry: Stored, after: [Mark; 2]) -> Response<Created>;
 
     /// Reads entries and the state of the log. The caller applies a timeout.
-    fn read_batch(&self, batch: ReadBatch) -> Answer<BatchResult>;
+    fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult>;
 
     /// Marks the slots before `first` as trimmed. They are below the tail.
-    fn trim(&self, first: Slot) -> Answer<()>;
+    fn trim(&self, first: Slot) -> Response<()>;
 
     /// Deletes some trimmed data, within a time limit of its own. Returns true if more can be
     /// deleted now.
-    fn remove(&self) -> Answer<bool>;
+    fn remove(&self) -> Response<bool>;
 
     /// Stores a chunk. Idempotent: an existing chunk has the same bytes.
-    fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()>;
+    fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Response<()>;
 
     /// Reads a chunk.
-    fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>>;
+    fn chunk(&self, owner: Owner, number: u64) -> Response<Option<Bytes>>;
 
     /// Deletes the chunks with these numbers, ignoring missing ones.
-    fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Answer<()>;
+    fn delete_chunks(&self, owner: Owner, numbers: Range<u64>) -> Response<()>;
 
     /// The lowest number of an upload's chunks, if there are any.
-    fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>>;
+    fn lowest_chunk(&self, upload: Nonce) -> Response<Option<u64>>;
 
     /// Creates a record whose name is free; false if it is taken.
-    fn create_record(&self, record: Record) -> Answer<bool>;
+    fn create_record(&self, record: Record) -> Response<bool>;
 
     /// Reads a record.
-    fn record(&self, key: Key) -> Answer<Option<Record>>;
+    fn record(&self, key: Key) -> Response<Option<Record>>;
 
     /// The records of all objects, or of all uploads.
-    fn records(&self, uploads: bool) -> Answer<Vec<Record>>;
+    fn records(&self, uploads: bool) -> Response<Vec<Record>>;
 
     /// Replaces a record that is still of this version; false if it is not.
-    fn replace_record(&self, record: Record) -> Answer<bool>;
+    fn replace_record(&self, record: Record) -> Response<bool>;
 
     /// Deletes a record. Succeeds if it does not exist.
-    fn delete_record(&self, key: Key) -> Answer<()>;
+    fn delete_record(&self, key: Key) -> Response<()>;
 
     /// Waits until everything that was created through this session is durable.
-    fn sync(&self) -> Answer<()> {
+    fn sync(&self) -> Response<()> {
         ready(Ok(())).boxed()
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::backend::{Answer, Owner, Role, Session};
+use super::backend::{Owner, Response, Role, Session};
 use super::connection::Connection;
 use super::failure::Failure;
 use super::log::Log;
@@ -32,7 +32,7 @@ impl Background {
     /// is written to it.
     pub(super) async fn request<T>(
         &self,
-        send: impl Fn(&dyn Session) -> Answer<T>,
+        send: impl Fn(&dyn Session) -> Response<T>,
     ) -> Result<T, Failure> {
         let send = &send;
         self.log.limits.retry.run(|within| self.once(within, send)).await
@@ -41,7 +41,7 @@ impl Background {
     async fn once<T>(
         &self,
         within: Duration,
-        send: &impl Fn(&dyn Session) -> Answer<T>,
+        send: &impl Fn(&dyn Session) -> Response<T>,
     ) -> Result<T, Failure> {
         self.log.known.check()?;
         let session = self.connection.session().await?;

@@ -25,7 +25,7 @@ mod retry;
 mod stats;
 
 pub use backend::{
-    Answer, Backend, BatchResult, Content, Created, Key, Limits, Note, Owner, ReadBatch, Record,
+    Backend, BatchResult, Content, Created, Key, Limits, Note, Owner, ReadBatch, Record, Response,
     Role, Session, State, Stored,
 };
 pub use chunks::Pointer;

@@ -89,19 +89,19 @@ fn another_archive_than_the_others_is_found_out_and_nothing_is_put_there() {
     let ours = archive(&list, right.path());
     block_on(ours.put("one", pieces(&[5]))).expect("put");
     block_on(ours.check()).expect("it is there");
-    let told = |objects: &Archive, words: &str| {
+    let fails_with = |objects: &Archive, words: &str| {
         let got = block_on(objects.get("one")).err().map(|error| error.to_string());
         let checked = block_on(objects.check()).err().map(|error| error.to_string());
-        for told in [got, checked] {
-            assert!(told.as_ref().is_some_and(|told| told.contains(words)), "{told:?}");
+        for error in [got, checked] {
+            assert!(error.as_ref().is_some_and(|error| error.contains(words)), "{error:?}");
         }
     };
     let theirs = archive(&list, wrong.path());
-    told(&theirs, "is not in file:///here: all members must name the same --archive");
+    fails_with(&theirs, "is not in file:///here: all members must name the same --archive");
     block_on(theirs.put("two", pieces(&[5]))).expect_err("others could not read it");
     assert_eq!(block_on(folder(wrong.path()).list()), Ok(Vec::new()));
     let none = Archive::beside(Arc::new(list.clone()));
-    told(&none, "this member has none: start it with the --archive that the others have");
+    fails_with(&none, "this member has none: start it with the --archive that the others have");
     // Without an archive all goes on: what is put stands where it is listed, and both read it.
     block_on(none.put("three", pieces(&[7]))).expect("put");
     assert_eq!(bytes(&ours, "three").map(|held| held.len()), Some(7));

@@ -10,18 +10,18 @@ use tokio::sync::watch;
 
 /// The behaviour of the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wire {
+pub(crate) enum Mode {
     /// Forwards all bytes.
     Open,
     /// Forwards requests, and closes the connection instead of forwarding a response.
-    AnswersLost,
+    ResponsesLost,
     /// Holds back requests on existing connections until the proxy is opened again.
-    QuestionsHeld,
+    RequestsHeld,
 }
 
 pub(crate) struct Proxy {
     pub(crate) port: u16,
-    wire: Arc<watch::Sender<Wire>>,
+    mode: Arc<watch::Sender<Mode>>,
 }
 
 impl Proxy {
@@ -29,8 +29,8 @@ impl Proxy {
     pub(crate) async fn start(to: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("bound").port();
-        let wire = Arc::new(watch::channel(Wire::Open).0);
-        let for_all = Arc::clone(&wire);
+        let mode = Arc::new(watch::channel(Mode::Open).0);
+        let for_all = Arc::clone(&mode);
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let Ok(server) = TcpStream::connect(to).await else { continue };
@@ -38,29 +38,29 @@ impl Proxy {
                 let ((from_client, to_client), (from_server, to_server)) =
                     (client.into_split(), server.into_split());
                 // Holding affects only connections that already existed.
-                let fresh = *for_all.borrow() == Wire::QuestionsHeld;
-                let wire = for_all.subscribe();
-                tokio::spawn(questions(from_client, to_server, wire.clone(), fresh));
-                tokio::spawn(answers(from_server, to_client, wire));
+                let fresh = *for_all.borrow() == Mode::RequestsHeld;
+                let mode = for_all.subscribe();
+                tokio::spawn(questions(from_client, to_server, mode.clone(), fresh));
+                tokio::spawn(answers(from_server, to_client, mode));
             }
         });
-        Self { port, wire }
+        Self { port, mode }
     }
 
-    pub(crate) fn set(&self, wire: Wire) {
-        self.wire.send_replace(wire);
+    pub(crate) fn set(&self, mode: Mode) {
+        self.mode.send_replace(mode);
     }
 }
 
 async fn questions(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    mut wire: watch::Receiver<Wire>,
+    mut mode: watch::Receiver<Mode>,
     fresh: bool,
 ) {
     let mut bytes = vec![0; 65536];
     while let Ok(count @ 1..) = from.read(&mut bytes).await {
-        if !fresh && wire.wait_for(|wire| *wire != Wire::QuestionsHeld).await.is_err() {
+        if !fresh && mode.wait_for(|mode| *mode != Mode::RequestsHeld).await.is_err() {
             return;
         }
         if to.write_all(&bytes[..count]).await.is_err() {
@@ -69,10 +69,10 @@ async fn questions(
     }
 }
 
-async fn answers(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, wire: watch::Receiver<Wire>) {
+async fn answers(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mode: watch::Receiver<Mode>) {
     let mut bytes = vec![0; 65536];
     while let Ok(count @ 1..) = from.read(&mut bytes).await {
-        if *wire.borrow() == Wire::AnswersLost || to.write_all(&bytes[..count]).await.is_err() {
+        if *mode.borrow() == Mode::ResponsesLost || to.write_all(&bytes[..count]).await.is_err() {
             return;
         }
     }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// How long a server may take for anything.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A primary and its standby. Dropping the pair stops both.
 pub(crate) struct Pair {
@@ -127,7 +127,7 @@ impl Pair {
     fn until(&self, question: &str) {
         let began = Instant::now();
         while self.ask(1, question) != "t" {
-            assert!(began.elapsed() < PATIENCE, "{question}");
+            assert!(began.elapsed() < TIMEOUT, "{question}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }

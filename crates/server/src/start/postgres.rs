@@ -84,7 +84,7 @@ impl SharedJournal for Postgres {
             (
                 "meridian_postgres_doubts_total",
                 "Warnings of the server that an answer is not to be relied on.",
-                stats.doubts(),
+                stats.warnings(),
             ),
             (
                 "meridian_postgres_unknown_outcomes_total",

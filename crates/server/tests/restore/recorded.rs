@@ -39,19 +39,19 @@ fn a_checkpoint_is_the_same_by_both_ways() {
         let claim = |to: &str| {
             Destination::claim(&folder.path().join(to), &Default::default()).expect("claimed")
         };
-        let (told, loaded) = (claim("told"), claim("loaded"));
-        let transcribed = database.transcribe(&told, &mut |_, _| {}).expect("sound");
+        let (streamed, loaded) = (claim("streamed"), claim("loaded"));
+        let transcribed = database.transcribe(&streamed, &mut |_, _| {}).expect("sound");
         let transcribed = transcribed.expect("nothing is left to be compacted");
         let state = database.load(&mut |_, _| {}).expect("sound").state;
         assert_eq!(state.compact_revision().0, compacted, "there is something to be left out");
         let (bytes, digest) = loaded.write(&state, &mut |_| {}).expect("written");
         assert_eq!((transcribed.bytes, transcribed.digest), (bytes, digest));
         assert_eq!(digest, state.digest());
-        let [told, loaded] = ["told", "loaded"].map(|to| {
+        let [streamed, loaded] = ["streamed", "loaded"].map(|to| {
             let checkpoint = "checkpoints/00000000000000000000.checkpoint";
             fs::read(folder.path().join(to).join(checkpoint)).expect("a checkpoint")
         });
-        assert!(told == loaded, "{name}: two checkpoints");
+        assert!(streamed == loaded, "{name}: two checkpoints");
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint};
 
 use super::{Database, note_keyless, note_missing_leases, refused};
-use crate::checkpoint::{AtOnce, unforeseeable_hash};
+use crate::checkpoint::{ParallelWriter, unforeseeable_hash};
 use crate::etcd::{bucket, key};
 use crate::restore::{Destination, Progress, StoreError};
 
@@ -55,7 +55,7 @@ pub(super) fn transcribe(
     let (rest, _) = finished.map_err(|error| database.invalid(0, error))?;
     let hashes = [unforeseeable_hash(), unforeseeable_hash()];
     let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);
-    let file = destination.at_once(rest.position())?;
+    let file = destination.parallel(rest.position())?;
     transcript.first_blocks().all(|block| file.write(block));
     let done = transcribe_records(database, &mut transcript, &file, &mut notes, progress);
     let ended = done.and_then(|()| {
@@ -91,7 +91,7 @@ fn newest(database: &Database) -> Result<Revision, StoreError> {
 fn transcribe_records(
     database: &Database,
     transcript: &mut StreamedCheckpoint,
-    file: &AtOnce,
+    file: &ParallelWriter,
     notes: &mut Vec<String>,
     progress: Progress<'_>,
 ) -> Result<(), Stop> {
@@ -148,6 +148,6 @@ fn record<'a>(
     record.map(Some).map_err(malformed)
 }
 
-fn put(file: &AtOnce, block: Bytes) -> Result<(), Stop> {
+fn put(file: &ParallelWriter, block: Bytes) -> Result<(), Stop> {
     if file.write(block) { Ok(()) } else { Err(Stop::WriteFailed) }
 }

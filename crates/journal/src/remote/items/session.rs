@@ -11,7 +11,7 @@ use super::layout::{Kind, damaged, segment_end};
 use super::log::{ItemLog, SlotState};
 use super::{Item, Purpose, Range, records, removal};
 use crate::remote::backend::{
-    Answer, BatchResult, Content, Created, Key, Owner, ReadBatch, Record, Session, State, Stored,
+    BatchResult, Content, Created, Key, Owner, ReadBatch, Record, Response, Session, State, Stored,
 };
 use crate::remote::{Failure, Mark};
 use crate::{Nonce, Slot};
@@ -34,7 +34,7 @@ impl ItemSession {
     }
 
     /// Runs `work` when the result is awaited; dropping the future cancels it.
-    fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<ItemLog>) -> F) -> Answer<T>
+    fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<ItemLog>) -> F) -> Response<T>
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
@@ -47,62 +47,62 @@ impl Session for ItemSession {
         true
     }
 
-    fn append(&self, entry: Stored, after: [Mark; 2]) -> Answer<Created> {
+    fn append(&self, entry: Stored, after: [Mark; 2]) -> Response<Created> {
         self.run(|log| async move { append(&log, entry, after).await })
     }
 
-    fn read_batch(&self, batch: ReadBatch) -> Answer<BatchResult> {
+    fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult> {
         self.run(|log| async move { inspect(&log, batch).await })
     }
 
-    fn trim(&self, first: Slot) -> Answer<()> {
+    fn trim(&self, first: Slot) -> Response<()> {
         self.run(|log| async move { removal::trim(&log, first.0).await })
     }
 
-    fn remove(&self) -> Answer<bool> {
+    fn remove(&self) -> Response<bool> {
         self.run(|log| async move { removal::remove(&log).await })
     }
 
-    fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Answer<()> {
+    fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Response<()> {
         self.run(|log| async move { records::put_chunk(&log, owner, number, bytes).await })
     }
 
-    fn chunk(&self, owner: Owner, number: u64) -> Answer<Option<Bytes>> {
+    fn chunk(&self, owner: Owner, number: u64) -> Response<Option<Bytes>> {
         self.run(|log| async move { records::chunk(&log, owner, number).await })
     }
 
-    fn delete_chunks(&self, owner: Owner, numbers: std::ops::Range<u64>) -> Answer<()> {
+    fn delete_chunks(&self, owner: Owner, numbers: std::ops::Range<u64>) -> Response<()> {
         self.run(|log| async move { records::delete_chunks(&log, owner, numbers).await })
     }
 
-    fn lowest_chunk(&self, upload: Nonce) -> Answer<Option<u64>> {
+    fn lowest_chunk(&self, upload: Nonce) -> Response<Option<u64>> {
         self.run(|log| async move { records::lowest_chunk(&log, upload).await })
     }
 
-    fn create_record(&self, record: Record) -> Answer<bool> {
+    fn create_record(&self, record: Record) -> Response<bool> {
         self.run(|log| async move {
             log.items.create(Purpose::Objects, records::record_item(&log, record)?).await
         })
     }
 
-    fn record(&self, key: Key) -> Answer<Option<Record>> {
+    fn record(&self, key: Key) -> Response<Option<Record>> {
         self.run(|log| async move {
             let item = log.items.get(Purpose::Objects, records::record_name(&log, &key)?).await?;
             item.map(Record::read).transpose()
         })
     }
 
-    fn records(&self, uploads: bool) -> Answer<Vec<Record>> {
+    fn records(&self, uploads: bool) -> Response<Vec<Record>> {
         self.run(move |log| async move { records::records(&log, uploads).await })
     }
 
-    fn replace_record(&self, record: Record) -> Answer<bool> {
+    fn replace_record(&self, record: Record) -> Response<bool> {
         self.run(|log| async move {
             log.items.replace(Purpose::Objects, records::record_item(&log, record)?).await
         })
     }
 
-    fn delete_record(&self, key: Key) -> Answer<()> {
+    fn delete_record(&self, key: Key) -> Response<()> {
         self.run(|log| async move {
             log.items.delete(Purpose::Objects, records::record_name(&log, &key)?).await
         })

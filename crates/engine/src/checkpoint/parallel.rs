@@ -27,7 +27,7 @@ pub(crate) fn write_at_once(
     written: &mut dyn FnMut(u64),
     encryption: &Encryption,
 ) -> io::Result<(u64, Digest)> {
-    let file = AtOnce::begin(folder, checkpoint.position(), encryption)?;
+    let file = ParallelWriter::begin(folder, checkpoint.position(), encryption)?;
     thread::scope(|scope| {
         let computing = thread::Builder::new().name("digest".to_owned());
         let computing = computing.spawn_scoped(scope, || checkpoint.digest())?;
@@ -45,12 +45,12 @@ pub(crate) fn write_at_once(
 }
 
 /// A checkpoint that a background thread writes. Dropping it unfinished deletes the file.
-pub(crate) struct AtOnce {
+pub(crate) struct ParallelWriter {
     blocks: Option<SyncSender<Bytes>>,
     writing: Option<JoinHandle<io::Result<u64>>>,
 }
 
-impl AtOnce {
+impl ParallelWriter {
     /// Creates the file for `position` in `folder`.
     pub(crate) fn begin(
         folder: &Path,
@@ -65,7 +65,7 @@ impl AtOnce {
         Ok(Self { blocks: Some(blocks), writing: Some(writing) })
     }
 
-    /// Queues a block. Returns false after a failure, which [`AtOnce::finish`] reports.
+    /// Queues a block. Returns false after a failure, which [`ParallelWriter::finish`] reports.
     pub(crate) fn write(&self, block: Bytes) -> bool {
         self.blocks.as_ref().is_some_and(|blocks| blocks.send(block).is_ok())
     }
@@ -86,7 +86,7 @@ impl AtOnce {
     }
 }
 
-impl Drop for AtOnce {
+impl Drop for ParallelWriter {
     fn drop(&mut self) {
         // The thread must not outlive this value. `finish` has reported any relevant error.
         drop(self.join());
