@@ -1,7 +1,7 @@
 //! The journal in PostgreSQL or a compatible database: one row per slot.
 //!
 //! The shared client in `journal::remote` does everything that is not specific to PostgreSQL;
-//! [`backend`] implements its primitives. Statements are never cancelled; an unresponsive
+//! `backend` implements its primitives. Statements are never cancelled; an unresponsive
 //! connection is dropped.
 
 mod address;

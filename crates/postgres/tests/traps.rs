@@ -99,8 +99,8 @@ fn hung_connection_is_dropped_and_the_append_resolved() {
     let through = url()
         .expect("looked at before")
         .replace(&to.to_string(), &format!("127.0.0.1:{}", proxy.port));
-    // The default options, as in production.
-    let options = Options { log: name(), ..Options::default() };
+    // The connection is dropped after seconds, however long the deadline is.
+    let options = Options { log: name(), deadline: Duration::from_secs(60), ..Options::default() };
     let journal = open_at(&through, options.clone()).expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
     proxy.set(Mode::RequestsHeld);
