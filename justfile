@@ -1,4 +1,4 @@
-# The checks by name; CONTRIBUTING.md says when to run which.
+# The checks by name; docs/testing.md says when to run which.
 
 # A verdict on a warm tree in a minute or so: format, lint, fast tests of the crates that changed
 quick *commit:
