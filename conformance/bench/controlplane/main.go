@@ -22,16 +22,20 @@ var clusters = []string{"etcd", "bucket", "cosmos", "postgres"}
 
 // Main is the area bench-cluster: one server.
 func Main(ctx context.Context) error {
-	return measure(ctx, bench.Both, func(p *plane, _ context.Context, binary, _ string) { p.startAlone(binary) })
+	return measure(ctx, bench.Both, map[string]string{"nodes": "50", "pods": "300", "each": "20s"},
+		func(p *plane, _ context.Context, binary, _ string) { p.startAlone(binary) })
 }
 
 // Members is the area bench-members: three members on each journal.
-func Members(ctx context.Context) error { return measure(ctx, clusters, (*plane).startMembers) }
+func Members(ctx context.Context) error {
+	return measure(ctx, clusters, map[string]string{"nodes": "100", "pods": "90", "each": "20s"}, (*plane).startMembers)
+}
 
-func measure(ctx context.Context, targets []string, startStore func(p *plane, ctx context.Context, binary, target string)) error {
+func measure(ctx context.Context, targets []string, quick map[string]string,
+	startStore func(p *plane, ctx context.Context, binary, target string)) error {
 	nodes := flag.Int("nodes", 1000, "nodes that kwok simulates")
 	pods := flag.Int("pods", 1500, "pods, in deployments of 30")
-	o := bench.Parse(2, 80*time.Second, map[string]string{"nodes": "50", "pods": "300", "each": "20s"})
+	o := bench.Parse(2, 80*time.Second, quick)
 	size := size{nodes: *nodes, deployments: *pods / replicas}
 	if size.nodes < 1 || size.deployments < 3 {
 		return fmt.Errorf("-nodes must be positive, and -pods at least %d", 3*replicas)
