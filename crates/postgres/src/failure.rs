@@ -31,7 +31,7 @@ pub enum Kind {
     Unsafe,
     /// A local problem, such as a file or a certificate.
     Local,
-    /// The row is there already.
+    /// The row or the type is there already.
     Duplicate,
     /// There is no such table.
     Absent,
@@ -109,7 +109,8 @@ impl From<Failure> for remote::Failure {
 /// back. An unlisted state is ambiguous.
 pub(crate) fn kind_of(state: &str) -> Kind {
     match state {
-        "23505" => Kind::Duplicate,
+        // The second is the row type of a table that another member has just created.
+        "23505" | "42710" => Kind::Duplicate,
         "53100" => Kind::Full,
         "25006" => Kind::ReadOnly,
         "28P01" => Kind::Password,

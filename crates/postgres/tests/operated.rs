@@ -90,6 +90,28 @@ fn a_pooler_is_refused_unless_it_keeps_a_session_together() {
     assert_eq!(block_on(journal.tail()), Ok(Slot(2)));
 }
 
+/// `CREATE TABLE IF NOT EXISTS` fails with one of these states if another session commits the table meanwhile.
+#[test]
+fn losing_the_race_to_create_the_tables_does_not_fail_the_start() {
+    let Some(_alone) = alone() else { return };
+    run(
+        "DROP SCHEMA IF EXISTS raced CASCADE; CREATE SCHEMA raced; CREATE SEQUENCE raced.attempt; \
+         CREATE FUNCTION raced.lose() RETURNS event_trigger LANGUAGE plpgsql AS $$ \
+         DECLARE state text; BEGIN \
+           IF current_schema() <> 'raced' THEN RETURN; END IF; \
+           state := (ARRAY['23505', '42P07', '42710'])[nextval('raced.attempt')]; \
+           IF state IS NOT NULL THEN RAISE USING ERRCODE = state; END IF; \
+         END $$; \
+         CREATE EVENT TRIGGER raced ON ddl_command_start WHEN TAG IN ('CREATE TABLE') \
+         EXECUTE FUNCTION raced.lose()",
+    );
+    let journal = open_at(&with("options=-c%20search_path%3Draced"), options()).expect("open");
+    assert_eq!(count("SELECT last_value FROM raced.attempt"), 3 + 5, "three failures, five tables");
+    settle(&journal, 1);
+    drop(journal);
+    run("DROP SCHEMA raced CASCADE");
+}
+
 #[test]
 fn the_language_of_the_server_makes_no_difference() {
     let Some(_alone) = alone() else { return };
