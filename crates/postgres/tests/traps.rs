@@ -42,7 +42,7 @@ fn append(journal: &PostgresJournal, slot: u64, nonce: u128) -> Append {
 /// Retries an append until its outcome is known.
 fn settle(journal: &PostgresJournal, slot: u64, nonce: u128) -> bool {
     let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(20) {
+    while began.elapsed() < Duration::from_secs(120) {
         match append(journal, slot, nonce) {
             Append::Committed => return true,
             Append::Lost => return false,
@@ -64,13 +64,13 @@ fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
     let reset = Reset("synchronous_standby_names");
 
     let offered = journal.append(Slot(2), Nonce(2), Bytes::from_static(b"body"));
-    std::thread::sleep(Duration::from_millis(500));
+    let waiting = "FROM pg_stat_activity \
+                   WHERE query LIKE 'INSERT INTO meridian_journal%' AND wait_event = 'SyncRep'";
+    until("the append waits for a standby", || count(&format!("SELECT count(*) {waiting}")) > 0);
     assert_eq!(rows(&options.log), 1, "the row is shown before its standby has it");
-    let cancelled = count(
-        "SELECT count(*) FROM (SELECT pg_cancel_backend(pid) FROM pg_stat_activity \
-         WHERE query LIKE 'INSERT INTO meridian_journal%' AND wait_event = 'SyncRep') AS c",
-    );
-    assert_eq!(cancelled, 1, "nobody waits for a standby");
+    let cancelled =
+        count(&format!("SELECT count(*) FROM (SELECT pg_cancel_backend(pid) {waiting}) AS c"));
+    assert_eq!(cancelled, 1, "one append waits for a standby");
     let outcome = block_on(offered);
     assert!(matches!(outcome, Append::Unknown(_)), "its standby never had it: {outcome:?}");
     assert_eq!(rows(&options.log), 2, "the trap: now the row is there for all to see");

@@ -14,8 +14,8 @@ async fn applied_never_runs_ahead_of_durable() {
     let backend = Arc::new(TestJournal::over(reopen(dir.path())));
     let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     let (engine, seen) = (node.engine.clone(), Arc::clone(&backend));
+    let (shown_last, mut observed) = tokio::sync::watch::channel(0);
     let observer = std::thread::spawn(move || {
-        let (mut samples, mut last) = (0_u64, 0);
         while !engine.stopping() {
             // Read the visible state first: the durable position can only have grown since.
             let (status, view) = (engine.status(), engine.view());
@@ -25,10 +25,8 @@ async fn applied_never_runs_ahead_of_durable() {
             assert!(status.durable.0 <= committed, "{} shown, {committed} durable", status.durable);
             let shown = u64::try_from(view.revision().0).unwrap() - 1;
             assert!(shown <= puts, "revision of {shown} puts shown, {puts} durable");
-            assert!(shown >= last, "the visible revision went backwards");
-            (samples, last) = (samples + 1, shown);
+            assert!(shown >= shown_last.send_replace(shown), "the visible revision went backwards");
         }
-        samples
     });
     let clients = (0..64).map(|client| {
         let (engine, backend) = (node.engine.clone(), Arc::clone(&backend));
@@ -51,9 +49,9 @@ async fn applied_never_runs_ahead_of_durable() {
         client.unwrap();
     }
     assert_eq!(node.engine.view().revision().0, 1 + 64 * 50);
-    tokio::time::sleep(Duration::from_millis(5)).await;
+    observed.wait_for(|shown| *shown == 64 * 50).await.expect("the observer sees the last put");
     node.stop().await;
-    assert!(observer.join().unwrap() > 0);
+    observer.join().unwrap();
 }
 
 #[tokio::test]

@@ -98,7 +98,7 @@ impl Passwords {
 
     /// Runs `work` on a new thread after acquiring a permit. The thread holds the permit, so
     /// canceling the future cannot exceed the thread limit.
-    async fn work<T: Send + 'static>(
+    pub(super) async fn work<T: Send + 'static>(
         &self,
         caller: Option<IpAddr>,
         work: impl FnOnce() -> T + Send + 'static,

@@ -1,7 +1,10 @@
 //! Tests of password hashing: compatibility with Go, queue limits and redaction.
 
 use std::net::IpAddr;
-use std::time::Duration;
+use std::sync::mpsc;
+
+use futures::FutureExt;
+use futures::future::join_all;
 
 use super::passwords::{Password, Passwords};
 use super::queue::Limits;
@@ -15,6 +18,13 @@ fn password(text: &str) -> Password {
 
 fn cheap() -> Passwords {
     Passwords::on_threads(4, 2, LIMITS)
+}
+
+/// Starts work and cancels its request. The work keeps its thread until the sender is dropped.
+fn occupy_thread(passwords: &Passwords) -> mpsc::Sender<()> {
+    let (release, released) = mpsc::channel();
+    assert!(passwords.work(None, move || released.recv()).now_or_never().is_none());
+    release
 }
 
 /// Passwords and their hashes from Go's bcrypt.
@@ -71,21 +81,14 @@ async fn malformed_hash_matches_no_password() {
 
 #[tokio::test]
 async fn one_caller_is_bounded_and_others_are_served() {
-    let passwords = Passwords::on_threads(8, 1, Limits { per_address: 4, total: 8 });
-    let flood: Vec<_> = (0..50)
-        .map(|_| {
-            let passwords = passwords.clone();
-            let from: Option<IpAddr> = Some([10, 0, 0, 1].into());
-            tokio::spawn(async move { passwords.hash(from, password("secret")).await })
-        })
-        .collect();
-    let other = passwords.hash(Some([10, 0, 0, 2].into()), password("secret")).await;
+    let passwords = Passwords::on_threads(4, 1, Limits { per_address: 4, total: 8 });
+    let hash = |host: u8| passwords.hash(Some(IpAddr::from([10, 0, 0, host])), password("secret"));
+    let release = occupy_thread(&passwords);
+    let (flood, other, ()) =
+        futures::join!(join_all((0..30).map(|_| hash(1))), hash(2), async { drop(release) });
     assert!(other.is_ok(), "{other:?}");
-    let mut refused: Vec<Status> = Vec::new();
-    for task in flood {
-        refused.extend(task.await.unwrap().err());
-    }
-    assert!((42..=46).contains(&refused.len()), "{} of 50 were refused", refused.len());
+    let refused: Vec<Status> = flood.into_iter().filter_map(Result::err).collect();
+    assert_eq!(refused.len(), 26);
     for status in refused {
         assert_eq!(status.code, Code::ResourceExhausted);
         assert!(status.message.starts_with("etcdserver: too many requests: "), "{status}");
@@ -95,10 +98,10 @@ async fn one_caller_is_bounded_and_others_are_served() {
 
 #[tokio::test]
 async fn canceling_keeps_the_permit_until_the_thread_ends() {
-    let passwords = Passwords::on_threads(10, 1, LIMITS);
-    let canceled = passwords.hash(None, password("secret"));
-    assert!(tokio::time::timeout(Duration::from_millis(1), canceled).await.is_err());
+    let passwords = Passwords::on_threads(4, 1, LIMITS);
+    let release = occupy_thread(&passwords);
     assert_eq!(passwords.waiting(), 1, "its thread is at work");
+    drop(release);
     assert!(passwords.hash(None, password("secret")).await.is_ok());
     while passwords.waiting() > 0 {
         tokio::task::yield_now().await;

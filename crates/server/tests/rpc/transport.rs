@@ -1,14 +1,12 @@
 //! Errors, deadlines and shutdown in the gRPC layer, with grpc-go's messages.
 
-use std::time::Duration;
-
 use meridian::wire::etcdserverpb as pb;
 use meridian::wire::health::{HealthCheckRequest, HealthCheckResponse};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::{Code, Request};
 
-use super::support::{Server, refused};
+use super::support::{Server, refused, soon};
 
 #[tokio::test]
 async fn unknown_names() {
@@ -96,11 +94,11 @@ async fn shutdown_lets_connections_end() {
     let mut idle = TcpStream::connect(server.address).await.unwrap();
     let mut half = TcpStream::connect(server.address).await.unwrap();
     half.write_all(b"PRI * HTTP").await.unwrap();
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    // Connections are accepted in order, so the server has read from both when it answers a third.
+    server.client().await.put("a", "1").await;
     server.shut_down();
     let mut rest = Vec::new();
     for socket in [&mut idle, &mut half] {
-        let ended = tokio::time::timeout(Duration::from_secs(5), socket.read_to_end(&mut rest));
-        assert_eq!(ended.await.expect("closed").unwrap(), 0);
+        assert_eq!(soon(socket.read_to_end(&mut rest)).await.unwrap(), 0);
     }
 }

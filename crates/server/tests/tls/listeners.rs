@@ -1,7 +1,6 @@
 //! Each kind of listener: accepted and rejected protocols, and shutdown.
 
 use std::os::unix::fs::FileTypeExt;
-use std::time::Duration;
 
 use meridian::serve::{Encryption, Listener, Socket, Traffic, UnixSocket};
 use meridian::wire::etcdserverpb as pb;
@@ -176,8 +175,9 @@ async fn shutdown_sends_close_notify() {
     // An open stream: headers, but no message yet.
     watching.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     watching.write_all(&open_stream()).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    // The server has finished the earlier handshakes when it answers on a later connection.
     let address = served.address();
+    put(&mut grpc(address, &pki.client(None)).await.unwrap()).await.unwrap();
     served.end().await;
     for stream in [&mut idle, &mut silent, &mut watching] {
         let mut rest = Vec::new();

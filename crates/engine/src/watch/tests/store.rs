@@ -117,7 +117,7 @@ pub(super) fn on(key: &str, end: &str) -> Create {
 
 /// Returns the next response; panics on timeout.
 pub(super) async fn recv(stream: &mut Stream) -> Response {
-    let next = tokio::time::timeout(Duration::from_secs(5), stream.next());
+    let next = tokio::time::timeout(Duration::from_secs(60), stream.next());
     next.await.expect("a response in time").expect("a running engine")
 }
 
