@@ -1,13 +1,15 @@
 //! The queue of requests for the commit loop. The loop empties it in one swap, so a batch costs one lock.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use state::{Command, Outcome, State};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
 use crate::error::EngineError;
 use crate::observer::CommitTimes;
@@ -97,6 +99,27 @@ struct Queues {
     bytes: usize,
     /// All commands that were accepted and not yet released.
     accepted: Load,
+    /// A query waits, or the inbox has closed since the last [`Inbox::take`].
+    urgent: bool,
+    /// The commit loop, while it waits in [`Inbox::changed`].
+    receiver: Option<Waker>,
+    /// The size of the commands that it waits for.
+    wanted_bytes: usize,
+}
+
+impl Queues {
+    fn is_worth_taking(&self) -> bool {
+        self.urgent || (!self.commands.is_empty() && self.bytes >= self.wanted_bytes)
+    }
+}
+
+/// Unlocks the queues, and then wakes the commit loop if it waits for what they now hold.
+fn notify(mut queues: MutexGuard<'_, Queues>) {
+    let receiver = if queues.is_worth_taking() { queues.receiver.take() } else { None };
+    drop(queues);
+    if let Some(receiver) = receiver {
+        receiver.wake();
+    }
 }
 
 /// The result of [`Inbox::take`].
@@ -113,19 +136,13 @@ pub(crate) struct Inbox {
     queues: Mutex<Queues>,
     /// Changes only under the lock.
     closed: AtomicBool,
-    wake: Notify,
     limit: Load,
 }
 
 impl Inbox {
     pub(super) fn new(commands: usize, bytes: usize) -> Self {
         let limit = Load { commands, bytes };
-        Self {
-            queues: Mutex::default(),
-            closed: AtomicBool::new(false),
-            wake: Notify::new(),
-            limit,
-        }
+        Self { queues: Mutex::default(), closed: AtomicBool::new(false), limit }
     }
 
     /// Adds a command; its outcome goes to the returned receiver.
@@ -138,38 +155,35 @@ impl Inbox {
         let size = command.size();
         let (reply, outcome) = oneshot::channel();
         let source = Source::Client(Waiter { reply, since: now, times });
-        {
-            let mut queues = self.queues.lock();
-            if self.is_closed() {
-                return Err(EngineError::Stopped);
-            }
-            // A single command may exceed the limit of bytes.
-            let used = queues.accepted;
-            let too_large = used.commands > 0 && used.bytes.saturating_add(size) > self.limit.bytes;
-            if used.commands >= self.limit.commands || too_large {
-                return Err(EngineError::TooManyRequests);
-            }
-            queues.accepted.add(Load::one(size));
-            assert!(queues.accepted.commands <= self.limit.commands, "the inbox is bounded");
-            queues.bytes += size;
-            queues.commands.push_back(Pending { command, size, source });
+        let mut queues = self.queues.lock();
+        if self.is_closed() {
+            return Err(EngineError::Stopped);
         }
-        self.wake.notify_one();
+        // A single command may exceed the limit of bytes.
+        let used = queues.accepted;
+        let too_large = used.commands > 0 && used.bytes.saturating_add(size) > self.limit.bytes;
+        if used.commands >= self.limit.commands || too_large {
+            return Err(EngineError::TooManyRequests);
+        }
+        queues.accepted.add(Load::one(size));
+        assert!(queues.accepted.commands <= self.limit.commands, "the inbox is bounded");
+        queues.bytes += size;
+        queues.commands.push_back(Pending { command, size, source });
+        notify(queues);
         Ok(outcome)
     }
 
     pub(super) fn push_query(&self, query: Query) -> Result<(), EngineError> {
-        {
-            let mut queues = self.queues.lock();
-            if self.is_closed() {
-                return Err(EngineError::Stopped);
-            }
-            if queues.queries.len() >= self.limit.commands {
-                return Err(EngineError::TooManyRequests);
-            }
-            queues.queries.push_back(query);
+        let mut queues = self.queues.lock();
+        if self.is_closed() {
+            return Err(EngineError::Stopped);
         }
-        self.wake.notify_one();
+        if queues.queries.len() >= self.limit.commands {
+            return Err(EngineError::TooManyRequests);
+        }
+        queues.queries.push_back(query);
+        queues.urgent = true;
+        notify(queues);
         Ok(())
     }
 
@@ -192,24 +206,83 @@ impl Inbox {
         if queries.is_empty() {
             std::mem::swap(queries, &mut queues.queries);
         }
+        queues.urgent = !queues.queries.is_empty();
+        queues.receiver = None;
         Taken { bytes: std::mem::take(&mut queues.bytes), closed: self.is_closed() }
     }
 
-    /// Waits until a request was added, or the inbox closed, since the last call.
-    pub(super) async fn changed(&self) {
-        self.wake.notified().await;
+    /// Waits for commands of at least `bytes` in all, for a query, or until the inbox closes.
+    pub(super) async fn changed(&self, bytes: usize) {
+        poll_fn(|cx| {
+            let mut queues = self.queues.lock();
+            queues.wanted_bytes = bytes;
+            if queues.is_worth_taking() {
+                return Poll::Ready(());
+            }
+            queues.receiver = Some(cx.waker().clone());
+            Poll::Pending
+        })
+        .await;
     }
 
     /// Refuses all further requests.
     pub(crate) fn close(&self) {
-        {
-            let _queues = self.queues.lock();
-            self.closed.store(true, Ordering::Release);
-        }
-        self.wake.notify_one();
+        let mut queues = self.queues.lock();
+        self.closed.store(true, Ordering::Release);
+        queues.urgent = true;
+        notify(queues);
     }
 
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Wake};
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Woken(AtomicBool);
+
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns true if `action` wakes a receiver that waits for `commands` commands.
+    fn wakes(commands: usize, action: impl FnOnce(&Inbox)) -> bool {
+        let (inbox, woken) = (Inbox::new(100, 1 << 20), Arc::<Woken>::default());
+        let waker = Waker::from(Arc::clone(&woken));
+        let cx = &mut Context::from_waker(&waker);
+        let mut changed = pin!(inbox.changed(commands * Command::DigestDue.size()));
+        assert!(changed.as_mut().poll(cx).is_pending());
+        action(&inbox);
+        let was_woken = woken.0.load(Ordering::Relaxed);
+        assert_eq!(changed.poll(cx).is_ready(), was_woken);
+        was_woken
+    }
+
+    fn push(count: usize) -> impl FnOnce(&Inbox) {
+        move |inbox| {
+            (0..count).for_each(|_| drop(inbox.push(Command::DigestDue, Duration::ZERO, None)))
+        }
+    }
+
+    #[test]
+    fn commands_wake_the_receiver_once_they_have_the_wanted_size() {
+        assert!(wakes(0, push(1)));
+        assert!(!wakes(3, push(2)));
+        assert!(wakes(3, push(3)));
+    }
+
+    #[test]
+    fn a_query_or_the_close_always_wakes_the_receiver() {
+        assert!(wakes(3, |inbox| inbox.push_query(Box::new(|_| {})).unwrap()));
+        assert!(wakes(3, Inbox::close));
     }
 }

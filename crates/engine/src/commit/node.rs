@@ -87,6 +87,15 @@ impl Node {
         None
     }
 
+    /// The size of further commands for which the leader starts another append. Fewer need not wake the commit loop: the
+    /// outcome of the append in flight does.
+    pub(super) fn missing_bytes(&self) -> usize {
+        if self.role != Role::Leader || self.pipeline.is_empty() {
+            return 0;
+        }
+        self.shared.options.eager_bytes.saturating_sub(self.backlog.bytes())
+    }
+
     /// Appends a batch to the next slot, in the current epoch.
     pub(crate) fn append(&mut self, batch: Batch) {
         let append = self.pipeline.prepare(self.pipeline.next_slot, self.state().epoch(), batch);

@@ -51,6 +51,7 @@ impl<C: Coordinator> CommitLoop<C> {
             }
             let Self { node, coordinator, .. } = &mut self;
             let has_work = node.state().needs_maintenance() || !node.queries.is_empty();
+            let missing_bytes = node.missing_bytes();
             // Rare events go first, or a busy inbox would starve them.
             tokio::select! {
                 biased;
@@ -60,7 +61,7 @@ impl<C: Coordinator> CommitLoop<C> {
                 result = node.applier.mover.finished() => node.applier.move_finished(result),
                 Some((append, outcome)) = node.pipeline.next() => self.complete(append, outcome).await,
                 input = coordinator.next_input(), if !node.stopped => coordinator.handle(node, input),
-                () = shared.inbox.changed() => {}
+                () = shared.inbox.changed(missing_bytes) => {}
                 () = tokio::task::yield_now(), if has_work => node.maintain(),
             }
         }
