@@ -9,6 +9,7 @@ use super::frame::{
     SETTING_LENGTH, SETTINGS, StreamId, WINDOW_UPDATE,
 };
 use super::pings::Strikes;
+use super::probes::{BULK_BYTES, PROBE, Probes};
 use super::streams::{Event, Streams};
 use super::window::{CONNECTION_WINDOW, DEFAULT_WINDOW, STREAM_WINDOW};
 use crate::error::ErrorCode::{
@@ -58,6 +59,7 @@ pub(crate) struct Connection {
     /// The highest stream that the client has used.
     last_id: StreamId,
     strikes: Option<Strikes>,
+    probes: Probes,
     shutdown: Shutdown,
 }
 
@@ -84,6 +86,7 @@ impl Connection {
             expected: Expected::Preface,
             last_id: StreamId::CONNECTION,
             strikes: settings.min_ping_interval.map(Strikes::new),
+            probes: Probes::default(),
             shutdown: Shutdown::NotStarted,
         }
     }
@@ -208,8 +211,28 @@ impl Connection {
                 return Err(EnhanceYourCalm.because("too_many_pings"));
             }
         }
-        self.streams.output.frame(PING, ACK, StreamId::CONNECTION, payload);
+        // Answers keep the order of their pings.
+        self.release_probe(now);
+        if payload == PROBE {
+            self.probes.receive(now, &mut self.streams.output);
+        } else {
+            self.streams.output.frame(PING, ACK, StreamId::CONNECTION, payload);
+        }
         Ok(())
+    }
+
+    /// The time to call [`Connection::release_probe`], if a bandwidth probe waits for its answer.
+    pub(crate) fn probe_held_until(&self) -> Option<Instant> {
+        self.probes.held_until()
+    }
+
+    /// Returns true if the client's window may be too small, so that a probe must not wait.
+    pub(crate) fn is_sending_bulk(&self) -> bool {
+        self.streams.output.data_since_probe >= BULK_BYTES
+    }
+
+    pub(crate) fn release_probe(&mut self, now: Instant) {
+        self.probes.release(now, &mut self.streams.output);
     }
 
     pub(crate) fn is_established(&self) -> bool {

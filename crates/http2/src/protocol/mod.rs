@@ -4,6 +4,7 @@ mod connection;
 pub(crate) mod frame;
 mod output;
 mod pings;
+pub(crate) mod probes;
 mod streams;
 mod window;
 

@@ -22,6 +22,8 @@ pub(crate) struct Output {
     open_data: Option<(StreamId, usize)>,
     /// Set by every HEADERS or DATA frame.
     pub(super) has_responded: bool,
+    /// The bytes of data since the last answer to a bandwidth probe.
+    pub(super) data_since_probe: usize,
 }
 
 impl Output {
@@ -60,6 +62,7 @@ impl Output {
 
     /// Consecutive data of one stream shares a frame, which saves the client work.
     pub(super) fn data(&mut self, id: StreamId, bytes: &[u8]) {
+        self.data_since_probe = self.data_since_probe.saturating_add(bytes.len());
         for chunk in bytes.chunks(MAX_PAYLOAD) {
             match self.open_data {
                 Some((open, at)) if open == id && self.length(at) + chunk.len() <= MAX_PAYLOAD => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::task::{coop, yield_now};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::calls::Calls;
 use super::keepalive::Keepalive;
@@ -53,6 +53,7 @@ pub async fn serve<F: Future<Output = Response<B>>, B: Body>(
         connection: Connection::new(&settings),
         calls: Calls::new(handler, mailbox.clone()),
         keepalive: Keepalive::new(settings),
+        probe_timer: None,
         shutdown: Some(shutdown),
         control: mailbox.waker(Notice::Control),
         mailbox,
@@ -98,9 +99,11 @@ struct Driver<IO, C, S> {
     connection: Connection,
     calls: C,
     keepalive: Keepalive,
+    /// Present while the answer to a bandwidth probe is held back.
+    probe_timer: Option<Pin<Box<Sleep>>>,
     /// `None` once it has completed.
     shutdown: Option<S>,
-    /// The waker of `keepalive` and `shutdown`.
+    /// The waker of the timers and of `shutdown`.
     control: Waker,
     mailbox: Mailbox,
     partial_frame: Vec<u8>,
@@ -127,6 +130,7 @@ where
                 self.poll_control()?;
             }
             self.calls.run(&mut self.connection.streams);
+            self.poll_probe();
             // The calls may have used up the task's budget, which must not hold back their output.
             let written = pin!(coop::unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?;
             if written.is_ready() && self.connection.is_drained() {
@@ -153,6 +157,24 @@ where
             self.connection.shut_down();
         }
         self.keepalive.poll(&mut self.connection, cx)
+    }
+
+    /// Answers a bandwidth probe that was held back, once that is due.
+    fn poll_probe(&mut self) {
+        if let Some(due) = self.connection.probe_held_until() {
+            // If the round that received it writes anyway, the answer costs less than a timer.
+            let has_write = !self.connection.streams.output.pending().is_empty();
+            let is_free = has_write && self.probe_timer.is_none();
+            if !is_free && !self.connection.is_sending_bulk() {
+                let timer =
+                    self.probe_timer.get_or_insert_with(|| Box::pin(sleep_until(due.into())));
+                if timer.as_mut().poll(&mut Context::from_waker(&self.control)).is_pending() {
+                    return;
+                }
+            }
+            self.connection.release_probe(Instant::now().into_std());
+        }
+        self.probe_timer = None;
     }
 
     fn read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Progress, Error>> {

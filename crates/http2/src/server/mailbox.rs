@@ -14,7 +14,7 @@ use crate::protocol::{Key, Streams};
 pub(super) enum Notice {
     /// A handler or a response body can make progress.
     Call(Key),
-    /// The keepalive timer or the shutdown signal has fired.
+    /// A timer or the shutdown signal has fired.
     Control,
     /// A handler has read request data.
     Read(Read),

@@ -3,5 +3,6 @@
 mod floods;
 mod hyper_client;
 mod lifecycle;
+mod probes;
 mod streams;
 mod support;
