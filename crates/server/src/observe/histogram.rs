@@ -90,9 +90,14 @@ impl Histogram {
         self.labels.iter().map(String::as_str).zip(counts)
     }
 
+    /// The sum of all values, in ticks.
+    pub(super) fn ticks(&self) -> u64 {
+        self.sum.load(Relaxed)
+    }
+
     /// The sum of all values, in the exposed unit.
     pub(super) fn sum(&self) -> f64 {
-        self.sum.load(Relaxed) as f64 / self.unit.ticks()
+        self.ticks() as f64 / self.unit.ticks()
     }
 }
 

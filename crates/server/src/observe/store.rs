@@ -139,6 +139,12 @@ impl StoreMetrics {
         self.durable.load(Relaxed)
     }
 
+    /// The number of commands applied since the start.
+    #[must_use]
+    pub fn commands_applied(&self) -> u64 {
+        self.batch_commands.ticks()
+    }
+
     /// Writes all store metrics.
     pub fn expose(&self, out: &mut Exposition) {
         self.expose_disk(out);

@@ -11,6 +11,7 @@ use state::{RangePage, RangeQuery, Refusal, Revision, Sort, SortOrder, SortTarge
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::encode::{PageSlice, range_response};
+use super::throttle::yielding;
 use super::{ServerState, authorize, decode, status, translate};
 use crate::grpc::{Code, Context, Messages, Payload, Status};
 use crate::observe::request;
@@ -48,7 +49,12 @@ pub(super) async fn range(
     let describe = || request::of_range(&query);
     record_read(server, "read-only range ", started, found.is_ok(), describe, response);
     let (page, part, length) = found?;
-    range_response(page, part, length)
+    Ok(match range_response(page, part, length)? {
+        Payload::Pieces(pieces) => {
+            Payload::Pieces(Box::new(yielding(Arc::clone(&server.metrics), pieces)))
+        }
+        whole @ Payload::Whole(_) => whole,
+    })
 }
 
 /// Executes a range request. Returns the view's revision and the result.
@@ -122,7 +128,7 @@ pub(super) async fn range_stream(
     let rest = PageSlice::whole(header, &page);
     let target = server.limits.max_request_bytes;
     let chunks = Chunks { page, rest, keys: FIRST_CHUNK, target, done: false };
-    Ok(Box::pin(stream::iter(chunks)))
+    Ok(Box::pin(stream::iter(yielding(Arc::clone(&server.metrics), chunks))))
 }
 
 /// Runs a query and computes the length of its response.

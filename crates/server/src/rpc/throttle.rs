@@ -1,5 +1,5 @@
-//! Throttles background work while clients write, so that their requests find a free core. Without
-//! writes the work runs at full speed.
+//! Throttles snapshots and large lists while clients write, so that their requests find a free core.
+//! Without writes both run at full speed.
 
 use std::sync::Arc;
 use std::thread;
@@ -15,12 +15,31 @@ const MAX_SLEEP: Duration = Duration::from_millis(50);
 /// Throttling continues for this long after the last write.
 const WRITE_WINDOW: Duration = Duration::from_millis(100);
 
+/// Detects writes by the number of applied commands, which grows with every kind of journal.
+struct RecentWrites {
+    metrics: Arc<Metrics>,
+    /// The last number seen; `last_write` is when it changed.
+    applied: u64,
+    last_write: Option<Instant>,
+}
+
+impl RecentWrites {
+    fn new(metrics: Arc<Metrics>) -> Self {
+        Self { applied: metrics.store.commands_applied(), metrics, last_write: None }
+    }
+
+    fn any(&mut self, now: Instant) -> bool {
+        let applied = self.metrics.store.commands_applied();
+        if applied != self.applied {
+            (self.applied, self.last_write) = (applied, Some(now));
+        }
+        self.last_write.is_some_and(|last_write| now - last_write < WRITE_WINDOW)
+    }
+}
+
 /// Throttles the thread that created it. It measures that thread's CPU time and must stay on it.
 pub(super) struct Throttle {
-    metrics: Arc<Metrics>,
-    /// The last durable slot seen; `last_write` is when it changed.
-    durable: u64,
-    last_write: Option<Instant>,
+    writes: RecentWrites,
     /// The thread's CPU time at the last pause.
     cpu_time: Duration,
 }
@@ -28,17 +47,12 @@ pub(super) struct Throttle {
 impl Throttle {
     /// Detects writes through `metrics`.
     pub(super) fn new(metrics: Arc<Metrics>) -> Self {
-        let durable = metrics.store.durable();
-        Self { metrics, durable, last_write: None, cpu_time: thread_cpu_time() }
+        Self { writes: RecentWrites::new(metrics), cpu_time: thread_cpu_time() }
     }
 
     /// Sleeps in proportion to the CPU time used since the last call, if there were recent writes.
     pub(super) fn pause(&mut self) {
-        let durable = self.metrics.store.durable();
-        if durable != self.durable {
-            (self.durable, self.last_write) = (durable, Some(Instant::now()));
-        }
-        if self.last_write.is_some_and(|last_write| last_write.elapsed() < WRITE_WINDOW) {
+        if self.writes.any(Instant::now()) {
             let used = thread_cpu_time().saturating_sub(self.cpu_time);
             thread::sleep(used.mul_f64(SLEEP_RATIO).min(MAX_SLEEP));
         }
@@ -46,6 +60,48 @@ impl Throttle {
     }
 }
 
+/// Offers the core to other threads before each piece of a response, if there were recent writes.
+/// A put passes through several threads, and each could otherwise wait a whole time slice behind
+/// the list. If no thread waits, this costs one system call.
+pub(super) fn yielding<T>(
+    metrics: Arc<Metrics>,
+    mut pieces: impl Iterator<Item = T>,
+) -> impl Iterator<Item = T> {
+    let mut writes = RecentWrites::new(metrics);
+    std::iter::from_fn(move || {
+        if writes.any(Instant::now()) {
+            thread::yield_now();
+        }
+        pieces.next()
+    })
+}
+
 fn thread_cpu_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::{Applied, Observer};
+    use state::{Command, Outcome, Reply, Revision};
+
+    use super::*;
+    use crate::observe::metrics::Settings;
+
+    #[test]
+    fn a_follower_without_a_file_journal_notices_writes() {
+        let metrics = Arc::new(Metrics::new([].into_iter(), Settings::default()));
+        let (mut writes, now) = (RecentWrites::new(Arc::clone(&metrics)), Instant::now());
+        assert!(!writes.any(now));
+        metrics.store.applied(&Applied {
+            commands: &[Command::DigestDue],
+            outcomes: &[Outcome { revision: Revision(1), result: Ok(Reply::Digest) }],
+            bytes: 1,
+            append: None,
+            lag: Duration::ZERO,
+            apply: Duration::ZERO,
+        });
+        assert!(writes.any(now) && writes.any(now + WRITE_WINDOW / 2));
+        assert!(!writes.any(now + WRITE_WINDOW));
+    }
 }
