@@ -40,7 +40,7 @@ func Parse(rounds int, each time.Duration, quick map[string]string) Options {
 	flag.IntVar(&o.Rounds, "rounds", rounds, "rounds; the table has the median of each figure")
 	flag.DurationVar(&o.Each, "each", each, "how long requests are sent in each scenario")
 	flag.StringVar(&o.only, "only", "", "only the scenarios whose name contains this")
-	flag.StringVar(&o.targets, "targets", "", "only these columns of the table, separated by commas; with one server, an absolute path adds another build")
+	flag.StringVar(&o.targets, "targets", "", "only these columns of the table, separated by commas; an absolute path adds another build")
 	flag.StringVar(&o.out, "out", "", "also write the table into this folder, as figures-AREA.md")
 	all := map[string]string{"rounds": "1", "each": "500ms"}
 	maps.Copy(all, quick)
@@ -156,7 +156,7 @@ func (b Benchmark[S]) runSuite(ctx context.Context, suite Suite[S], target strin
 
 // choose returns the scenarios that -only selects, by their full names, with those that they need.
 func (s Suite[S]) choose(only, target string) []Scenario[S] {
-	if s.Apart && !strings.HasPrefix(only, s.Name) || s.Targets != nil && !slices.Contains(s.Targets, target) {
+	if s.Apart && !strings.HasPrefix(only, s.Name) || s.Targets != nil && !slices.Contains(s.Targets, kindOf(target)) {
 		return nil
 	}
 	var chosen []Scenario[S]
@@ -174,6 +174,14 @@ func (s Suite[S]) choose(only, target string) []Scenario[S] {
 		return nil
 	}
 	return chosen
+}
+
+// kindOf is the target that a column counts as: a path names another build of Meridian.
+func kindOf(target string) string {
+	if filepath.IsAbs(target) {
+		return "meridian"
+	}
+	return target
 }
 
 // publish prints the table, and writes it into the folder that was asked for.

@@ -92,10 +92,10 @@ func (p *onPostgres) startEtcd(ctx context.Context, _ string) (*System, error) {
 	return p.startCluster(ctx, cluster.Options{Binary: options.Tool("etcd")})
 }
 
-func (p *onPostgres) startMeridian(ctx context.Context, _ string) (s *System, err error) {
+func (p *onPostgres) startMeridian(ctx context.Context, target string) (s *System, err error) {
 	defer must.Return(&err)
 	name := must.Get(p.create(ctx))
-	s = must.Get(p.startCluster(ctx, cluster.Options{Binary: p.Meridian, Journal: p.database.URLOf(name), Token: name}))
+	s = must.Get(p.startCluster(ctx, cluster.Options{Binary: p.Binary(target), Journal: p.database.URLOf(name), Token: name}))
 	s.storage = p.counts
 	return s, nil
 }
