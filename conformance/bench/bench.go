@@ -40,7 +40,7 @@ func Parse(rounds int, each time.Duration, quick map[string]string) Options {
 	flag.IntVar(&o.Rounds, "rounds", rounds, "rounds; the table has the median of each figure")
 	flag.DurationVar(&o.Each, "each", each, "how long requests are sent in each scenario")
 	flag.StringVar(&o.only, "only", "", "only the scenarios whose name contains this")
-	flag.StringVar(&o.targets, "targets", "", "only these columns of the table, separated by commas; an absolute path adds another build")
+	flag.StringVar(&o.targets, "targets", "", "only these columns of the table, separated by commas; an absolute path adds another build, except in bench-members")
 	flag.StringVar(&o.out, "out", "", "also write the table into this folder, as figures-AREA.md")
 	all := map[string]string{"rounds": "1", "each": "500ms"}
 	maps.Copy(all, quick)

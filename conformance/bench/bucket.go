@@ -22,8 +22,8 @@ func OnBucket(ctx context.Context) error {
 	}
 	defer store.Stop()
 	store.SetFaults(objectstore.Faults{Delay: *delay})
-	start := func(ctx context.Context, _ string) (*System, error) {
-		s, err := o.startCluster(ctx, cluster.Options{Binary: o.Meridian, Journal: store.URL(fmt.Sprint(time.Now().UnixNano()))})
+	start := func(ctx context.Context, target string) (*System, error) {
+		s, err := o.startCluster(ctx, cluster.Options{Binary: o.Binary(target), Journal: store.URL(fmt.Sprint(time.Now().UnixNano()))})
 		if err == nil {
 			s.storage = func(context.Context) ([]Figure, error) {
 				return []Figure{{"PUT", "requests", float64(store.Writes.Load())}, {"GET", "requests", float64(store.Reads.Load())}}, nil

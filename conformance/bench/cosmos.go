@@ -53,7 +53,7 @@ func (o Options) startOnCosmos(ctx context.Context, target string, delay time.Du
 	if err = account.Init(ctx, o.Meridian); err == nil && target == "create" {
 		s.bare, err = createItems(account)
 	} else if err == nil {
-		s, err = o.startCluster(ctx, cluster.Options{Binary: o.Meridian, Journal: account.Journal("")})
+		s, err = o.startCluster(ctx, cluster.Options{Binary: o.Binary(target), Journal: account.Journal("")})
 	}
 	if err != nil {
 		account.Stop()

@@ -78,7 +78,7 @@ func restores(o Options, keys int, dir string) []scenario {
 	return []scenario{{Name: "restore and start", Run: func(ctx context.Context, s *System) []Figure {
 		makeSnapshot()
 		must.Do(errors.Join(s.server.Stop(), os.RemoveAll(s.server.Data())))
-		command := []string{s.Meridian, "restore", path, "--data-dir", s.server.Data()}
+		command := []string{s.Binary(s.target), "restore", path, "--data-dir", s.server.Data()}
 		if s.target == "etcd" {
 			command = []string{options.Tool("etcdutl"), "snapshot", "restore", path, "--data-dir", s.server.Data()}
 		}
