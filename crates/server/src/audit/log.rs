@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
 use parking_lot::{Condvar, Mutex};
@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 
 use super::output::Output;
 use super::policy::{Policy, Target, WhenFull};
-use super::record::{Record, gap_line};
+use super::record::{Gap, KeyAccess, Record};
 use super::rules::Rules;
 use crate::grpc::{Code, Status};
 use crate::observe::exposition::{Exposition, Type};
@@ -26,6 +26,8 @@ const BATCH_BYTES: usize = 64 << 10;
 /// A failed write is retried at this interval until the server stops.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The server's own log reports refused requests at most once in this time.
+const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 const REFUSED: Status = Status::fixed(
     Code::Unavailable,
@@ -57,9 +59,10 @@ struct Queue {
     queued: u64,
     written: u64,
     dropped: u64,
-    /// Records dropped since the last gap marker.
-    gap: u64,
+    /// The records that were left out since the last gap marker.
+    gap: Gap,
     refused: u64,
+    refusal_warned_at: Option<Instant>,
     /// The last write failed.
     failing: bool,
     closed: bool,
@@ -96,20 +99,55 @@ impl AuditLog {
         self.rules.select(record)
     }
 
-    /// Applies `when-full` to a selected request before it runs.
-    pub(crate) async fn admit(&self) -> Result<(), Status> {
+    /// Returns true if the policy would ask for `record` if it had this key.
+    pub(crate) fn selects_key(&self, record: &Record, key: &KeyAccess) -> bool {
+        self.rules.select_key(record, key)
+    }
+
+    /// Applies `when-full` to a selected request before it runs. A refusal is recorded here.
+    pub(crate) async fn admit(&self, record: &Record) -> Result<(), Status> {
         match self.when_full {
             WhenFull::Drop => {}
             WhenFull::Wait => self.shared.until(|queue| !queue.is_blocked()).await,
             WhenFull::Refuse => {
-                let mut queue = self.shared.queue.lock();
-                if queue.is_blocked() {
-                    queue.refused += 1;
+                let is_blocked = self.shared.queue.lock().is_blocked();
+                if is_blocked {
+                    self.record_refusal(record);
                     return Err(REFUSED);
                 }
             }
         }
         Ok(())
+    }
+
+    /// Queues the record of a refused request, or counts it if the queue is full.
+    fn record_refusal(&self, record: &Record) {
+        let record = Record { status: REFUSED, ..record.clone() };
+        let line = record.to_line(|key| self.rules.show_value(&record, key));
+
+        let mut queue = self.shared.queue.lock();
+        queue.refused += 1;
+        if queue.is_full() {
+            queue.gap.refused += 1;
+        } else {
+            queue.push(line);
+            self.shared.has_work.notify_one();
+        }
+
+        // The queue is lost if the output does not recover before the server stops. The server's
+        // own log is then the only trace.
+        if queue.refusal_warned_at.is_some_and(|at| at.elapsed() < REFUSAL_WARNING_INTERVAL) {
+            return;
+        }
+        queue.refusal_warned_at = Some(Instant::now());
+        let refused = queue.refused;
+        drop(queue);
+        tracing::warn!(
+            request = record.request.method,
+            user = record.principal(),
+            refused,
+            "refusing requests because the audit log cannot be written"
+        );
     }
 
     /// Queues a record and returns its sequence number. If the queue is full, drops it in `drop`
@@ -119,7 +157,7 @@ impl AuditLog {
         let mut queue = self.shared.queue.lock();
         if queue.is_full() && (self.when_full == WhenFull::Drop || !admitted) {
             queue.dropped += 1;
-            queue.gap += 1;
+            queue.gap.dropped += 1;
             return None;
         }
         queue.push(line);
@@ -183,7 +221,7 @@ impl Queue {
     }
 
     fn unwritten(&self) -> u64 {
-        self.queued - self.written + self.gap
+        self.queued - self.written + self.gap.records()
     }
 
     fn push(&mut self, line: Vec<u8>) {
@@ -196,9 +234,9 @@ impl Queue {
     fn complete(&mut self, lines: u64, bytes: usize) {
         self.written += lines;
         self.bytes -= bytes;
-        if self.gap > 0 && !self.is_full() {
-            let dropped = mem::take(&mut self.gap);
-            self.push(gap_line(dropped));
+        if self.gap.records() > 0 && !self.is_full() {
+            let gap = mem::take(&mut self.gap);
+            self.push(gap.to_line());
         }
     }
 }

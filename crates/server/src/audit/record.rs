@@ -28,8 +28,9 @@ pub(crate) enum RequestKind {
 }
 
 /// One key or range that a request reads or writes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct KeyAccess {
+    /// `range`, `put`, `delete`, `watch` or `compare`.
     pub(crate) op: &'static str,
     /// In a transaction each operation has its own kind.
     pub(crate) kind: RequestKind,
@@ -41,17 +42,21 @@ pub(crate) struct KeyAccess {
 }
 
 /// The parts of a request that may be logged. It never holds a password or token.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) method: &'static str,
     pub(crate) kind: RequestKind,
     pub(crate) keys: Vec<KeyAccess>,
+    /// The number of further keys, which `keys` does not list.
+    pub(crate) keys_omitted: usize,
+    /// The request revokes a lease whose keys are not known, so it may delete any key.
+    pub(crate) may_delete_any_key: bool,
     /// Other arguments and results: a JSON object, or null.
     pub(crate) details: Value,
 }
 
 /// One request with its origin and result.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub(crate) received: SystemTime,
     pub(crate) member: u64,
@@ -59,6 +64,7 @@ pub(crate) struct Record {
     pub(crate) peer: Peer,
     pub(crate) gateway: bool,
     pub(crate) request: Request,
+    /// The member's revision when the request arrived, until there is a result.
     pub(crate) revision: i64,
     pub(crate) status: Status,
 }
@@ -70,6 +76,14 @@ impl Record {
         self.user.as_deref().or(common_name).unwrap_or_default()
     }
 
+    /// The name that a login gives. Nothing proves it unless the login succeeds.
+    pub(crate) fn login_name(&self) -> Option<&str> {
+        if self.request.method != "Authenticate" {
+            return None;
+        }
+        self.request.details["user"].as_str()
+    }
+
     /// Formats the record as one line. `shows_value` selects the keys whose values are included.
     pub(super) fn to_line(&self, shows_value: impl Fn(&KeyAccess) -> bool) -> Vec<u8> {
         let Request { method, keys, details, .. } = &self.request;
@@ -77,7 +91,7 @@ impl Record {
         let limit = if is_invalid { MAX_INVALID_KEYS } else { keys.len() };
         let listed: Vec<_> =
             keys.iter().take(limit).map(|key| key.to_json(shows_value(key))).collect();
-        let omitted = keys.len() - listed.len();
+        let omitted = self.request.keys_omitted + keys.len() - listed.len();
         let certificate = self.peer.certificate.as_ref();
         let certificate =
             certificate.map(|it| json!({ "subject": it.subject, "serial": it.serial }));
@@ -100,6 +114,11 @@ impl Record {
 }
 
 impl KeyAccess {
+    /// The deletion of `range` by the revocation of a lease.
+    pub(crate) const fn revoked(range: KeyRange) -> Self {
+        Self { op: "delete", kind: RequestKind::Lease, range, value: None, skipped: false }
+    }
+
     fn to_json(&self, shows_value: bool) -> Value {
         let mut object = json!({ "op": self.op });
         insert_bytes(&mut object, "key", &self.range.key);
@@ -124,9 +143,28 @@ pub(crate) fn insert_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
     }
 }
 
-/// The line that marks a gap of `dropped` records.
-pub(super) fn gap_line(dropped: u64) -> Vec<u8> {
-    json_line([("time", timestamp(SystemTime::now()).into()), ("dropped", dropped.into())])
+/// The requests whose records did not fit in the queue.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Gap {
+    /// Requests that the log let run.
+    pub(super) dropped: u64,
+    /// Requests that `when-full: refuse` rejected.
+    pub(super) refused: u64,
+}
+
+impl Gap {
+    pub(super) const fn records(self) -> u64 {
+        self.dropped + self.refused
+    }
+
+    /// The line that marks the gap.
+    pub(super) fn to_line(self) -> Vec<u8> {
+        json_line([
+            ("time", timestamp(SystemTime::now()).into()),
+            ("dropped", (self.dropped > 0).then_some(self.dropped).into()),
+            ("refused", (self.refused > 0).then_some(self.refused).into()),
+        ])
+    }
 }
 
 /// A JSON object with the non-null fields in the given order. The first field must not be null.

@@ -19,7 +19,7 @@ use crate::grpc::{Code, Peer, Status};
 use crate::observe::exposition::Exposition;
 
 fn policy(text: &str) -> Result<Policy, String> {
-    Policy::parse(text, &["Put", "Range"])
+    Policy::parse(text, &["Put", "Range", "DeleteRange"])
 }
 
 fn put(user: &str, key: &str, size: usize) -> Record {
@@ -32,7 +32,14 @@ fn put(user: &str, key: &str, size: usize) -> Record {
         user: Some(user.into()),
         peer: Peer::default(),
         gateway: false,
-        request: Request { method: "Put", kind, keys, details: Value::Null },
+        request: Request {
+            method: "Put",
+            kind,
+            keys,
+            keys_omitted: 0,
+            may_delete_any_key: false,
+            details: Value::Null,
+        },
         revision: 2,
         status: Status::OK,
     }
@@ -83,6 +90,17 @@ fn first_matching_rule_decides() {
         let record = put(user, key, 1);
         let shows_value = rules.show_value(&record, &record.request.keys[0]);
         assert_eq!((rules.select(&record), shows_value), expected, "{user} {key}");
+    }
+}
+
+#[test]
+fn an_exclusion_covers_transactions_but_no_other_method() {
+    let text = "{output: a, rules: [{level: none, requests: Put}, {level: metadata}]}";
+    let rules = policy(text).unwrap().rules;
+    for (method, is_logged) in [("Put", false), ("Txn", false), ("Lock", true)] {
+        let mut record = put("alice", "k", 1);
+        record.request.method = method;
+        assert_eq!(rules.select(&record), is_logged, "{method}");
     }
 }
 
@@ -158,7 +176,9 @@ async fn wait_holds_requests_and_responses_until_the_disk_has_room() {
     let (log, disk) = log_on_disk("wait", 10);
     let sequence = log.push(&put("a", "k", 1), true).unwrap();
     wait_for_metric(&log, "blocked 1");
-    let (mut response, mut request) = (pin!(log.confirm(sequence)), pin!(log.admit()));
+    let next = put("a", "k", 1);
+    let mut response = pin!(log.confirm(sequence));
+    let mut request = pin!(log.admit(&next));
     assert!((&mut response).now_or_never().is_none() && (&mut request).now_or_never().is_none());
     assert_eq!(recover(&log, &disk).len(), 1, "the partly written line is completed");
     response.await;
@@ -170,11 +190,16 @@ fn refuse_rejects_requests_behind_a_slow_reader_and_loses_no_record() {
     let (log, disk) = log_on_disk("refuse", usize::MAX);
     let stalled = disk.0.lock();
     log.push(&put("a", "large", MAX_QUEUED_BYTES), true).unwrap();
-    assert_eq!(log.admit().now_or_never().unwrap().unwrap_err().code, Code::Unavailable);
+    assert_eq!(
+        log.admit(&put("a", "k", 1)).now_or_never().unwrap().unwrap_err().code,
+        Code::Unavailable
+    );
     log.push(&put("a", "admitted earlier", 1), true).unwrap();
     drop(stalled);
-    assert_eq!(recover(&log, &disk).len(), 2);
-    assert_eq!(log.admit().now_or_never(), Some(Ok(())));
+    let lines = recover(&log, &disk);
+    assert_eq!((lines.len(), &lines[2]["refused"]), (3, &1.into()));
+    assert!(lines[2]["dropped"].is_null());
+    assert_eq!(log.admit(&put("a", "k", 1)).now_or_never(), Some(Ok(())));
     wait_for_metric(&log, "refused_total 1");
 }
 
@@ -183,7 +208,7 @@ fn drop_counts_lost_records_and_marks_the_gap() {
     let (log, disk) = log_on_disk("drop", 10);
     log.push(&put("a", "large", MAX_QUEUED_BYTES), true).unwrap();
     for _ in 0..3 {
-        assert_eq!(log.admit().now_or_never(), Some(Ok(())));
+        assert_eq!(log.admit(&put("a", "k", 1)).now_or_never(), Some(Ok(())));
         assert_eq!(log.push(&put("a", "k", 1), true), None);
     }
     wait_for_metric(&log, "dropped_total 3");

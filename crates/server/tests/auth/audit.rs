@@ -19,6 +19,7 @@ use crate::support::soon;
 use pb::request_op::Request as Op;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
+const TXN: &str = "/etcdserverpb.KV/Txn";
 const ALL: &str = "rules: [level: metadata]";
 
 struct Audited {
@@ -128,6 +129,123 @@ async fn rules_apply_to_each_key_of_a_request() {
     server.assert_last(json!({ "request": "Snapshot", "result": "OK" }));
 }
 
+fn delete_of(key: &str) -> Op {
+    Op::RequestDeleteRange(pb::DeleteRangeRequest {
+        key: key.to_owned().into(),
+        ..Default::default()
+    })
+}
+
+/// A transaction with `request` below `depth` further transactions.
+fn nested(request: Op, depth: usize) -> pb::TxnRequest {
+    let txn = |request| pb::TxnRequest { success: vec![op(request)], ..Default::default() };
+    (0..depth).fold(txn(request), |inner, _| txn(Op::RequestTxn(inner)))
+}
+
+#[tokio::test]
+async fn a_rule_for_a_method_covers_its_operation_in_transactions() {
+    let operations = [
+        ("Put", "put", Op::RequestPut(put_of("a"))),
+        ("Range", "range", Op::RequestRange(range_of("a", ""))),
+        ("DeleteRange", "delete", delete_of("a")),
+    ];
+    for (method, logged_op, _) in &operations {
+        let server = Audited::start(&format!("rules: [{{level: metadata, requests: {method}}}]"));
+        let mut client = server.process.client().await;
+        for depth in [0, 3] {
+            for (_, _, request) in &operations {
+                call::<_, ()>(&mut client, TXN, nested(request.clone(), depth)).await.unwrap();
+            }
+            let keys = json!([{ "op": logged_op, "key": "a" }]);
+            server.assert_last(json!({ "request": "Txn", "keys": keys }));
+        }
+        assert_eq!(server.text().lines().count(), 2, "{method}: {}", server.text());
+    }
+}
+
+#[tokio::test]
+async fn a_rule_for_deletes_covers_every_way_to_delete() {
+    let server = Audited::start("rules: [{level: metadata, requests: DeleteRange}]");
+    let mut client = server.process.client().await;
+    let deletes = |key: &str| json!([{ "op": "delete", "key": key }]);
+
+    let body =
+        r#"{"success":[{"request_txn":{"success":[{"request_delete_range":{"key":"Zw=="}}]}}]}"#;
+    server.http("POST /v3/kv/txn", "", body).await;
+    server.assert_last(json!({ "keys": deletes("g"), "gateway": true }));
+
+    let unlock = v3lockpb::UnlockRequest { key: "l/1".into() };
+    call::<_, ()>(&mut client, "/v3lockpb.Lock/Unlock", unlock).await.unwrap();
+    server.assert_last(json!({ "request": "Unlock", "keys": deletes("l/1") }));
+
+    // The audit log must be able to read the deepest transaction that the server runs.
+    for depth in (0..=256).rev() {
+        if call::<_, ()>(&mut client, TXN, nested(delete_of("deep"), depth)).await.is_ok() {
+            break;
+        }
+    }
+    let text = server.text();
+    let last = text.lines().last().unwrap();
+    assert!(last.contains(r#""key":"deep""#) && last.contains(r#""result":"OK""#), "{last}");
+}
+
+#[tokio::test]
+async fn a_revocation_is_logged_with_the_keys_that_it_deletes() {
+    let server = Audited::start("rules: [{level: metadata, requests: DeleteRange, prefixes: s/}]");
+    let mut client = server.process.client().await;
+    let mut revoke_with_keys = async |id, keys: Vec<String>| {
+        let grant = pb::LeaseGrantRequest { id, ttl: 600 };
+        call::<_, ()>(&mut client, "/etcdserverpb.Lease/LeaseGrant", grant).await.unwrap();
+        for keys in keys.chunks(100) {
+            let put =
+                |key: &String| op(Op::RequestPut(pb::PutRequest { lease: id, ..put_of(key) }));
+            let txn =
+                pb::TxnRequest { success: keys.iter().map(put).collect(), ..Default::default() };
+            call::<_, ()>(&mut client, TXN, txn).await.unwrap();
+        }
+        // The second revocation fails, and deletes nothing.
+        for exists in [true, false] {
+            let revoke = pb::LeaseRevokeRequest { id };
+            let result =
+                call::<_, ()>(&mut client, "/etcdserverpb.Lease/LeaseRevoke", revoke).await;
+            assert_eq!(result.is_ok(), exists);
+        }
+    };
+
+    revoke_with_keys(1, vec!["other".into(), "s/1".into()]).await;
+    let keys = json!([{ "op": "delete", "key": "s/1" }]);
+    server.assert_last(json!({ "request": "LeaseRevoke", "keys": keys, "keys_omitted": 1 }));
+
+    revoke_with_keys(2, Vec::new()).await;
+    revoke_with_keys(3, vec!["other".into()]).await;
+    assert_eq!(server.text().lines().count(), 1, "{}", server.text());
+
+    revoke_with_keys(4, (0..1005).map(|n| format!("s/{n}")).collect()).await;
+    server.assert_last(json!({ "details": { "lease": "4" }, "keys_omitted": 5 }));
+}
+
+#[tokio::test]
+async fn failed_logins_are_logged_for_a_selected_and_for_an_excluded_user() {
+    let server = Audited::start(
+        "rules:\n- {level: none, users: ['', bot]}\n- {level: metadata, users: [alice, bot]}",
+    );
+    let mut client = server.process.client().await;
+    for (name, roles) in [("root", &["root"][..]), ("alice", &[]), ("bot", &[])] {
+        add_user(&mut client, name, roles).await;
+    }
+    enable(&mut client).await;
+    token(&client, "bot", "bot").await.unwrap();
+    token(&client, "root", "wrong").await.unwrap_err();
+    assert_eq!(server.text(), "");
+
+    let failure =
+        |name| json!({ "details": { "user": name }, "user": null, "result": "InvalidArgument" });
+    token(&client, "alice", "wrong").await.unwrap_err();
+    server.assert_last(failure("alice"));
+    server.http("POST /v3/auth/authenticate", "", r#"{"name":"bot","password":"wrong"}"#).await;
+    server.assert_last(failure("bot"));
+}
+
 #[tokio::test]
 async fn users_and_denials_are_logged_but_no_password_or_token() {
     let server = Audited::start("rules: [level: values]");
@@ -228,7 +346,11 @@ async fn refused_request_has_no_effect_and_service_resumes() {
 
     fs::remove_file(&log).unwrap();
     wait_for("\nmeridian_audit_blocked 0").await;
-    server.assert_last(json!({ "keys": [{ "op": "put", "key": "first" }] }));
+    wait_for("\nmeridian_audit_queued_bytes 0").await;
+    assert!(server.text().lines().next().unwrap().contains(r#""key":"first""#));
+    let keys = json!([{ "op": "put", "key": "second" }]);
+    server.assert_last(json!({ "keys": keys, "result": "Unavailable" }));
+    server.process.says(&["refusing requests because the audit log cannot be written", "Put"]);
     put(&mut client, "third").await.unwrap();
 }
 

@@ -4,6 +4,7 @@
 mod pending;
 mod request;
 mod response;
+mod revocation;
 mod stream;
 
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::{request, response};
+use super::{request, response, revocation};
 use crate::audit::{AuditLog, Record};
 use crate::grpc::{Code, Context, PREFIX, Peer, Status};
 use crate::rpc::authorize::{self, StreamCredentials};
@@ -53,7 +53,7 @@ impl Call {
         let record = self.record(Some(&message));
         let admitted = self.log.selects(&record);
         if admitted {
-            self.log.admit().await?;
+            self.log.admit(&record).await?;
         }
         Ok(Pending { call: self, record: Some(record), message, admitted })
     }
@@ -72,7 +72,7 @@ impl Call {
             peer: self.peer.clone(),
             gateway: self.gateway,
             request: request::describe(self.method, message),
-            revision: 0,
+            revision: self.server.engine.view().revision().0,
             status: Status::OK,
         }
     }
@@ -85,8 +85,32 @@ impl Call {
 impl Pending {
     /// Logs the result: an error, or the framed response, of which the start is enough for a range.
     pub(super) async fn finish(mut self, result: Result<&Bytes, &Status>) {
+        if self.call.method == Method::LeaseRevoke {
+            self.add_revoked_keys(result).await;
+        }
         if let Some(sequence) = self.log(result) {
             self.call.log.confirm(sequence).await;
+        }
+    }
+
+    /// After any failure but a missing lease, the keys stay unknown: the revocation may still take
+    /// effect, or was an attempt on keys that the caller may not write.
+    async fn add_revoked_keys(&mut self, result: Result<&Bytes, &Status>) {
+        let call = &self.call;
+        let Some(record) = &mut self.record else { return };
+        record.user = record.user.take().or_else(|| call.user());
+        match result {
+            Ok(framed) if call.log.selects(record) => {
+                let Some(revision) = framed.get(PREFIX..).and_then(response::revision) else {
+                    return;
+                };
+                let view = call.server.engine.view();
+                revocation::add_keys(record, &self.message, revision, view, &call.log).await;
+            }
+            Err(status) if status.code == Code::NotFound => {
+                record.request.may_delete_any_key = false;
+            }
+            _ => {}
         }
     }
 
@@ -94,7 +118,7 @@ impl Pending {
         let mut record = self.record.take()?;
         let call = &self.call;
         if call.method == Method::Authenticate && result.is_ok() {
-            record.user = record.request.details["user"].as_str().map(Arc::from);
+            record.user = record.login_name().map(Arc::from);
         }
         // A member may learn of a new token only while it serves a linearizable request.
         record.user = record.user.or_else(|| call.user());

@@ -14,7 +14,14 @@ use pb::request_op::Request as Op;
 pub(super) fn describe(method: M, message: Option<&Bytes>) -> Request {
     let keys = message.and_then(|message| keys(method, message)).unwrap_or_default();
     let details = message.and_then(|message| details(method, message)).unwrap_or_default();
-    Request { method: method.audit_name(), kind: kind(method), keys, details }
+    Request {
+        method: method.audit_name(),
+        kind: kind(method),
+        keys,
+        keys_omitted: 0,
+        may_delete_any_key: method == M::LeaseRevoke && message.is_some(),
+        details,
+    }
 }
 
 /// The match is exhaustive so that a new method cannot be left unclassified.
