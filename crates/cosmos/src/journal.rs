@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use journal::FailureSignal;
 use journal::remote::items::{ItemBackend, ItemOptions, Items};
 use journal::remote::{Client, Remote};
 use tokio::runtime::Handle;
@@ -34,6 +35,8 @@ pub struct Options {
     /// The runtime of the append task. The caller's own avoids waking another thread. `None` means
     /// the runtime on which the journal is opened.
     pub appends_from: Option<Handle>,
+    /// Receives a panic of the journal's tasks.
+    pub failure: FailureSignal,
     /// See [`ItemOptions::known_for`].
     #[doc(hidden)]
     pub known_for: Duration,
@@ -53,6 +56,7 @@ impl Default for Options {
             cluster: items.cluster,
             deadline: items.deadline,
             appends_from: None,
+            failure: FailureSignal::default(),
             known_for: items.known_for,
             removed_after: items.removed_after,
             remove_every: items.remove_every,
@@ -83,7 +87,8 @@ impl CosmosJournal {
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let stats = Arc::<Stats>::default();
         let wire = Arc::new(connect(&address, options.deadline, &stats).await?);
-        tokio::spawn(wire.reload_periodically());
+        let reload = wire.reload_periodically();
+        tokio::spawn(options.failure.guard_task("the reload of the Cosmos DB account", reload));
         Self::over(wire, stats, options).await
     }
 
@@ -123,6 +128,7 @@ impl CosmosJournal {
         let options = journal::remote::Options {
             deadline: options.deadline,
             appends_from: options.appends_from,
+            failure: options.failure,
         };
         let client = Client::open(backend, Arc::clone(&stats.client), options).await?;
         Ok(Self { container, client, stats })

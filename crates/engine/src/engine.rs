@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::Journal;
+use journal::{FailureSignal, Journal};
 use state::{Auth, Command, Epoch, MemberId, Outcome, Revision, State, View};
 use tokio::sync::watch;
 
@@ -18,7 +18,7 @@ use crate::leases::Leases;
 use crate::observer::{CommitTimes, Observer};
 use crate::options::Options;
 use crate::replication::{ClusterOptions, Driver, DriverHandle, Membership, join};
-use crate::spawner::Spawner;
+use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
 use crate::values::Mover;
 use crate::watch::{Hub, Stream};
@@ -69,7 +69,27 @@ impl Engine {
     ///
     /// # Errors
     /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
-    pub async fn open(parts: Parts) -> Result<(Self, Tasks), OpenError> {
+    pub async fn open(mut parts: Parts) -> Result<(Self, Tasks), OpenError> {
+        let failure = parts.options.failure.clone();
+        parts.spawner = Arc::new(Guarded { spawner: parts.spawner, failure: failure.clone() });
+
+        // After a disk failure the outcome of the claim stays unknown, and the recovery would repeat it for ever.
+        let mut opened = None;
+        let recovery = async { opened = Some(Self::recover(parts).await) };
+        tokio::select! {
+            biased;
+            _ = failure.wait() => {}
+            () = failure.guard_task("the recovery", recovery) => {}
+        }
+        let Some(opened) = opened else { return Err(OpenError::Failed(failure.wait().await)) };
+
+        let (engine, mut tasks) = opened?;
+        tasks.watches = failure.guard_task("the watch hub", tasks.watches).boxed();
+        tasks.compactor = failure.guard_task("the compactor", tasks.compactor).boxed();
+        Ok((engine, tasks))
+    }
+
+    async fn recover(parts: Parts) -> Result<(Self, Tasks), OpenError> {
         let Parts { journal, checkpoints, clock, spawner, member, cluster, observer, options } =
             parts;
         let began = clock.monotonic();
@@ -161,6 +181,12 @@ impl Engine {
     #[must_use]
     pub fn diverged(&self) -> Option<&str> {
         self.shared.diverged.get().map(String::as_str)
+    }
+
+    /// Holds the store's failure, if it has had one. Reporting one there stops the engine.
+    #[must_use]
+    pub fn failure(&self) -> &FailureSignal {
+        &self.shared.options.failure
     }
 
     /// Users, roles and tokens; at least as new as any view taken before.

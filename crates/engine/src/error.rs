@@ -60,12 +60,15 @@ pub enum OpenError {
     Entry(String),
     /// A file could not be read or written.
     Io(String),
+    /// The journal's disk failed during the start, or a part of the store panicked.
+    Failed(journal::StoreFailure),
 }
 
 impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Journal(error) => error.fmt(f),
+            Self::Failed(failure) => failure.fmt(f),
             Self::Checkpoint(what) | Self::Newer(what) | Self::Entry(what) | Self::Io(what) => {
                 f.write_str(what)
             }

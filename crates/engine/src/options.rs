@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use encryption::Encryption;
+use journal::FailureSignal;
 use state::Level;
 
 use crate::values::ValueOptions;
@@ -38,6 +39,9 @@ pub struct Options {
     pub watch: crate::watch::Options,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
     pub encryption: Encryption,
+    /// Stops the engine when any part of the store fails. The caller opens the journal with the same value, and makes
+    /// a new one for each start.
+    pub failure: FailureSignal,
 }
 
 impl Default for Options {
@@ -56,6 +60,7 @@ impl Default for Options {
             values: ValueOptions::default(),
             watch: crate::watch::Options::default(),
             encryption: Encryption::default(),
+            failure: FailureSignal::default(),
         }
     }
 }

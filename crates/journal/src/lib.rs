@@ -6,6 +6,7 @@
 
 mod archive;
 mod contract;
+mod failure;
 pub mod faulty;
 pub mod file;
 mod folder;
@@ -16,6 +17,7 @@ pub mod remote;
 
 pub use archive::{Archive, INLINE_PREFIX};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
+pub use failure::{FailureSignal, StoreFailure};
 pub use faulty::Faulty;
 pub use file::{FileJournal, FileOptions, Flush, Opening};
 pub use folder::FolderObjects;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use journal::remote::items::{Beginning, ItemBackend, ItemOptions, Items, Layout, Purpose};
 use journal::remote::{Client, Failure, Options, Remote};
-use journal::{Journal, JournalError};
+use journal::{FailureSignal, Journal, JournalError};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::address::Address;
@@ -49,12 +49,26 @@ impl BucketJournal {
     /// If the bucket is unreachable, missing, full or not permitted, ignores conditions, or holds a damaged journal or
     /// that of another cluster. The journal is unchanged then.
     pub async fn open(address: &Address, cluster: &str) -> Result<Self, JournalError> {
-        Self::open_in(Bucket::open(address).map_err(Error::at_open)?, options(cluster)).await
+        Self::open_for(address, cluster, FailureSignal::default()).await
+    }
+
+    /// As [`open`](Self::open), for a store that stops if one of the journal's tasks panics.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub async fn open_for(
+        address: &Address,
+        cluster: &str,
+        failure: FailureSignal,
+    ) -> Result<Self, JournalError> {
+        let bucket = Bucket::open(address).map_err(Error::at_open)?;
+        Self::open_in(bucket, options(cluster), failure).await
     }
 
     pub(crate) async fn open_in(
         bucket: Bucket,
         options: ItemOptions,
+        failure: FailureSignal,
     ) -> Result<Self, JournalError> {
         let layout = Layout::new(LOG).map_err(Failure::into_journal)?;
         let retrying = BucketItems(bucket.with_retries());
@@ -62,7 +76,7 @@ impl BucketJournal {
         check_owner(&retrying, &layout, &options.cluster).await.map_err(Failure::into_journal)?;
         probe::check(&bucket).await.map_err(Error::at_open)?;
 
-        let client_options = Options { deadline: options.deadline, appends_from: None };
+        let client_options = Options { deadline: options.deadline, appends_from: None, failure };
         let backend = ItemBackend::open(Arc::new(BucketItems(bucket.clone())), options).await;
         let backend = Arc::new(backend.map_err(Failure::into_journal)?);
         let stats = Arc::clone(&bucket.stats().client);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use journal::Nonce;
+use journal::{FailureSignal, Nonce};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -42,6 +42,8 @@ pub struct Options {
     /// The runtime of the append task and its connection. The caller's own avoids waking another
     /// thread. `None` means the runtime on which the journal is opened.
     pub appends_from: Option<Handle>,
+    /// Receives a panic of the journal's tasks.
+    pub failure: FailureSignal,
 }
 
 impl Default for Options {
@@ -55,6 +57,7 @@ impl Default for Options {
             pipeline: 4,
             unsafe_no_fsync: false,
             appends_from: None,
+            failure: FailureSignal::default(),
         }
     }
 }

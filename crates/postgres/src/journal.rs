@@ -61,6 +61,7 @@ impl PostgresJournal {
         let options = journal::remote::Options {
             deadline: database.options.deadline,
             appends_from: database.options.appends_from.clone(),
+            failure: database.options.failure.clone(),
         };
         let stats = Arc::clone(&database.stats.client);
         let backend = Arc::new(PostgresBackend::new(Arc::clone(&database), link));
@@ -68,7 +69,10 @@ impl PostgresJournal {
             Client::open(Arc::<PostgresBackend>::clone(&backend), stats, options).await.map_err(
                 |error| Failure::new(Kind::Unreachable, format!("the log cannot be read: {error}")),
             )?;
-        let settings = tokio::spawn(backend.monitor_settings()).abort_handle();
+        let monitor = backend.monitor_settings();
+        let monitor =
+            database.options.failure.guard_task("the check of PostgreSQL's settings", monitor);
+        let settings = tokio::spawn(monitor).abort_handle();
         Ok(Self { database, client, settings })
     }
 

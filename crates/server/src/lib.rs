@@ -10,6 +10,7 @@ mod diagnosis;
 pub mod grpc;
 pub mod http;
 pub mod keys;
+pub mod member;
 pub mod observe;
 pub mod peers;
 pub mod probe;

@@ -100,8 +100,12 @@ pub async fn serve(
 ) -> io::Result<()> {
     let (stop, stopping) = watch::channel(false);
     let drain = parts.drain;
-    let sweeper = tokio::spawn(parts.services.clone().sweep_tokens());
-    let _sampler: JoinSet<()> = parts.dashboard.iter().cloned().map(Dashboard::sample).collect();
+    let failure = parts.services.engine.failure();
+    let mut periodic = JoinSet::new();
+    periodic.spawn(failure.guard_task("the token sweeper", parts.services.clone().sweep_tokens()));
+    if let Some(dashboard) = parts.dashboard.clone() {
+        periodic.spawn(failure.guard_task("the dashboard's sampler", dashboard.sample()));
+    }
     let shared = Arc::new(Shared {
         services: parts.services.clone(),
         peers: parts.peers,
@@ -118,13 +122,13 @@ pub async fn serve(
     for listener in listeners {
         let Listener { socket, traffic, encryption } = listener;
         let acceptor = Arc::new(Acceptor { shared: Arc::clone(&shared), traffic, encryption });
-        acceptors.spawn(acceptor.accept(socket, drain));
+        acceptors.spawn(failure.guard_task("a listener", acceptor.accept(socket, drain)));
     }
     drop(shared);
     shutdown.await;
     stop.send_replace(true);
     while acceptors.join_next().await.is_some() {}
-    sweeper.abort();
+    periodic.shutdown().await;
     parts.services.flush_audit_log().await;
     Ok(())
 }

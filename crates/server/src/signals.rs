@@ -1,22 +1,17 @@
-//! Signal handling. SIGTERM and SIGINT end the process within ten seconds. A dedicated thread
-//! receives them, so a blocked server cannot delay the exit.
+//! Signal handling. SIGTERM and SIGINT end the process within ten seconds: `main` receives them on a
+//! thread that does nothing else, so a blocked member cannot delay the exit.
 
 use std::future::pending;
 use std::io;
 use std::ops::RangeInclusive;
-use std::process::exit;
-use std::thread;
 use std::time::Duration;
 
-use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// Limit on graceful shutdown. Exiting is always safe, because acknowledged writes are durable.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
-/// Limit on writing the last log line, which blocks on a suspended terminal.
-const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// Signals that terminate by default but must not stop a server. Log rotation scripts send some.
 const IGNORED: [i32; 10] = [
     1,  // SIGHUP: unlike etcd, Meridian survives a closed terminal
@@ -33,51 +28,51 @@ const IGNORED: [i32; 10] = [
 /// etcd also ignores all real-time signals but the first.
 const REAL_TIME: RangeInclusive<i32> = 35..=64;
 
-/// A handle for awaiting the shutdown signal.
-#[derive(Clone)]
+/// The handlers of the process's signals.
 pub struct Signals {
-    first: watch::Receiver<Option<&'static str>>,
+    terminate: Signal,
+    interrupt: Signal,
+    first: watch::Sender<Option<&'static str>>,
 }
 
 impl Signals {
-    /// Installs the handlers and starts the signal thread.
+    /// Installs the handlers on the current runtime.
     ///
     /// # Errors
-    /// If a handler or the thread cannot be created.
+    /// If a handler cannot be created.
     pub fn install() -> io::Result<Self> {
-        let (sender, first) = watch::channel(None);
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let signals = {
-            let _inside = runtime.enter();
-            for number in IGNORED.into_iter().chain(REAL_TIME) {
-                // The handler stays installed after the stream is dropped.
-                drop(signal(SignalKind::from_raw(number))?);
-            }
-            ShutdownSignals {
-                terminate: signal(SignalKind::terminate())?,
-                interrupt: signal(SignalKind::interrupt())?,
-            }
-        };
-        let thread = thread::Builder::new().name("signals".to_owned());
-        thread.spawn(move || runtime.block_on(signals.enforce_shutdown(&sender)))?;
-        Ok(Self { first })
+        for number in IGNORED.into_iter().chain(REAL_TIME) {
+            // The handler stays installed after the stream is dropped.
+            drop(signal(SignalKind::from_raw(number))?);
+        }
+        Ok(Self {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+            first: watch::Sender::new(None),
+        })
     }
 
-    /// Waits for the first SIGTERM or SIGINT and returns its name.
-    pub async fn shutdown(&mut self) -> &'static str {
-        match self.first.wait_for(Option::is_some).await.map(|name| *name) {
-            Ok(Some(name)) => name,
-            _ => pending().await,
+    /// A handle with which another thread waits for the first signal, while [`Signals::overdue`] runs.
+    #[must_use]
+    pub fn shutdown(&self) -> Shutdown {
+        Shutdown { first: self.first.subscribe() }
+    }
+
+    /// Passes the first signal on, then waits for a second one or for the time limit of a shutdown. Returns the reason
+    /// for exiting at once.
+    pub async fn overdue(mut self) -> String {
+        let first = self.next().await;
+        self.first.send_replace(Some(first));
+
+        let seconds = SHUTDOWN_TIMEOUT.as_secs();
+        tokio::select! {
+            second = self.next() => format!("{first}, then {second}"),
+            () = sleep(SHUTDOWN_TIMEOUT) => {
+                format!("{first}; requests or the journal were not done within {seconds} s")
+            }
         }
     }
-}
 
-struct ShutdownSignals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl ShutdownSignals {
     async fn next(&mut self) -> &'static str {
         tokio::select! {
             biased;
@@ -85,19 +80,19 @@ impl ShutdownSignals {
             _ = self.interrupt.recv() => "SIGINT",
         }
     }
+}
 
-    /// Forwards the first signal, then exits on a second signal or the shutdown timeout.
-    async fn enforce_shutdown(mut self, sender: &watch::Sender<Option<&'static str>>) {
-        let first = self.next().await;
-        sender.send_replace(Some(first));
-        let reason = tokio::select! {
-            second = self.next() => format!("{first}, then {second}"),
-            () = sleep(SHUTDOWN_TIMEOUT) => {
-                format!("{first}; requests or the journal were not done within {} s", SHUTDOWN_TIMEOUT.as_secs())
-            }
-        };
-        let line = tokio::task::spawn_blocking(move || tracing::warn!(reason, "stopped"));
-        drop(timeout(LOG_TIMEOUT, line).await);
-        exit(0);
+/// A handle for awaiting the signal to shut down.
+pub struct Shutdown {
+    first: watch::Receiver<Option<&'static str>>,
+}
+
+impl Shutdown {
+    /// Waits for the first SIGTERM or SIGINT and returns its name.
+    pub async fn requested(&mut self) -> &'static str {
+        match self.first.wait_for(Option::is_some).await.map(|name| *name) {
+            Ok(Some(name)) => name,
+            _ => pending().await,
+        }
     }
 }

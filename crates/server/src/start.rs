@@ -11,42 +11,40 @@ mod journal;
 mod listen;
 mod postgres;
 mod rotation;
-mod thread;
 mod values;
 
 use std::fmt;
 use std::fs::File;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Duration;
 
-use ::journal::JournalError;
+use ::journal::file::{Disk, RealDisk, UnsyncedDisk};
+use ::journal::{FailureSignal, StoreFailure};
 use encryption::Encryption;
 use engine::repair::Repair;
 use engine::restore::EmptyJournal;
-use engine::{Engine, OpenError, Options, SystemClock, Tasks, Threads};
+use engine::{Options, SystemClock, Threads};
+use futures::FutureExt;
 use state::MemberId;
-use tokio::runtime::Handle;
 
-pub use self::archive::ArchiverThread;
 use self::archive::BoundArchive;
+use self::directory::SharedDirectory;
 pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
+use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
-pub use self::thread::{CommitThread, RunningCommitThread};
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::dashboard::Dashboard;
 use crate::grpc;
 use crate::http::Access;
-use crate::keys::{self, RotationTask};
-use crate::observe::metrics::Settings;
-use crate::observe::spans::{Exporter, Spans};
+use crate::keys;
+use crate::member::{CommitThread, DirectoryLock, Member, MemberError, Setup};
+use crate::observe::metrics::{Metrics, Settings};
+use crate::observe::spans::Spans;
 use crate::observe::store::StoreMetrics;
 use crate::peers::Dialer;
-use crate::rpc::{self, Authentication, Identity, Limits, Services};
+use crate::rpc::{Authentication, Identity, Limits, Services};
 use crate::security::{Passwords, Tokens};
-use crate::serve::{Listener, Parts};
 
-/// Time that in-flight calls get to finish after SIGTERM.
-const DRAIN: Duration = Duration::from_millis(500);
 /// A larger request, with its framing, would exceed the maximum journal entry.
 const MAX_REQUEST_BYTES: u64 = 60 << 20;
 /// The same limit for shared journals, whose maximum entry is smaller.
@@ -64,89 +62,43 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// Exit code: the journal's database has lost entries that this member applied. A restart does not
-/// help.
-pub const DIVERGED: u8 = 3;
-
-/// Appends recovery instructions to the description of a diverged journal.
-#[must_use]
-pub fn diverged(why: &str) -> String {
-    format!(
-        "{why}. No requests are served until the members and the database agree. Stop all \
-         members. If the database server or backup that has these entries can be recovered, \
-         recover it and start them. Otherwise run `meridian repair` with this member's flags: it \
-         shows what would be lost, and continues the cluster from either the database or this \
-         member's state"
-    )
-}
-
-/// The error of [`start`], split by exit code.
-#[derive(Debug)]
-pub enum StartFailure {
-    /// A setting, a file or an address is wrong.
-    Refused(StartError),
-    /// See [`DIVERGED`].
-    Diverged(String),
-}
-
-impl fmt::Display for StartFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(why) => why.fmt(f),
-            Self::Diverged(why) => f.write_str(why),
-        }
-    }
-}
-
-impl std::error::Error for StartFailure {}
-
-impl From<StartError> for StartFailure {
+impl From<StartError> for MemberError {
     fn from(why: StartError) -> Self {
-        Self::Refused(why)
+        Self::Refused(why.0)
     }
 }
 
-impl From<OpenError> for StartFailure {
-    fn from(why: OpenError) -> Self {
-        match why {
-            OpenError::Journal(why @ JournalError::Diverged(_)) => {
-                Self::Diverged(diverged(&why.to_string()))
-            }
-            why => Self::Refused(StartError(why.to_string())),
-        }
-    }
-}
-
-/// A member that is ready to serve.
-pub struct Member {
-    /// The handle to the engine.
-    pub engine: Engine,
-    /// The engine's background tasks, which the caller must run.
-    pub tasks: Tasks,
-    /// The services and their settings.
-    pub parts: Parts,
-    /// The bound sockets.
-    pub listeners: Vec<Listener>,
-    /// The span exporter, if tracing is enabled. The caller must run it.
-    pub exporter: Option<Exporter>,
-    /// The key rotation, with `--encryption-config`. The caller must run it.
-    pub rotation: Option<RotationTask>,
-    /// The archiver, with `--archive`. The caller finishes it after the engine has stopped.
-    pub archiver: Option<ArchiverThread>,
-    /// The data directory lock. A file journal holds its own.
-    pub lock: Option<File>,
-}
-
-/// Opens the listeners, data directory, journal and engine. Steps that write to disk come last. A
-/// remote journal appends on `commit_runtime`, where the caller will run the commit loop.
+/// Opens the listeners, data directory, journal and engine that `config` names.
 ///
 /// # Errors
 /// The first failure, with the file or address and the remedy.
-pub async fn start(
+pub async fn start(config: &Config, keys: &Encryption) -> Result<Member, MemberError> {
+    let disk: Arc<dyn Disk> =
+        if config.unsafe_no_fsync { Arc::new(UnsyncedDisk) } else { Arc::new(RealDisk) };
+    start_on(disk, config, keys).await
+}
+
+/// As [`start`], with a file journal on the given disk.
+///
+/// # Errors
+/// As [`start`].
+pub async fn start_on(
+    disk: Arc<dyn Disk>,
     config: &Config,
     keys: &Encryption,
-    commit_runtime: Handle,
-) -> Result<Member, StartFailure> {
+) -> Result<Member, MemberError> {
+    let started = AssertUnwindSafe(Box::pin(assemble(disk, config, keys))).catch_unwind().await;
+    started.unwrap_or_else(|panic| {
+        Err(MemberError::Failed(StoreFailure::of_panic("the start", &*panic)))
+    })
+}
+
+/// Steps that write to disk come last, so that a wrong setting leaves no files behind.
+async fn assemble(
+    disk: Arc<dyn Disk>,
+    config: &Config,
+    keys: &Encryption,
+) -> Result<Member, MemberError> {
     check_request_limit(config)?;
     let authentication = authentication(config)?;
     let audit_policy = audit::policy(config)?;
@@ -155,6 +107,7 @@ pub async fn start(
         tracing::info!(path = "/debug/pprof", "pprof is enabled");
     }
     archive::check(config).await?;
+
     let (ids, shared_dir) = if config.journal.is_shared() {
         (config.identity, Some(directory::open_shared(config)?))
     } else {
@@ -162,59 +115,134 @@ pub async fn start(
     };
     // --auto-tls writes to the data directory, so this comes after the directory is opened.
     let peer_credentials = cluster::credentials(config)?;
-    let audit_log = audit::open(audit_policy)?;
+    let failure = FailureSignal::default();
+    let audit_log = audit::open(audit_policy, &failure)?;
     let listeners = listen::into_listeners(config, bound, peer_credentials.as_ref())?;
     let dialer = Dialer::new(peer_credentials);
     let mut metrics = Services::metrics(metrics_settings(config));
     let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
     metrics.spans = spans;
     let metrics = Arc::new(metrics);
-    let mut opened = backend::open(config, Arc::clone(&metrics.store), commit_runtime).await?;
-    let encrypted = Encrypted::wrap(&mut opened, keys);
-    let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
-    let engine = engine::Parts {
-        journal: opened.journal,
-        checkpoints: Some(config.data_dir.join("checkpoints")),
-        clock: Arc::new(SystemClock::new()),
-        spawner: Arc::new(Threads),
-        member: MemberId(ids.member_id),
-        cluster: shared_dir.as_ref().zip(opened.objects).map(|(dir, objects)| {
-            cluster::options(config, dir.member, objects, &metrics.peers, dialer.clone())
-        }),
-        observer: Arc::<StoreMetrics>::clone(&metrics.store),
-        options: Options { encryption: encrypted.encryption.clone(), ..engine_options(config) },
-    };
-    let (engine, tasks) = Engine::open(engine).await?;
-    let mut ids = ids;
-    if shared_dir.is_some() {
-        ids.member_id = engine.status().member.0;
-        directory::save_ids(config, ids)?;
-    }
-    let encryption = encrypted.encryption.clone();
-    let rotation = encrypted.rotation(config, &engine, &metrics, archive.as_ref()).await;
-    let archiver = archive.map(|archive| archive.start(&engine, &metrics)).transpose()?;
-    let peers = shared_dir.as_ref().map(|_| cluster::peer_service(config, &engine, &metrics.peers));
-    let services = Services::of(rpc::ServerState {
-        engine: engine.clone(),
+
+    let storage = Storage::open(config, keys, disk, &metrics, shared_dir, failure).await?;
+    let mut member = Member::open(Setup {
+        engine: storage.engine_parts(config, ids, &metrics, &dialer),
         identity: identity(config, ids),
         limits: limits(config),
-        metrics,
+        metrics: Arc::clone(&metrics),
         authentication,
-        shared_journal: opened.shared,
+        shared_journal: storage.opened.shared.clone(),
+        listeners,
+        settings: settings(config),
+        access: Access::new(&config.host_whitelist, &config.cors)
+            .with_profiles(config.enable_pprof),
+        gateway: config.enable_grpc_gateway,
     })
-    .with_doctor(config)
-    .with_audit_log(audit_log);
-    let dashboard = Dashboard::new(config, &services, dialer, encryption);
-    let parts = Parts { peers, dashboard, ..client_parts(config, services) };
-    let lock = shared_dir.map(|dir| dir.lock);
-    Ok(Member { engine, tasks, parts, listeners, exporter, rotation, archiver, lock })
+    .await?;
+
+    let encryption = storage.encrypted.encryption.clone();
+    storage.hand_over(config, &mut member, &metrics).await?;
+    let services = member.serving.services.clone().with_doctor(config).with_audit_log(audit_log);
+    member.serving.dashboard = Dashboard::new(config, &services, dialer, encryption);
+    member.serving.services = services;
+    member.extras.exporter = exporter;
+    let engine = member.engine().clone();
+    member.add_task("the usage sampler", async move { metrics.usage.sample(&engine).await });
+    Ok(member)
 }
 
-fn client_parts(config: &Config, services: Services) -> Parts {
-    let access =
-        Access::new(&config.host_whitelist, &config.cors).with_profiles(config.enable_pprof);
-    let (settings, gateway) = (settings(config), config.enable_grpc_gateway);
-    Parts { services, peers: None, dashboard: None, settings, access, gateway, drain: DRAIN }
+/// The journal of one start of a member, with its encryption and its archive.
+struct Storage {
+    opened: Opened,
+    encrypted: Encrypted,
+    archive: Option<BoundArchive>,
+    /// The member id from an earlier start on a shared journal.
+    known_id: Option<u64>,
+    lock: DirectoryLock,
+    commit_thread: CommitThread,
+    failure: FailureSignal,
+}
+
+impl Storage {
+    async fn open(
+        config: &Config,
+        keys: &Encryption,
+        disk: Arc<dyn Disk>,
+        metrics: &Metrics,
+        shared_dir: Option<SharedDirectory>,
+        failure: FailureSignal,
+    ) -> Result<Self, StartError> {
+        let commit_thread = CommitThread::start()
+            .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
+        let context = Context {
+            store: Arc::clone(&metrics.store),
+            commit_runtime: commit_thread.handle(),
+            failure: failure.clone(),
+            disk,
+        };
+        let mut opened = backend::open(config, context).await?;
+
+        let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
+        let lock = match shared_dir {
+            Some(dir) => DirectoryLock::File(dir.lock),
+            None => DirectoryLock::Journal(Arc::clone(&opened.journal)),
+        };
+
+        let encrypted = Encrypted::wrap(&mut opened, keys);
+        let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
+        Ok(Self { opened, encrypted, archive, known_id, lock, commit_thread, failure })
+    }
+
+    fn engine_parts(
+        &self,
+        config: &Config,
+        ids: Ids,
+        metrics: &Metrics,
+        dialer: &Dialer,
+    ) -> engine::Parts {
+        engine::Parts {
+            journal: Arc::clone(&self.opened.journal),
+            checkpoints: Some(config.data_dir.join("checkpoints")),
+            clock: Arc::new(SystemClock::new()),
+            spawner: Arc::new(Threads),
+            member: MemberId(ids.member_id),
+            cluster: self.opened.objects.clone().map(|objects| {
+                cluster::options(config, self.known_id, objects, &metrics.peers, dialer.clone())
+            }),
+            observer: Arc::<StoreMetrics>::clone(&metrics.store),
+            options: Options {
+                encryption: self.encrypted.encryption.clone(),
+                failure: self.failure.clone(),
+                ..engine_options(config)
+            },
+        }
+    }
+
+    /// Records the member's id, starts the work that needs its engine, and leaves the rest to the member.
+    async fn hand_over(
+        self,
+        config: &Config,
+        member: &mut Member,
+        metrics: &Metrics,
+    ) -> Result<(), StartError> {
+        let engine = member.engine().clone();
+        if config.journal.is_shared() {
+            let ids = Ids { member_id: engine.status().member.0, ..config.identity };
+            directory::save_ids(config, ids)?;
+        }
+
+        let archive = self.archive;
+        let rotation = self.encrypted.rotation(config, &engine, metrics, archive.as_ref()).await;
+        if let Some(rotation) = rotation {
+            member.add_task("the key rotation", rotation.run());
+        }
+        let archiver = archive.map(|archive| archive.start(&engine, metrics)).transpose()?;
+
+        member.extras.archiver = archiver;
+        member.extras.commit_thread = Some(self.commit_thread);
+        member.extras.lock = Some(self.lock);
+        Ok(())
+    }
 }
 
 /// Opens the journal of a stopped member for `meridian repair`. The returned lock file prevents the
@@ -231,7 +259,7 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     let lock = directory::open_shared(config)?.lock;
     let store = Arc::clone(&Services::metrics(metrics_settings(config)).store);
     let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
-    let opened = backend::open(config, store, Handle::current()).await?;
+    let opened = backend::open(config, Context::of_command(store)).await?;
     let journal = keys.journal(opened.journal);
     let Some(objects) = opened.objects else {
         return Err(StartError("the journal has no checkpoint storage".to_owned()));
@@ -258,7 +286,7 @@ pub(crate) async fn restore_target(
     keys: &Encryption,
 ) -> Result<EmptyJournal, StartError> {
     let store = Arc::new(StoreMetrics::new(config.warning_apply_duration));
-    let opened = backend::open(config, store, Handle::current()).await?;
+    let opened = backend::open(config, Context::of_command(store)).await?;
     let objects = opened.objects.expect("a shared journal stores objects");
     EmptyJournal::check(opened.journal, objects, keys).await.map_err(|error| StartError(error.0))
 }

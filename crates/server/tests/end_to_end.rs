@@ -2,6 +2,7 @@
 
 mod auth;
 mod gateway;
+mod neighbours;
 mod process;
 #[path = "rpc/support.rs"]
 #[allow(dead_code, reason = "shared with the tests of the services")]

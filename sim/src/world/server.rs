@@ -1,19 +1,20 @@
-//! Runs the real server on a simulated host, wired up as `main` does it.
+//! Runs a real [`Member`] on a simulated host, with a simulated network, clock and journal.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use engine::replication::{ClusterOptions, LocalMember};
-use engine::{Clock, Engine, Options, Parts, Tasks};
+use engine::{Clock, Engine, Options, Parts};
 use meridian::grpc::Settings;
 use meridian::http::Access;
+use meridian::member::{Member, Setup, Stopped};
 use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::observe::store::StoreMetrics;
-use meridian::peers::{Dialer, PeerClient, PeerService};
+use meridian::peers::{Dialer, PeerClient};
 use meridian::rpc::VERSION;
-use meridian::rpc::{Authentication, Identity, Limits, ServerState, Services};
-use meridian::serve::{self, Encryption, Listener, Socket, Traffic};
+use meridian::rpc::{Authentication, Identity, Limits, Services};
+use meridian::serve::{Encryption, Listener, Socket, Traffic};
 use parking_lot::Mutex;
 use state::{Level, MemberId, Timestamp};
 use tokio::runtime::Handle;
@@ -32,10 +33,6 @@ use super::{MILLISECOND, Nanos, Node, entropy};
 pub(crate) const CLUSTER: u64 = 0xc1;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
-const DRAIN: Duration = Duration::from_millis(500);
-/// The same values as in `main`.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
-const TRANSFER_RETRY: Duration = Duration::from_millis(50);
 
 /// The inputs for starting a member.
 #[derive(Clone)]
@@ -117,7 +114,7 @@ impl Spec {
         };
         let run = async move {
             let reason = match self.run(&state, spawner, terminated).await {
-                Ok(reason) => reason.to_owned(),
+                Ok(stopped) => format!("{stopped:?}"),
                 Err(reason) => format!("error: {reason}"),
             };
             state.lock().ended = Some(reason);
@@ -130,7 +127,7 @@ impl Spec {
         state: &Mutex<ProcessState>,
         spawner: SimSpawner,
         terminated: oneshot::Receiver<()>,
-    ) -> Result<&'static str, String> {
+    ) -> Result<Stopped, String> {
         let ports = [(CLIENT_PORT, Traffic::All), (PEER_PORT, Traffic::Peers)];
         let ports = if self.single.is_some() { &ports[..1] } else { &ports[..] };
         let listeners = ports.iter().map(|(port, traffic)| Listener {
@@ -141,39 +138,39 @@ impl Spec {
         let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
         let mut parts = self.parts(spawner, Arc::clone(&metrics.store));
         if let Some(single) = &self.single {
-            let (journal, journal_thread) = single.open()?;
+            let (journal, journal_thread) = single.open(&parts.options.failure)?;
             state.lock().journal_thread = Some(journal_thread);
             (parts.journal, parts.cluster, parts.member) = (journal, None, MemberId(1));
         }
-        let opened = Engine::open(parts).await.map_err(|error| error.to_string());
-        let (engine, tasks) = opened.inspect_err(|reason| {
-            self.single.iter().for_each(|single| single.not_opened(reason));
-        })?;
-        if let Some(single) = self.single.clone() {
-            tokio::spawn(single.check(engine.clone()));
-        }
-        state.lock().engine = Some(engine.clone());
-        let services = Services::of(ServerState {
-            engine: engine.clone(),
-            identity: self.identity(&engine),
+        let setup = Setup {
+            engine: parts,
+            identity: self.identity(),
             limits: Limits::default(),
             metrics,
             authentication: Authentication::default(),
             shared_journal: None,
-        });
-        let parts = serve::Parts {
-            dashboard: None,
-            services,
-            peers: self
-                .single
-                .is_none()
-                .then(|| PeerService::new(CLUSTER, Arc::new(engine.clone()))),
+            listeners: listeners.collect(),
             settings: Settings::default(),
             access: Access::default(),
             gateway: false,
-            drain: DRAIN,
         };
-        Ok(serve_until_stopped(engine, tasks, parts, listeners.collect(), terminated).await)
+        let member = Member::open(setup).await.map_err(|error| {
+            self.single.iter().for_each(|single| single.not_opened(&error));
+            error.to_string()
+        })?;
+
+        if let Some(single) = self.single.clone() {
+            tokio::spawn(single.check(member.engine().clone()));
+        }
+        state.lock().engine = Some(member.engine().clone());
+
+        let stop = async {
+            match terminated.await {
+                Ok(()) => "terminated",
+                Err(_) => std::future::pending().await,
+            }
+        };
+        member.run(stop).await.map_err(|error| error.to_string())
     }
 
     fn parts(&self, spawner: SimSpawner, observer: Arc<StoreMetrics>) -> Parts {
@@ -230,10 +227,10 @@ impl Spec {
         }
     }
 
-    fn identity(&self, engine: &Engine) -> Identity {
+    fn identity(&self) -> Identity {
         Identity {
             cluster_id: CLUSTER,
-            member_id: engine.status().member.0,
+            member_id: 0,
             name: self.node.to_string(),
             client_urls: vec![client_url(self.node)],
             peer_urls: vec![peer_url(self.node)],
@@ -247,53 +244,6 @@ pub(crate) fn peer_url(node: Node) -> String {
 
 pub(crate) fn client_url(node: Node) -> String {
     format!("http://{node}:{CLIENT_PORT}")
-}
-
-/// Serves until terminated or until the commit loop ends, and returns which.
-async fn serve_until_stopped(
-    engine: Engine,
-    tasks: Tasks,
-    parts: serve::Parts,
-    listeners: Vec<Listener>,
-    terminated: oneshot::Receiver<()>,
-) -> &'static str {
-    let (loop_running, mut loop_ended) = oneshot::channel::<()>();
-    let commit_loop = tokio::spawn(async move {
-        tasks.commit_loop.await;
-        drop(loop_running);
-    });
-    let watches = tokio::spawn(tasks.watches);
-    let compactor = tokio::spawn(tasks.compactor);
-    let mut reason = "error: the commit loop ended";
-    let shutdown = async {
-        tokio::select! {
-            Ok(()) = terminated => reason = "terminated",
-            _ = &mut loop_ended => {}
-        }
-        transfer_leadership(&engine).await;
-    };
-    // `serve` currently never fails.
-    drop(serve::serve(parts, listeners, shutdown).await);
-    engine.stop();
-    if commit_loop.await.is_err() {
-        reason = "error: the commit loop panicked";
-    }
-    watches.abort();
-    compactor.abort();
-    reason
-}
-
-async fn transfer_leadership(engine: &Engine) {
-    let status = engine.status();
-    if status.cluster.members().len() < 2 || status.leader != status.member {
-        return;
-    }
-    let handed = tokio::time::timeout(TRANSFER_TIMEOUT, async {
-        while engine.cluster().transfer_leadership(None).await.is_err() {
-            tokio::time::sleep(TRANSFER_RETRY).await;
-        }
-    });
-    drop(handed.await);
 }
 
 /// Converts simulated time to the oracle's type.

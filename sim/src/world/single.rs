@@ -13,9 +13,10 @@ use engine::Engine;
 use futures::future::BoxFuture;
 use futures::{FutureExt, executor::block_on};
 use journal::{
-    Append, Body, FileJournal, FileOptions, Journal, JournalError, Nonce, Opening, Record, Slot,
-    Successor,
+    Append, Body, FailureSignal, FileJournal, FileOptions, Journal, JournalError, Nonce, Opening,
+    Record, Slot, StoreFailure, Successor,
 };
+use meridian::member::MemberError;
 use parking_lot::Mutex;
 
 use super::checkpoint_dir::CheckpointDir;
@@ -115,17 +116,15 @@ impl SingleServer {
     ///
     /// # Errors
     /// If the journal cannot be opened or read.
-    pub(crate) fn open(&self) -> Result<(Arc<dyn Journal>, JournalThread), String> {
-        let (net, node) = (self.net.clone(), self.node);
+    pub(crate) fn open(
+        &self,
+        failure: &FailureSignal,
+    ) -> Result<(Arc<dyn Journal>, JournalThread), String> {
         let options = FileOptions {
             segment_bytes: self.segment_bytes,
             retry_full: Duration::from_millis(500),
-            // Like the real server, abort before any response is sent.
-            on_fault: Arc::new(move |what| {
-                let mut net = net.0.lock();
-                net.trace.record(node, format_args!("the disk failed: {what}"));
-                net.machine(node).is_dead = true;
-            }),
+            failure: failure.clone(),
+            on_fault: Arc::new(|_| {}),
             ..FileOptions::default()
         };
         let disk = Arc::new(self.disk.clone());
@@ -156,9 +155,10 @@ impl SingleServer {
     }
 
     /// Treats a failure to open the engine as a refused start, unless it is transient.
-    pub(crate) fn not_opened(&self, reason: &str) {
-        let is_transient =
-            ["unavailable", "full", "(os error"].iter().any(|word| reason.contains(word));
+    pub(crate) fn not_opened(&self, error: &MemberError) {
+        let reason = &error.to_string();
+        let is_transient = matches!(error, MemberError::Failed(StoreFailure::Disk(_)))
+            || ["unavailable", "full", "(os error"].iter().any(|word| reason.contains(word));
         let is_dead = self.net.0.lock().machine(self.node).is_dead;
         if !is_transient && !is_dead {
             self.refuse(reason);

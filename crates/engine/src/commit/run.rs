@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::JournalError;
+use journal::{JournalError, StoreFailure};
 use tokio::time::{Interval, MissedTickBehavior};
 
 use super::applier::EntryTimes;
@@ -26,9 +26,29 @@ const QUERIES_PER_TURN: usize = 256;
 /// The least time between two log lines about refused appends: the log may be on the same full disk.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Runs until the inbox is closed and every accepted request has its response.
+/// The name of this task in a [`StoreFailure`].
+const PART: &str = "the commit loop";
+
+/// Runs until the inbox is closed and every accepted request has its response, or until the store fails.
 pub(crate) async fn run(node: Node, coordinator: impl Coordinator) {
-    CommitLoop { node, coordinator, refusals: LogLimit::default(), closed_at: None }.run().await;
+    let signal = node.shared.options.failure.clone();
+    let mut commit_loop =
+        CommitLoop { node, coordinator, refusals: LogLimit::default(), closed_at: None };
+
+    tokio::select! {
+        biased;
+        _ = signal.wait() => {}
+        () = signal.guard_task(PART, commit_loop.run()) => {}
+    }
+
+    // Each step has a guard of its own. After a panic the next may well panic too, and a panic in a destructor that
+    // runs because of another panic would abort the process.
+    if let Some(failure) = signal.get() {
+        signal.guard(PART, || commit_loop.fail(&failure));
+    }
+    // Also after a failure: the threads that write checkpoints and values must end before the directory is unlocked.
+    signal.guard_task(PART, commit_loop.node.applier.close()).await;
+    signal.guard(PART, || drop(commit_loop));
 }
 
 struct CommitLoop<C> {
@@ -39,7 +59,7 @@ struct CommitLoop<C> {
 }
 
 impl<C: Coordinator> CommitLoop<C> {
-    async fn run(mut self) {
+    async fn run(&mut self) {
         let (mut tick, mut coordinator_tick) = (interval(TICK), interval(C::TICK.unwrap_or(TICK)));
         let shared = Arc::clone(&self.node.shared);
         loop {
@@ -49,7 +69,7 @@ impl<C: Coordinator> CommitLoop<C> {
             if closed && self.is_drained() {
                 break;
             }
-            let Self { node, coordinator, .. } = &mut self;
+            let Self { node, coordinator, .. } = &mut *self;
             let has_work = node.state().needs_maintenance() || !node.queries.is_empty();
             let missing_bytes = node.missing_bytes();
             // Rare events go first, or a busy inbox would starve them.
@@ -66,7 +86,12 @@ impl<C: Coordinator> CommitLoop<C> {
             }
         }
         self.coordinator.shut_down(&mut self.node);
-        self.node.applier.close().await;
+    }
+
+    /// Fails every request at once. Entries in flight may still become durable, so their outcome is unknown.
+    fn fail(&mut self, failure: &StoreFailure) {
+        self.node.stop(StopReason::Failed, failure.to_string());
+        self.node.abort(&EngineError::outcome_unknown());
     }
 
     fn run_queries(&mut self) {

@@ -94,7 +94,8 @@ impl DriverHandle {
     /// Runs `work` as a task and sends its result to the driver, if that still runs.
     pub(super) fn spawn(&self, work: impl Future<Output = Input> + Send + 'static) {
         let inputs = self.inputs.clone();
-        tokio::spawn(async move { drop(inputs.send(work.await).await) });
+        let task = async move { drop(inputs.send(work.await).await) };
+        tokio::spawn(self.shared.options.failure.guard_task("the replication", task));
     }
 
     /// Sends a request to the lease clock of the leader, which may be this member.

@@ -52,6 +52,7 @@ use segment::{HEADER, Header};
 use spare::{ActivateSegmentError, FillMode, Remover, Spares};
 use writer::{Writer, WriterParts};
 
+use crate::failure::FailureSignal;
 use crate::remote::{Found, Known};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
@@ -78,6 +79,8 @@ pub struct FileOptions {
     /// Called on the writer thread after each sync and before the replies are sent, so it must be
     /// fast. The default does nothing.
     pub on_flush: OnFlush,
+    /// Receives a failed write or sync, and a panic of the journal's threads.
+    pub failure: FailureSignal,
 }
 
 impl Default for FileOptions {
@@ -91,6 +94,7 @@ impl Default for FileOptions {
                 std::process::abort();
             }),
             on_flush: Arc::new(|_| {}),
+            failure: FailureSignal::default(),
         }
     }
 }
@@ -151,10 +155,13 @@ struct OpenedLog {
 impl OpenedLog {
     /// Starts the writer and segment threads.
     fn start(self) -> std::io::Result<FileJournal> {
-        let (spares, remover, spare_thread) = spare::start(Arc::clone(&self.disk), &self.dir)?;
+        let failure = self.options.failure.clone();
+        let (spares, remover, spare_thread) =
+            spare::start(Arc::clone(&self.disk), &self.dir, failure.clone())?;
         let (mut journal, writer) = self.assemble(spares, remover)?;
         let thread = std::thread::Builder::new().name("journal".into());
-        let writer_thread = thread.spawn(move || writer.run())?;
+        let writer_thread =
+            thread.spawn(move || failure.guard("the journal's writer", || writer.run()))?;
         journal.threads = vec![writer_thread, spare_thread];
         Ok(journal)
     }

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use super::disk::{Disk, DiskFile, is_full};
 use super::segment::{self, Header, Segment};
 use crate::JournalError;
+use crate::failure::FailureSignal;
 
 /// The name of a spare until it becomes a segment.
 pub(crate) const SPARE: &str = "spare.tmp";
@@ -85,6 +86,7 @@ pub(crate) struct SegmentWorker {
 pub(crate) fn start(
     disk: Arc<dyn Disk>,
     dir: &Path,
+    failure: FailureSignal,
 ) -> io::Result<(Spares, Remover, JoinHandle<()>)> {
     let (spares, remover, worker) = handles(disk, dir);
     let work = move || {
@@ -93,6 +95,7 @@ pub(crate) fn start(
             worker.run(job);
         }
     };
+    let work = move || failure.guard("the journal's segment worker", work);
     let thread = std::thread::Builder::new().name("journal-spare".into()).spawn(work)?;
     Ok((spares, remover, thread))
 }

@@ -27,6 +27,7 @@ use super::recent::RecentNonces;
 use super::replies::Replies;
 use super::segment::{HEADER, Header};
 use super::spare::{ActivateSegmentError, Spares, activate};
+use crate::failure::StoreFailure;
 use crate::{Append, JournalError, Nonce, Slot, Successor};
 
 /// The limits of one write. The nonces of that many frames must fit in [`RecentNonces`].
@@ -437,6 +438,7 @@ impl Writer {
             self.replies.append(append, Append::Unknown(reason));
         }
         self.parts.layout.write().failure = Some(message.clone());
+        self.parts.options.failure.report(StoreFailure::Disk(message.clone()));
         (self.parts.options.on_fault)(&message);
         self.failure = Some(message);
     }

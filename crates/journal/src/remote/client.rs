@@ -21,6 +21,7 @@ use super::log::Log;
 use super::objects;
 use super::reading::Reads;
 use super::stats::Stats;
+use crate::failure::FailureSignal;
 use crate::{
     Append, Body, Journal, JournalError, Nonce, Object, Objects, Pieces, Record, Slot, Successor,
 };
@@ -37,6 +38,8 @@ pub struct Options {
     /// The runtime of the append task. The caller's own avoids waking another thread. `None` means
     /// the runtime on which the client is opened.
     pub appends_from: Option<Handle>,
+    /// Receives a panic of the client's tasks.
+    pub failure: FailureSignal,
 }
 
 /// A journal in a remote database. Its tasks run on the runtime on which it was opened and end when it is dropped; its
@@ -75,12 +78,16 @@ impl Client {
     ) -> Result<Self, JournalError> {
         let log = Arc::new(Log::new(backend, stats, options.deadline));
         let background = Arc::new(Background::new(Arc::clone(&log)));
-        let reads = Reads::start(&log, Arc::clone(&background));
+        let reads = Reads::start(&log, Arc::clone(&background), &options.failure);
         let (appends, requests) = mpsc::channel(MAX_WAITING);
         let runtime = options.appends_from.as_ref().unwrap_or(&log.runtime);
-        runtime.spawn(Appender::new(Arc::clone(&log), reads.clone()).run(requests));
+        let appender = Appender::new(Arc::clone(&log), reads.clone()).run(requests);
+        runtime.spawn(options.failure.guard_task("the journal's appender", appender));
         let removal = log.limits.remove_every.map(|every| {
-            log.runtime.spawn(remove(Arc::clone(&background), reads.clone(), every)).abort_handle()
+            let removal = remove(Arc::clone(&background), reads.clone(), every);
+            log.runtime
+                .spawn(options.failure.guard_task("the journal's removal", removal))
+                .abort_handle()
         });
         let client = Self { log, reads, appends, background, removal };
         client.reads.state().await?;

@@ -15,7 +15,7 @@ use super::connection::Connection;
 use super::failure::{Failure, stopped, unavailable};
 use super::log::Log;
 use super::retry::AdaptiveTimeout;
-use crate::{JournalError, Nonce, Record, Slot};
+use crate::{FailureSignal, JournalError, Nonce, Record, Slot};
 
 /// Requests that may wait for a batch.
 const MAX_WAITING: usize = 1024;
@@ -64,7 +64,11 @@ pub(super) struct Reads {
 
 impl Reads {
     /// Starts the task, which ends when all handles are dropped.
-    pub(super) fn start(log: &Arc<Log>, background: Arc<Background>) -> Self {
+    pub(super) fn start(
+        log: &Arc<Log>,
+        background: Arc<Background>,
+        failure: &FailureSignal,
+    ) -> Self {
         let (requests, waiting) = mpsc::channel(MAX_WAITING);
         let reader = Arc::new(Reader {
             connection: Connection::new(Arc::clone(log), Role::Read),
@@ -73,7 +77,8 @@ impl Reads {
             log: Arc::clone(log),
             background,
         });
-        log.runtime.spawn(Arc::clone(&reader).run(waiting));
+        let reading = Arc::clone(&reader).run(waiting);
+        log.runtime.spawn(failure.guard_task("the journal's reader", reading));
         Self { requests, reader }
     }
 

@@ -230,7 +230,11 @@ impl Stored {
             let items = Arc::new(Store(Arc::clone(&self.bucket)));
             let options = ItemOptions::new("log".into(), "cluster".into(), [1 << 20, 256 << 10]);
             let backend = ItemBackend::open(items, options).await.expect("open");
-            let options = Options { deadline: Duration::from_secs(10), appends_from: None };
+            let options = Options {
+                deadline: Duration::from_secs(10),
+                appends_from: None,
+                failure: Default::default(),
+            };
             let client = Client::open(Arc::new(backend), Arc::default(), options).await;
             Arc::new(StoreJournal(client.expect("open")))
         })

@@ -42,7 +42,7 @@ impl Fixture {
     }
 
     fn open(&self, options: ItemOptions) -> Arc<BucketJournal> {
-        let opening = BucketJournal::open_in(self.bucket.clone(), options);
+        let opening = BucketJournal::open_in(self.bucket.clone(), options, Default::default());
         Arc::new(self.runtime.block_on(opening).unwrap())
     }
 

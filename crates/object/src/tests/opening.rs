@@ -14,7 +14,8 @@ use crate::store::Condition;
 use crate::{Address, BucketJournal, Operation};
 
 async fn open(store: &MemoryStore, cluster: &str) -> Result<BucketJournal, JournalError> {
-    BucketJournal::open_in(store.bucket(&Handle::current()), options(cluster)).await
+    BucketJournal::open_in(store.bucket(&Handle::current()), options(cluster), Default::default())
+        .await
 }
 
 async fn fill(store: &MemoryStore, slots: u64) {

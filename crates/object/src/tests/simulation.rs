@@ -88,7 +88,8 @@ async fn client(world: Arc<World>) {
     let store: Arc<dyn Store> = world.clone();
     let connect = Box::new(move || Ok(Arc::clone(&store)));
     let bucket = Bucket::new(Address::parse("s3://b").unwrap(), &Handle::current(), connect);
-    let journal = BucketJournal::open_in(bucket.unwrap(), options("c")).await.unwrap();
+    let journal =
+        BucketJournal::open_in(bucket.unwrap(), options("c"), Default::default()).await.unwrap();
     for _ in 0..SLOTS * 10 {
         let newest = world.history.lock().keys().last().copied().unwrap_or_default();
         let slot = journal.tail().await.unwrap();

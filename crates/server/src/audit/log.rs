@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
+use journal::FailureSignal;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
@@ -73,13 +74,14 @@ impl AuditLog {
     ///
     /// # Errors
     /// The output cannot be opened.
-    pub fn open(policy: Policy) -> Result<Self, String> {
+    pub fn open(policy: Policy, failure: FailureSignal) -> Result<Self, String> {
         let Policy { target, when_full, rules } = policy;
         let name = match &target {
             Target::Stdout => "stdout".to_owned(),
             Target::File(path) | Target::Rotating(path, _) => path.display().to_string(),
         };
-        let log = Output::open(target).and_then(|output| Self::start(output, rules, when_full));
+        let log =
+            Output::open(target).and_then(|output| Self::start(output, rules, when_full, failure));
         let log = log.map_err(|error| {
             format!("cannot open the audit log {name}: {error}; check `output` in --audit-policy")
         })?;
@@ -87,10 +89,16 @@ impl AuditLog {
         Ok(log)
     }
 
-    pub(super) fn start(output: Output, rules: Rules, when_full: WhenFull) -> io::Result<Self> {
+    pub(super) fn start(
+        output: Output,
+        rules: Rules,
+        when_full: WhenFull,
+        failure: FailureSignal,
+    ) -> io::Result<Self> {
         let shared = Arc::<Shared>::default();
         let writer = Arc::clone(&shared);
-        thread::Builder::new().name("audit".to_owned()).spawn(move || writer.write_loop(output))?;
+        let work = move || failure.guard("the audit log's writer", || writer.write_loop(output));
+        thread::Builder::new().name("audit".to_owned()).spawn(work)?;
         Ok(Self { rules, when_full, shared })
     }
 

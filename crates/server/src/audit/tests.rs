@@ -148,7 +148,7 @@ fn log_on_disk(when_full: &str, capacity: usize) -> (AuditLog, Disk) {
         policy(&format!("{{output: a, when-full: {when_full}, rules: [level: values]}}")).unwrap();
     let disk = Disk(Arc::new(Mutex::new((Vec::new(), capacity))));
     let output = Output::with_writer(Target::Stdout, Box::new(disk.clone()));
-    (AuditLog::start(output, policy.rules, policy.when_full).unwrap(), disk)
+    (AuditLog::start(output, policy.rules, policy.when_full, Default::default()).unwrap(), disk)
 }
 
 fn wait_for_metric(log: &AuditLog, line: &str) {
@@ -234,7 +234,7 @@ fn built_in_rotation_keeps_lines_whole() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("audit.log");
     let text = format!("{{output: {path:?}, rotation: {{maxsize: 1}}, rules: [level: values]}}");
-    let log = AuditLog::open(policy(&text).unwrap()).unwrap();
+    let log = AuditLog::open(policy(&text).unwrap(), Default::default()).unwrap();
     for _ in 0..3 {
         log.push(&put("a", "k", 600 << 10), true).unwrap();
     }

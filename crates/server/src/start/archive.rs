@@ -1,7 +1,6 @@
-//! Binds the archive to the cluster and runs the archiver on a thread of its own.
+//! Binds the archive to the cluster and starts the archiver.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use backup::owner::{self, Owner};
 use backup::{Archiver, Error, HeldJournal, KeyInventory, Options, Store};
@@ -9,16 +8,13 @@ use encryption::{ArchiveKeys, Encryption};
 use engine::Engine;
 use engine::restore::ARCHIVE;
 use journal::FolderObjects;
-use tokio::sync::oneshot;
 
 use super::StartError;
 use super::journal::Opened;
 use crate::archive;
 use crate::config::{ArchiveSettings, Config};
+use crate::member::ArchiverThread;
 use crate::observe::metrics::Metrics;
-
-/// How long a shutdown waits for the last entries to be copied.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Refuses a wrong archive before a file journal is created, so that the data directory stays empty for a restore.
 pub(super) async fn check(config: &Config) -> Result<(), StartError> {
@@ -86,53 +82,11 @@ impl BoundArchive {
         let Self { journal, store, owner, options } = self;
         let archiver = Arc::new(Archiver::new(engine.clone(), journal, store, owner, options));
         metrics.archive.register(&archiver);
-        let thread = ArchiverThread::spawn(archiver);
+        let thread = ArchiverThread::spawn(archiver, engine.failure());
         thread.map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))
     }
 }
 
 fn failed(settings: &ArchiveSettings, error: &Error) -> StartError {
     StartError(format!("--archive={}: {error}", settings.url))
-}
-
-/// The thread that runs the archiver, so that a hanging mount blocks nothing else. Dropping this stops it.
-pub struct ArchiverThread {
-    stop: oneshot::Sender<()>,
-    flushed: oneshot::Receiver<Result<(), Error>>,
-}
-
-impl ArchiverThread {
-    fn spawn(archiver: Arc<Archiver>) -> std::io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (stop, stopped) = oneshot::channel();
-        let (mut done, flushed) = oneshot::channel();
-        let work = move || async move {
-            tokio::select! {
-                () = archiver.run() => {}
-                _ = stopped => {}
-            }
-            let result = tokio::select! {
-                result = archiver.flush() => result,
-                () = done.closed() => return,
-            };
-            // The journal closes its files when the last handle is dropped.
-            drop(archiver);
-            drop(done.send(result));
-        };
-        std::thread::Builder::new()
-            .name("archiver".to_owned())
-            .spawn(move || runtime.block_on(work()))?;
-        Ok(Self { stop, flushed })
-    }
-
-    /// Copies the last entries of a stopped engine, within a time limit.
-    pub async fn finish(self) {
-        drop(self.stop);
-        let error = match tokio::time::timeout(FLUSH_TIMEOUT, self.flushed).await {
-            Ok(Ok(Ok(()))) => return,
-            Ok(Ok(Err(error))) => error.to_string(),
-            Ok(Err(_)) | Err(_) => format!("not finished within {FLUSH_TIMEOUT:?}"),
-        };
-        tracing::warn!(error, "the archive may lack the last entries until a leader runs again");
-    }
 }

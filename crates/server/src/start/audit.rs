@@ -1,5 +1,7 @@
 //! Loads the audit policy and opens its log.
 
+use journal::FailureSignal;
+
 use super::StartError;
 use crate::audit::{AuditLog, Policy};
 use crate::config::Config;
@@ -13,6 +15,9 @@ pub(super) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {
 }
 
 /// Called after the data directory is opened, because the log may be inside it.
-pub(super) fn open(policy: Option<Policy>) -> Result<Option<AuditLog>, StartError> {
-    policy.map(AuditLog::open).transpose().map_err(StartError)
+pub(super) fn open(
+    policy: Option<Policy>,
+    failure: &FailureSignal,
+) -> Result<Option<AuditLog>, StartError> {
+    policy.map(|policy| AuditLog::open(policy, failure.clone())).transpose().map_err(StartError)
 }

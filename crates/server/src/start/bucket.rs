@@ -6,16 +6,21 @@ use journal::JournalError;
 use object_journal::{Address, BucketJournal, Operation};
 
 use super::StartError;
-use super::journal::{Opened, archive};
+use super::journal::{Context, Opened, archive};
 use crate::config::Config;
 use crate::observe::exposition::{Exposition, Type};
 use crate::observe::journal::SharedJournal;
 
 /// Checks the bucket and opens the journal. Waits up to a minute for a store that does not answer.
-pub(super) async fn open(config: &Config, address: &Address) -> Result<Opened, StartError> {
+pub(super) async fn open(
+    config: &Config,
+    address: &Address,
+    context: Context,
+) -> Result<Opened, StartError> {
     tracing::info!(journal = %address, "opening the journal");
     let cluster = format!("{:x}", config.identity.cluster_id);
-    let journal = BucketJournal::open(address, &cluster).await.map_err(|error| match error {
+    let opened = BucketJournal::open_for(address, &cluster, context.failure).await;
+    let journal = opened.map_err(|error| match error {
         JournalError::Occupied(why) => StartError(format!("--journal={address}: {why}")),
         error => StartError(format!("--journal={address}: {error}")),
     })?;

@@ -1,9 +1,8 @@
-//! Builds the parts that only a member of a shared journal needs: peer client, peer service and
-//! cluster options.
+//! Builds the parts that only a member of a shared journal needs: peer client and cluster
+//! options.
 
 use std::sync::Arc;
 
-use engine::Engine;
 use engine::replication::{ClusterOptions, LocalMember};
 use journal::Objects;
 use state::MemberId;
@@ -12,7 +11,7 @@ use tokio::runtime::Handle;
 use super::{StartError, texts};
 use crate::config::Config;
 use crate::observe::peers::PeerMetrics;
-use crate::peers::{Dialer, PeerClient, PeerService};
+use crate::peers::{Dialer, PeerClient};
 use crate::rpc::VERSION;
 use crate::security::Credentials;
 
@@ -49,9 +48,4 @@ pub(super) fn options(
         initial_members: initial_members.collect(),
         election_timeout: config.election_timeout,
     }
-}
-
-pub(super) fn peer_service(config: &Config, engine: &Engine, metrics: &PeerMetrics) -> PeerService {
-    let peer_service = PeerService::new(config.identity.cluster_id, Arc::new(engine.clone()));
-    peer_service.counting(metrics.clone())
 }

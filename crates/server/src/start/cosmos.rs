@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use cosmos_journal::{Address, CosmosJournal, Options, Purpose, Throughput};
-use tokio::runtime::Handle;
 
 use super::StartError;
-use super::journal::{Opened, archive};
+use super::journal::{Context, Opened, archive};
 use crate::config::Config;
 use crate::observe::exposition::{Exposition, Type};
 use crate::observe::journal::SharedJournal;
@@ -15,12 +14,13 @@ use crate::observe::journal::SharedJournal;
 pub(super) async fn open(
     config: &Config,
     address: &Address,
-    commit_runtime: Handle,
+    context: Context,
 ) -> Result<Opened, StartError> {
     let options = Options {
         log: config.initial_cluster_token.clone(),
         cluster: format!("{:x}", config.identity.cluster_id),
-        appends_from: Some(commit_runtime),
+        appends_from: Some(context.commit_runtime),
+        failure: context.failure,
         ..Options::default()
     };
     tracing::info!(journal = %address, log = options.log, "opening the journal");

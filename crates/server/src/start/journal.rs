@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use journal::file::{Disk, RealDisk, UnsyncedDisk};
-use journal::{Archive, FileJournal, FileOptions, FolderObjects, Journal, Objects};
+use journal::file::{Disk, RealDisk};
+use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
+use tokio::runtime::Handle;
 
 use super::StartError;
 use crate::config::{ArchiveUrl, Config};
@@ -19,14 +20,36 @@ pub(super) struct Opened {
     pub(super) objects: Option<Arc<dyn Objects>>,
 }
 
-pub(super) fn file(config: &Config, store: Arc<StoreMetrics>) -> Result<Opened, StartError> {
+/// What a journal gets from the member or the subcommand that opens it.
+pub(super) struct Context {
+    pub(super) store: Arc<StoreMetrics>,
+    /// The runtime on which a remote journal appends.
+    pub(super) commit_runtime: Handle,
+    pub(super) failure: FailureSignal,
+    /// The file system of a file journal.
+    pub(super) disk: Arc<dyn Disk>,
+}
+
+impl Context {
+    /// For a subcommand, which has no commit loop and sees every failure as the result of a call.
+    pub(super) fn of_command(store: Arc<StoreMetrics>) -> Self {
+        Self {
+            store,
+            commit_runtime: Handle::current(),
+            failure: FailureSignal::default(),
+            disk: Arc::new(RealDisk),
+        }
+    }
+}
+
+pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartError> {
+    let Context { store, failure, disk, .. } = context;
     let options = FileOptions {
-        on_fault: Arc::new(exit_on_disk_failure),
+        failure,
+        on_fault: Arc::new(|_| {}),
         on_flush: Arc::new(move |flush| store.flushed(flush)),
         ..FileOptions::default()
     };
-    let disk: Arc<dyn Disk> =
-        if config.unsafe_no_fsync { Arc::new(UnsyncedDisk) } else { Arc::new(RealDisk) };
     let (journal, opening) = FileJournal::open_on(disk, &config.data_dir, options)
         .map_err(|e| StartError(e.to_string()))?;
     if let Some(cut) = &opening.cut {
@@ -34,13 +57,6 @@ pub(super) fn file(config: &Config, store: Arc<StoreMetrics>) -> Result<Opened, 
     }
     tracing::info!(created = opening.created, tail = %opening.tail, "opened the journal");
     Ok(Opened { journal: Arc::new(journal), shared: None, objects: None })
-}
-
-/// Exits the process. A failed sync is never retried: the kernel may have dropped the dirty pages,
-/// and only a restart shows what is on disk.
-fn exit_on_disk_failure(what: &str) {
-    tracing::error!(severity = "fatal", reason = what, "stopping after a journal disk failure");
-    std::process::exit(1);
 }
 
 /// Opens the storage for shared checkpoints. Their list is always kept with the journal;

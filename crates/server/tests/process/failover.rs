@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use meridian::start::DIVERGED;
+use meridian::member::DIVERGED;
 
 use super::running::{Process, free_address, meridian, run};
 use super::standby::Pair;

@@ -62,7 +62,7 @@ async fn refusal(target: &Path) -> String {
     let line: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
     let read = |_: &Path| Err(std::io::ErrorKind::NotFound.into());
     let Invocation::Serve(config, _) = from_process(line, [], read) else { panic!("no server") };
-    match start(&config, &Default::default(), tokio::runtime::Handle::current()).await {
+    match start(&config, &Default::default()).await {
         Ok(_) => panic!("it starts"),
         Err(error) => error.to_string(),
     }

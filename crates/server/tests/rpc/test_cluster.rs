@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use engine::replication::{ClusterOptions, LocalMember};
 use engine::{Engine, Options, Parts, SystemClock, Threads};
+use futures::FutureExt;
 use journal::{Journal, MemoryJournal, MemoryObjects};
 use meridian::grpc::Settings;
 use meridian::http::Access;
+use meridian::member::{Member, Setup};
 use meridian::observe::exposition::{Exposition, Type};
 use meridian::observe::journal::SharedJournal;
 use meridian::observe::metrics::Settings as MetricsSettings;
 use meridian::observe::store::StoreMetrics;
-use meridian::peers::{Dialer, PeerClient, PeerService};
+use meridian::peers::{Dialer, PeerClient};
 use meridian::rpc::VERSION;
-use meridian::rpc::{Authentication, Identity, Limits, ServerState, Services};
-use meridian::serve::{self, Encryption, Listener, Socket, Traffic};
+use meridian::rpc::{Authentication, Identity, Limits, Services};
+use meridian::serve::{Encryption, Listener, Socket, Traffic};
 use state::MemberId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -108,8 +110,7 @@ pub(crate) async fn start_with<J: Journal>(
         version: VERSION,
     };
     let counts = metrics.peers.clone();
-    let peers =
-        PeerClient::new(CLUSTER, Dialer::default(), Handle::current()).counting(counts.clone());
+    let peers = PeerClient::new(CLUSTER, Dialer::default(), Handle::current()).counting(counts);
     let peers = Arc::new(peers);
     let shared: Arc<dyn Journal> = Arc::<J>::clone(journal);
     let parts = Parts {
@@ -129,31 +130,30 @@ pub(crate) async fn start_with<J: Journal>(
         observer: Arc::<StoreMetrics>::clone(&metrics.store),
         options: Options::default(),
     };
-    let (engine, tasks) = Engine::open(parts).await.unwrap();
-    tokio::spawn(engine::run(tasks));
-    let id = engine.status().member.0;
     let identity = Identity {
         cluster_id: CLUSTER,
-        member_id: id,
+        member_id: 0,
         name: name.to_owned(),
         client_urls: vec![client_url],
         peer_urls: vec![peer_url.clone()],
     };
-    let services = Services::of(ServerState {
-        engine: engine.clone(),
+    let setup = Setup {
+        engine: parts,
         identity,
         limits,
         metrics,
         authentication: Authentication::default(),
         shared_journal: Some(Arc::new(FakeJournalStatus)),
-    });
-    let peers = Some(PeerService::new(CLUSTER, Arc::new(engine.clone())).counting(counts));
-    let (settings, access) = (Settings::default(), Access::default());
-    let (gateway, drain) = (false, Duration::from_millis(100));
-    let parts = serve::Parts { services, peers, dashboard: None, settings, access, gateway, drain };
-    let listeners = vec![listener(socket, Traffic::All), listener(peer_socket, Traffic::Peers)];
+        listeners: vec![listener(socket, Traffic::All), listener(peer_socket, Traffic::Peers)],
+        settings: Settings::default(),
+        access: Access::default(),
+        gateway: false,
+    };
+    let member = Member::open(setup).await.unwrap();
+    let engine = member.engine().clone();
+    let id = engine.status().member.0;
     let (shutdown, ended) = oneshot::channel::<()>();
-    tokio::spawn(serve::serve(parts, listeners, async move { drop(ended.await) }));
+    tokio::spawn(member.run(ended.map(|_| "dropped")));
     TestMember { id, engine, address, peer_url, _shutdown: shutdown }
 }
 

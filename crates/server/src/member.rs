@@ -1,0 +1,283 @@
+//! A member: one running copy of a store, from its start to the reason why it stopped.
+//!
+//! The program, the simulation and the tests all use [`Member`]. It never ends the process: whatever stops it is
+//! returned by [`Member::run`], and other members in the same process go on.
+
+mod archiver;
+mod lock;
+mod outcome;
+mod thread;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{Engine, StopReason, Tasks};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::archiver::ArchiverThread;
+pub(crate) use self::lock::DirectoryLock;
+pub use self::outcome::{DIVERGED, MemberError, PANICKED, Stopped};
+pub(crate) use self::thread::CommitThread;
+use crate::grpc;
+use crate::http::Access;
+use crate::observe::journal::SharedJournal;
+use crate::observe::metrics::Metrics;
+use crate::observe::spans::Exporter;
+use crate::peers::PeerService;
+use crate::rpc::{Authentication, Identity, Limits, ServerState, Services};
+use crate::serve::{self, Listener};
+
+/// Time that in-flight calls get to finish once the member stops.
+const DRAIN: Duration = Duration::from_millis(500);
+/// Time allowed at shutdown to export the remaining spans.
+const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time that a stopping leader waits for another member to take over.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+const TRANSFER_RETRY: Duration = Duration::from_millis(50);
+/// Time that a failed member gets to stop in good order. Its disk may hang, and its owner must still hear of it.
+const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The parts of a member that differ between a server, the simulation and a test.
+pub struct Setup {
+    /// The journal, the clock, the other members and the engine's limits.
+    pub engine: engine::Parts,
+    /// The names that clients see. The member id is replaced by the engine's.
+    pub identity: Identity,
+    /// Limits on requests.
+    pub limits: Limits,
+    /// The metrics. `metrics.store` should be the engine's observer.
+    pub metrics: Arc<Metrics>,
+    /// Token, password and certificate authentication.
+    pub authentication: Authentication,
+    /// Status and metrics of the journal backend, if members share it.
+    pub shared_journal: Option<Arc<dyn SharedJournal>>,
+    /// The bound sockets.
+    pub listeners: Vec<Listener>,
+    /// Limits of a connection.
+    pub settings: grpc::Settings,
+    /// Host and origin restrictions for HTTP requests.
+    pub access: Access,
+    /// Serve the JSON gateway.
+    pub gateway: bool,
+}
+
+/// A member that has recovered its state and is ready to serve. [`start`](crate::start::start) makes one from a
+/// server's settings, [`Member::open`] from given parts.
+pub struct Member {
+    engine: Engine,
+    tasks: Tasks,
+    listeners: Vec<Listener>,
+    pub(crate) serving: serve::Parts,
+    pub(crate) extras: Extras,
+    on_stopping: Box<dyn FnOnce() + Send>,
+}
+
+/// The parts that only a member with a server's settings has.
+#[derive(Default)]
+pub(crate) struct Extras {
+    /// Without it, the commit loop is a task on the caller's runtime.
+    pub(crate) commit_thread: Option<CommitThread>,
+    /// Runs while the member serves, and ends before the engine does.
+    background: Vec<BoxFuture<'static, ()>>,
+    pub(crate) exporter: Option<Exporter>,
+    pub(crate) archiver: Option<ArchiverThread>,
+    pub(crate) lock: Option<DirectoryLock>,
+}
+
+impl Member {
+    /// Recovers the state, joins the cluster if there is one, and creates the services.
+    ///
+    /// # Errors
+    /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
+    pub async fn open(setup: Setup) -> Result<Self, MemberError> {
+        let is_shared = setup.engine.cluster.is_some();
+        let (engine, tasks) = Engine::open(setup.engine).await?;
+
+        let identity = Identity { member_id: engine.status().member.0, ..setup.identity };
+        let peers = is_shared.then(|| {
+            let service = PeerService::new(identity.cluster_id, Arc::new(engine.clone()));
+            service.counting(setup.metrics.peers.clone())
+        });
+        let services = Services::of(ServerState {
+            engine: engine.clone(),
+            identity,
+            limits: setup.limits,
+            metrics: setup.metrics,
+            authentication: setup.authentication,
+            shared_journal: setup.shared_journal,
+        });
+        let serving = serve::Parts {
+            services,
+            peers,
+            dashboard: None,
+            settings: setup.settings,
+            access: setup.access,
+            gateway: setup.gateway,
+            drain: DRAIN,
+        };
+
+        Ok(Self {
+            engine,
+            tasks,
+            listeners: setup.listeners,
+            serving,
+            extras: Extras::default(),
+            on_stopping: Box::new(|| {}),
+        })
+    }
+
+    /// The handle to the member's store. A clone keeps the store's memory in use after the member has stopped.
+    #[must_use]
+    pub fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
+    /// Has `notify` called when the member begins to stop for good, before it drains its connections.
+    pub fn on_stopping(&mut self, notify: impl FnOnce() + Send + 'static) {
+        self.on_stopping = Box::new(notify);
+    }
+
+    /// Adds a task that runs while the member serves. If it panics, the member stops and names `part`.
+    pub fn add_task(
+        &mut self,
+        part: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.extras.background.push(self.engine.failure().guard_task(part, task).boxed());
+    }
+
+    /// Serves until `stop` completes with its reason, or until the member cannot go on. `stop` is first polled once
+    /// every listener accepts.
+    ///
+    /// Afterwards the member's tasks and threads have ended and its sockets and data directory are free, so that it can
+    /// be started again. Dropping the future stops the member too, but waits for none of that.
+    ///
+    /// # Errors
+    /// If the member's disk or journal fails, or a part of it panics.
+    pub async fn run(
+        self,
+        stop: impl Future<Output = &'static str>,
+    ) -> Result<Stopped, MemberError> {
+        let failure = self.engine.failure().clone();
+        let overdue = async {
+            let failure = failure.wait().await;
+            sleep(FAILED_STOP_TIMEOUT).await;
+            failure
+        };
+
+        let mut outcome = None;
+        let work = async { outcome = Some(self.serve_and_release(stop).await) };
+        tokio::select! {
+            biased;
+            () = failure.guard_task("the member", work) => {}
+            failure = overdue => return Err(MemberError::Failed(failure)),
+        }
+        match outcome {
+            Some(outcome) => outcome,
+            None => Err(MemberError::Failed(failure.wait().await)),
+        }
+    }
+
+    async fn serve_and_release(
+        self,
+        stop: impl Future<Output = &'static str>,
+    ) -> Result<Stopped, MemberError> {
+        let Self { engine, tasks, listeners, serving, extras, on_stopping } = self;
+        let running = StopOnDrop(engine);
+        let engine = &running.0;
+
+        let mut committing = JoinSet::new();
+        match extras.commit_thread {
+            Some(thread) => committing.spawn(thread.run(tasks.commit_loop)),
+            None => committing.spawn(tasks.commit_loop),
+        };
+        let mut engine_tasks: JoinSet<()> = [tasks.watches, tasks.compactor].into_iter().collect();
+        let mut background: JoinSet<()> = extras.background.into_iter().collect();
+        let mut exporting = JoinSet::new();
+        if let Some(exporter) = extras.exporter {
+            exporting.spawn(engine.failure().guard_task("the span exporter", exporter.run()));
+        }
+
+        let mut requested = None;
+        let shutdown = async {
+            requested = wait_for_end(engine, stop, &mut committing).await;
+            if engine.status().stop_reason != Some(StopReason::Overtaken) {
+                on_stopping();
+            }
+            if requested.is_some() {
+                transfer_leadership(engine).await;
+            }
+        };
+        let served = serve::serve(serving, listeners, shutdown).await;
+
+        // The key rotation commits, so it ends before the engine; the archiver copies the engine's last entries.
+        background.shutdown().await;
+        engine.stop();
+        committing.join_next().await;
+        if let Some(archiver) = extras.archiver {
+            archiver.finish().await;
+        }
+        engine_tasks.shutdown().await;
+
+        // All calls have ended. Spans that are not exported in time are dropped.
+        drop(timeout(SPAN_FLUSH_TIMEOUT, exporting.join_next()).await);
+        exporting.shutdown().await;
+
+        let outcome = outcome::of(engine, requested);
+        drop(running);
+        if let Some(lock) = extras.lock {
+            lock.release().await;
+        }
+        served.map_err(|error| MemberError::Refused(error.to_string()))?;
+        outcome
+    }
+}
+
+/// Ends the commit loop, which may run on another thread, if [`Member::run`] is cancelled.
+struct StopOnDrop(Engine);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}
+
+/// Waits for the owner's request to stop, and returns its reason; or for the member's own end, and returns `None`.
+async fn wait_for_end(
+    engine: &Engine,
+    stop: impl Future<Output = &'static str>,
+    committing: &mut JoinSet<()>,
+) -> Option<&'static str> {
+    tokio::select! {
+        biased;
+        reason = stop => Some(reason),
+        // The commit loop ends after a failure too, but only once its threads have.
+        _ = engine.failure().wait() => None,
+        _ = committing.join_next() => None,
+    }
+}
+
+/// Transfers leadership while this member still serves, so that clients pause for only one append.
+async fn transfer_leadership(engine: &Engine) {
+    let status = engine.status();
+    if status.cluster.members().len() < 2 || status.leader != status.member {
+        return;
+    }
+    let transfer = timeout(TRANSFER_TIMEOUT, async {
+        loop {
+            match engine.cluster().transfer_leadership(None).await {
+                Ok(to) => return to,
+                // The followers may still be connecting.
+                Err(error) => tracing::debug!(%error, "cannot transfer leadership yet"),
+            }
+            sleep(TRANSFER_RETRY).await;
+        }
+    });
+    match transfer.await {
+        Ok(to) => tracing::info!(to = %format_args!("{:x}", to.0), "leadership transfer finished"),
+        Err(_) => tracing::warn!("leadership transfer timed out"),
+    }
+}

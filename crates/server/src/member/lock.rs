@@ -1,0 +1,41 @@
+//! Releases a member's data directory, so that the next start in the same process finds it free.
+
+use std::fs::File;
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::Journal;
+
+/// How long a stopped member waits for its threads to let go of the file journal.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+const RELEASE_POLL: Duration = Duration::from_millis(1);
+
+/// What keeps a second member out of the data directory.
+pub(crate) enum DirectoryLock {
+    /// The lock file of a member of a shared journal.
+    File(File),
+    /// A file journal, which holds its lock until its last handle is dropped.
+    Journal(Arc<dyn Journal>),
+}
+
+impl DirectoryLock {
+    /// Unlocks the directory. Call it last, when nothing of the member writes any more.
+    pub(super) async fn release(self) {
+        let journal = match self {
+            Self::File(file) => return drop(file),
+            Self::Journal(journal) => journal,
+        };
+
+        let closed = async {
+            // A thread that has delivered its result may not have dropped its handle yet.
+            while Arc::strong_count(&journal) > 1 {
+                tokio::time::sleep(RELEASE_POLL).await;
+            }
+            // Closing writes a last mark and joins the journal's threads, so it blocks.
+            drop(tokio::task::spawn_blocking(move || drop(journal)).await);
+        };
+        if tokio::time::timeout(RELEASE_TIMEOUT, closed).await.is_err() {
+            tracing::warn!("the journal is still open; the data directory stays locked until then");
+        }
+    }
+}

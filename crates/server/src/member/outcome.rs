@@ -1,0 +1,99 @@
+//! The ways in which a member ends.
+
+use std::fmt;
+
+use engine::{Engine, OpenError, StopReason};
+use journal::{JournalError, StoreFailure};
+
+/// Exit code: the journal's database has lost entries that this member applied. A restart does not
+/// help.
+pub const DIVERGED: u8 = 3;
+/// Exit code after a panic: the one that shells and container runtimes report for a program that aborts.
+pub const PANICKED: u8 = 134;
+
+/// The reason why a member stopped without an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stopped {
+    /// Its owner asked it to, for this reason.
+    Requested(&'static str),
+    /// It was removed from the cluster.
+    Removed,
+    /// The journal was trimmed past it. Its owner starts it again, and it then loads a shared checkpoint.
+    Overtaken,
+}
+
+/// The reason why a member did not start or could not go on. The message gives the cause and the remedy.
+#[derive(Debug)]
+pub enum MemberError {
+    /// It did not start, because a setting, a file or an address is wrong.
+    Refused(String),
+    /// See [`DIVERGED`]. The text describes the lost entries.
+    Diverged(String),
+    /// The journal takes no further entries from it. The log has the cause.
+    Rejected,
+    /// Its disk failed, or a part of it panicked.
+    Failed(StoreFailure),
+}
+
+impl MemberError {
+    /// The exit code of a process that ran only this member.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Diverged(_) => DIVERGED,
+            Self::Failed(StoreFailure::Panic { .. }) => PANICKED,
+            Self::Refused(_) | Self::Rejected | Self::Failed(StoreFailure::Disk(_)) => 1,
+        }
+    }
+}
+
+impl fmt::Display for MemberError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(why) => f.write_str(why),
+            Self::Diverged(why) => write!(
+                f,
+                "{why}. No requests are served until the members and the database agree. Stop all \
+                 members. If the database server or backup that has these entries can be \
+                 recovered, recover it and start them. Otherwise run `meridian repair` with this \
+                 member's flags: it shows what would be lost, and continues the cluster from \
+                 either the database or this member's state"
+            ),
+            Self::Rejected => f.write_str("the commit loop ended: the journal rejects appends"),
+            Self::Failed(failure) => failure.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for MemberError {}
+
+impl From<OpenError> for MemberError {
+    fn from(why: OpenError) -> Self {
+        match why {
+            OpenError::Journal(why @ JournalError::Diverged(_)) => Self::Diverged(why.to_string()),
+            OpenError::Failed(failure) => Self::Failed(failure),
+            why => Self::Refused(why.to_string()),
+        }
+    }
+}
+
+/// Tells why a member ended, once its commit loop has. `requested` is the reason of its owner, if that asked first.
+pub(super) fn of(engine: &Engine, requested: Option<&'static str>) -> Result<Stopped, MemberError> {
+    let reason = engine.status().stop_reason;
+
+    // What needs an operator must not be hidden by a request to stop that came at the same time.
+    if reason == Some(StopReason::Diverged) {
+        let why = engine.diverged().unwrap_or("the journal has lost entries");
+        return Err(MemberError::Diverged(why.to_owned()));
+    }
+    if let Some(failure) = engine.failure().get() {
+        return Err(MemberError::Failed(failure));
+    }
+
+    match (requested, reason) {
+        (Some(why), _) => Ok(Stopped::Requested(why)),
+        (None, Some(StopReason::Removed)) => Ok(Stopped::Removed),
+        (None, Some(StopReason::Overtaken)) => Ok(Stopped::Overtaken),
+        (None, _) => Err(MemberError::Rejected),
+    }
+}
