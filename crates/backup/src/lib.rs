@@ -24,6 +24,6 @@ pub use catalog::{Catalog, Checkpoint, Segment, Timeline};
 pub use error::Error;
 pub use keys::KeyInventory;
 pub use name::{Link, Point, TimelineId};
-pub use read::{Progress, Report, Restored, Selection, Target, restore, verify};
+pub use read::{ArchiveCopy, Progress, Report, Restored, Selection, Target, restore, verify};
 pub use store::Store;
 pub use write::{Archiver, HeldJournal, Options, Retention, Stats};

@@ -103,7 +103,7 @@ pub(crate) async fn append_and_apply(
         AppendOutcome::Committed => Ok(Some(state.apply(Position(slot.0), &entry))),
         AppendOutcome::Lost(winner, _) => {
             state.apply(Position(slot.0), &winner);
-            Ok(None)
+            OpenError::check_decided(state).map(|()| None)
         }
         AppendOutcome::Refused(why) => Err(OpenError::Journal(why)),
         AppendOutcome::Diverged(why) => Err(JournalError::Diverged(why).into()),

@@ -10,9 +10,10 @@ use journal::{FailureSignal, Journal};
 use state::{Auth, Command, Epoch, MemberId, Outcome, Revision, State, View};
 use tokio::sync::watch;
 
-use crate::checkpoint::Checkpointer;
+use crate::checkpoint::{Checkpointer, Written};
 use crate::clock::Clock;
 use crate::commit::{self, Applier, Node, Shared, Standalone};
+use crate::damage::{self, Admission, Copies, Scrubber};
 use crate::error::{EngineError, OpenError};
 use crate::leases::Leases;
 use crate::observer::{CommitTimes, Observer};
@@ -95,10 +96,14 @@ impl Engine {
         let began = clock.monotonic();
         let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
         let own = options.level;
+        let folder = checkpoints.as_deref();
+        let copies = folder.map(|folder| Copies::new(&journal, objects.clone(), folder, &options));
         let found = recover::recover_member(
             &*journal,
-            checkpoints.as_deref(),
+            folder,
             objects.as_deref(),
+            copies.as_ref(),
+            &*spawner,
             &options,
         )
         .await?;
@@ -107,20 +112,16 @@ impl Engine {
             None => member,
             Some(cluster) => join(&mut state, &journal, &*clock, cluster, own).await?,
         };
-        if cluster.is_none() || state.cluster().leader().is_none_or(|leader| leader == member) {
+        let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
+        if claims && state::undecided(&state).is_none() {
             recover::claim(&mut state, &journal, &*clock, member, own).await?;
         }
         let checkpoint = found.checkpoint;
-        let status = Status {
-            member,
-            quota: options.quota,
-            durable: state.position(),
-            recovery: clock.monotonic().saturating_sub(began),
-            checkpoint: checkpoint.position,
-            checkpoint_at: checkpoint.at,
-            checkpoint_bytes: checkpoint.bytes,
-            ..Status::default()
-        };
+        let recovery = clock.monotonic().saturating_sub(began);
+        let status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
+        let alone = if cluster.is_none() { folder } else { None };
+        let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
+        let scrubber = Scrubber::new(&found.values, &options.encryption, copies, &spawner);
         let checkpointer = Checkpointer::new(
             checkpoints,
             Arc::clone(&journal),
@@ -131,10 +132,17 @@ impl Engine {
             found.tail_bytes,
         );
         let mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
-        let shared = Arc::new(Shared::new(&state, status, clock, options));
+        let shared = Arc::new(Shared::new(&state, status, admission, clock, options));
         let (hub, watches) = Hub::new(shared.published.subscribe(), shared.options.watch.clone());
-        let applier =
-            Applier::new(state, Arc::clone(&shared), hub.clone(), observer, checkpointer, mover);
+        let applier = Applier::new(
+            state,
+            Arc::clone(&shared),
+            hub.clone(),
+            observer,
+            checkpointer,
+            mover,
+            scrubber,
+        );
         let mut node = Node::new(Arc::clone(&shared), Arc::clone(&journal), applier);
         node.publish_status();
         let (commit_loop, driver) = match cluster {
@@ -171,6 +179,7 @@ impl Engine {
     /// # Errors
     /// [`EngineError::Timeout`] if the member cannot catch up in time; otherwise as [`Engine::serializable_view`].
     pub async fn linearizable_view(&self) -> Result<Arc<View>, EngineError> {
+        self.shared.check_not_halted()?;
         if let Some(driver) = &self.driver {
             driver.catch_up().await?;
         }
@@ -312,6 +321,19 @@ impl Engine {
     #[must_use]
     pub fn stopping(&self) -> bool {
         self.shared.inbox.is_closed()
+    }
+}
+
+/// The status of a member that has recovered `state` from `checkpoint` and the journal.
+fn first_status(state: &State, checkpoint: Written, options: &Options) -> Status {
+    Status {
+        quota: options.quota,
+        durable: state.position(),
+        checkpoint: checkpoint.position,
+        checkpoint_at: checkpoint.at,
+        checkpoint_bytes: checkpoint.bytes,
+        damage: Arc::new(damage::report_at_start(state)),
+        ..Status::default()
     }
 }
 

@@ -18,6 +18,8 @@ pub enum EngineError {
     NoSpace,
     /// A member could not apply the command; the text names it. Nothing was ordered.
     HeldBack(String),
+    /// The request needs a value that is damaged; the text has the remedy. Nothing was ordered.
+    Damaged(String),
     /// The text gives the cause. The command may still take effect.
     Unavailable(String),
 }
@@ -38,7 +40,7 @@ impl fmt::Display for EngineError {
             Self::Stopped => f.write_str("the engine is stopping"),
             Self::TooManyRequests => f.write_str("too many requests are waiting"),
             Self::Timeout => f.write_str("the journal did not answer in time"),
-            Self::HeldBack(why) => f.write_str(why),
+            Self::HeldBack(why) | Self::Damaged(why) => f.write_str(why),
             Self::NoSpace => f.write_str("the journal has no room left"),
             Self::Unavailable(why) => write!(f, "the journal cannot be used: {why}"),
         }
@@ -62,6 +64,14 @@ pub enum OpenError {
     Io(String),
     /// The journal's disk failed during the start, or a part of the store panicked.
     Failed(journal::StoreFailure),
+}
+
+impl OpenError {
+    /// Fails if `state` has stopped at a command that needs a damaged value.
+    pub(crate) fn check_decided(state: &state::State) -> Result<(), Self> {
+        state::undecided(state)
+            .map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
+    }
 }
 
 impl fmt::Display for OpenError {

@@ -3,11 +3,13 @@
 //! [`Engine`] is the entry point. The crate has no network code: gRPC is an adapter above it.
 
 mod append;
+mod archive;
 pub mod check;
 mod checkpoint;
 mod clock;
 mod commit;
 mod compactor;
+mod damage;
 mod engine;
 mod entries;
 mod error;
@@ -21,11 +23,13 @@ mod recover;
 pub mod repair;
 pub mod replication;
 pub mod restore;
+pub mod salvage;
 mod spawner;
 mod status;
 mod values;
 pub mod watch;
 
+pub use archive::Archive;
 pub use checkpoint::CheckpointKeys;
 pub use clock::{Clock, SystemClock};
 pub use encryption::Encryption;
@@ -36,4 +40,4 @@ pub use observer::{Applied, Checkpointed, CommitTimes, Observer};
 pub use options::{AutoCompaction, Options};
 pub use spawner::{Spawner, Threads};
 pub use status::{Status, StopReason};
-pub use values::{Pressure, ValueFolder, ValueOptions, ValueStatus};
+pub use values::{DamageReport, Pressure, ValueFolder, ValueOptions, ValueStatus};

@@ -1,11 +1,13 @@
 //! The limits and intervals of an engine.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use encryption::Encryption;
 use journal::FailureSignal;
 use state::Level;
 
+use crate::archive::Archive;
 use crate::values::ValueOptions;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
@@ -35,6 +37,8 @@ pub struct Options {
     pub level: Level,
     /// The placement of values.
     pub values: ValueOptions,
+    /// The archive, from which damaged values are healed.
+    pub archive: Option<Arc<dyn Archive>>,
     /// The limits of watches.
     pub watch: crate::watch::Options,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
@@ -58,6 +62,7 @@ impl Default for Options {
             checkpoint_after: 64 << 20,
             level: Level::NEWEST,
             values: ValueOptions::default(),
+            archive: None,
             watch: crate::watch::Options::default(),
             encryption: Encryption::default(),
             failure: FailureSignal::default(),

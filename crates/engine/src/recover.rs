@@ -8,15 +8,18 @@ use encryption::Encryption;
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, Position, State};
+use tokio::sync::oneshot;
 
 use crate::append::append_and_apply;
 use crate::checkpoint::{self, Written};
 use crate::clock::{Clock, timestamp};
+use crate::damage::{Copies, spare};
 use crate::entries::{decode, read, tail};
 use crate::error::OpenError;
 use crate::level::check_stored;
 use crate::options::Options;
 use crate::progress::ProgressLog;
+use crate::spawner::Spawner;
 use crate::values::{DAMAGED, ValueFolder};
 
 /// Bytes of entries read at a time.
@@ -33,38 +36,82 @@ pub(crate) struct Recovered {
     pub(crate) tail_bytes: u64,
 }
 
-/// Recovers a member that is to serve. With a shared journal its files are a cache: damaged ones are fetched again.
+/// Recovers a member that is to serve. Damaged files are replaced from a shared journal or from `copies`.
+///
+/// If the replay needs a damaged value of which there is no copy, a standalone member gets the
+/// [undecided](state::undecided) state before that command.
 pub(crate) async fn recover_member(
     journal: &dyn Journal,
     folder: Option<&Path>,
     objects: Option<&dyn Objects>,
+    copies: Option<&Copies>,
+    spawner: &dyn Spawner,
     options: &Options,
 ) -> Result<Recovered, OpenError> {
     let values = ValueFolder::of_member(folder, options.values, &options.encryption);
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
+    copies.inspect(|copies| copies.clear_scratch());
     if let Some(marker) = folder.map(|folder| folder.join(DAMAGED))
         && let Ok(damage) = std::fs::read_to_string(&marker)
     {
-        if !discard(journal, folder, objects, &damage).await? {
-            tracing::warn!(
-                damage,
-                "a value could not be read before this start, and no other copy is known"
-            );
-        }
-        std::fs::remove_file(&marker).map_err(|error| {
-            OpenError::Io(format!("cannot remove {}: {error}", marker.display()))
-        })?;
+        discard(journal, folder, objects, damage.trim_end()).await?;
     }
-    let mut recovered = match attempt().await {
-        Err(OpenError::Checkpoint(damage))
-            if discard(journal, folder, objects, &damage).await? =>
-        {
-            attempt().await?
-        }
-        result => result?,
+
+    let mut result = attempt().await;
+    if let (Ok(found), Some(folder)) = (&result, folder)
+        && state::undecided(&found.state).is_some()
+        && spare::repair(folder, &options.encryption, &found.state.view()) > 0
+    {
+        drop(result);
+        result = attempt().await;
+    }
+
+    let damage = match &result {
+        Ok(found) => state::undecided(&found.state).map(ToString::to_string),
+        Err(OpenError::Checkpoint(damage)) => Some(damage.clone()),
+        Err(_) => None,
     };
+    if let Some(damage) = damage {
+        if objects.is_some() {
+            drop(result);
+            if !discard(journal, folder, objects, &damage).await? {
+                return Err(OpenError::Checkpoint(damage));
+            }
+            result = attempt().await;
+        } else if let Some(copies) = copies
+            && (result.is_ok() || options.archive.is_some())
+        {
+            // The memory may not hold two states.
+            drop(result);
+            replace_checkpoint(copies, spawner, &damage).await;
+            result = attempt().await;
+        }
+    }
+
+    let mut recovered = result?;
+    if objects.is_some() {
+        OpenError::check_decided(&recovered.state)?;
+    }
     recovered.values.remove_orphans()?;
+    recovered.values.resume_checks();
     Ok(recovered)
+}
+
+/// Replaces a standalone member's damaged files by a copy. If there is none, they stay as they are.
+async fn replace_checkpoint(copies: &Copies, spawner: &dyn Spawner, damage: &str) {
+    // The advice after the semicolon is for a member without another copy.
+    let damage = damage.split("; ").next();
+    tracing::warn!(damage, "looking for a copy of the state because a local file is damaged");
+
+    let (done, result) = oneshot::channel();
+    let copies = copies.clone();
+    // A failed spawn drops `done`.
+    drop(spawner.run("heal", Box::new(move || drop(done.send(copies.replace_checkpoint())))));
+    match result.await {
+        Ok(Ok(())) => tracing::info!("replaced the damaged files by a copy"),
+        Ok(Err(error)) => tracing::warn!(%error, "cannot fetch a copy of the state"),
+        Err(_) => tracing::warn!("the thread that fetches a copy of the state has failed"),
+    }
 }
 
 /// Removes the member's damaged files if the cluster has everything that they hold. Returns true if so.
@@ -141,7 +188,8 @@ fn newest_position(folder: Option<&Path>) -> Position {
     newest.and_then(|path| checkpoint::position_of(&path)).unwrap_or_default()
 }
 
-/// Applies all entries after a checkpoint. `applied` is called with each and the state after it.
+/// Applies all entries after a checkpoint. `applied` is called with each and the state after it. Ends early
+/// at a command that is [undecided](state::undecided).
 pub(crate) async fn replay(
     journal: &dyn Journal,
     mut state: State,
@@ -167,6 +215,9 @@ pub(crate) async fn replay(
             let entry = decode(record.slot, &record.body, own)?;
             tail_bytes += record.body.len() as u64;
             state.apply(Position(record.slot.0), &entry);
+            if state::undecided(&state).is_some() {
+                return Ok(Recovered { state, values, checkpoint, tail_bytes });
+            }
             applied(&record, &entry, &state);
             values.make_room((&mut state).into())?;
             next = record.slot.next();

@@ -1,10 +1,11 @@
 //! The status of a member, readable without waiting for the commit loop.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use state::{Alarm, Cluster, Epoch, MemberId, Position, Revision, State, Timestamp};
 
-use crate::values::ValueStatus;
+use crate::values::{DamageReport, ValueStatus};
 
 /// A member's role in the current epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,7 +26,8 @@ pub enum Role {
 pub enum StopReason {
     /// The member was removed from the cluster.
     Removed,
-    /// The journal was trimmed past the applied entries. A new start loads a shared checkpoint.
+    /// The journal was trimmed past the applied entries, or the next entry needs a value that is damaged here. A new
+    /// start gets what is missing from a shared checkpoint or another copy.
     Overtaken,
     /// The journal has lost entries that were applied here. The operator must run `meridian repair`.
     Diverged,
@@ -61,6 +63,8 @@ pub struct Status {
     pub in_use_bytes: u64,
     /// The shares of memory and disk.
     pub values: ValueStatus,
+    /// The damaged values, and the progress of the background check.
+    pub damage: Arc<DamageReport>,
     /// At how many bytes writes are refused; `None` is never.
     pub quota: Option<u64>,
     /// The alarms that are on.

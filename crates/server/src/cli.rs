@@ -7,7 +7,7 @@ use text::Cause;
 
 use crate::config::{self, Config, FlagError, Flags, Notice};
 use crate::ctl::restore::{self, Options, Refused};
-use crate::ctl::{backup, check, cosmos, doctor, repair, status};
+use crate::ctl::{backup, check, cosmos, doctor, repair, salvage, status};
 
 /// The action that the command line asks for. `main` executes it.
 #[derive(Debug, PartialEq)]
@@ -24,6 +24,8 @@ pub enum Invocation {
     Repair(Box<repair::Options>),
     /// Verify a data directory.
     Check(check::Arguments),
+    /// Give up the damaged values of a data directory.
+    Salvage(salvage::Arguments),
     /// Examine members, or the settings of one.
     Doctor(doctor::Arguments),
     /// Print the status of the server at this address.
@@ -77,6 +79,7 @@ pub fn from_process(
         [command, rest @ ..] if command == "restore" => return parse_restore(rest),
         [command, rest @ ..] if command == "backup" => return parse_backup(rest),
         [command, rest @ ..] if command == "check" => return parse_check(rest),
+        [command, rest @ ..] if command == "salvage" => return parse_salvage(rest),
         [command, rest @ ..] if command == "repair" => return parse_repair(rest, &env, read),
         [command, rest @ ..] if command == "doctor" => return parse_doctor(rest, &env, read),
         [command, rest @ ..] if command == "status" => return parse_status(&texts(rest)),
@@ -169,6 +172,14 @@ fn parse_check(arguments: &[OsString]) -> Invocation {
         Ok(Some(parsed)) => Invocation::Check(parsed),
         Ok(None) => Invocation::Print(check::HELP.to_owned()),
         Err(message) => Invocation::Refuse { exit_code: check::UNREADABLE, message },
+    }
+}
+
+fn parse_salvage(arguments: &[OsString]) -> Invocation {
+    match salvage::Arguments::parse(arguments) {
+        Ok(Some(parsed)) => Invocation::Salvage(parsed),
+        Ok(None) => Invocation::Print(salvage::HELP.to_owned()),
+        Err(error) => Invocation::Refuse { exit_code: salvage::FAILED, message: error.to_string() },
     }
 }
 

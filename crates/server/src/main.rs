@@ -9,7 +9,7 @@ use encryption::unblock;
 use journal::StoreFailure;
 use meridian::cli::{self, Invocation};
 use meridian::config::{Config, Notice};
-use meridian::ctl::{backup, check, cosmos, doctor, repair, restore, status};
+use meridian::ctl::{backup, check, cosmos, doctor, repair, restore, salvage, status};
 use meridian::member::{Member, MemberError, PANICKED, Stopped};
 use meridian::observe::supervisor::Supervisor;
 use meridian::signals::{Shutdown, Signals};
@@ -64,6 +64,9 @@ fn main() -> ExitCode {
         Invocation::Check(arguments) => {
             let (out, err) = (&mut std::io::stdout(), &mut std::io::stderr());
             ExitCode::from(check::check(&arguments, out, err))
+        }
+        Invocation::Salvage(arguments) => {
+            salvage::salvage(&arguments, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
         Invocation::Doctor(arguments) => {
             doctor::doctor(&arguments, &mut std::io::stdout(), &mut std::io::stderr()).into()
@@ -224,7 +227,7 @@ async fn run_until_stopped(
             Stopped::Requested(signal) => return Ok(signal),
             Stopped::Removed => return Ok("removed from the cluster"),
             Stopped::Overtaken => {
-                tracing::warn!("journal was trimmed; restarting from a checkpoint")
+                tracing::warn!("restarting from a checkpoint")
             }
         }
     }

@@ -212,6 +212,7 @@ impl Storage {
             observer: Arc::<StoreMetrics>::clone(&metrics.store),
             options: Options {
                 encryption: self.encrypted.encryption.clone(),
+                archive: self.archive.as_ref().map(BoundArchive::copy),
                 failure: self.failure.clone(),
                 ..engine_options(config)
             },

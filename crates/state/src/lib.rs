@@ -31,6 +31,7 @@ mod outcome;
 mod range;
 mod state;
 mod txn;
+mod undecided;
 mod version;
 
 pub use alarms::check_alarms;
@@ -52,11 +53,12 @@ pub use incremental::{IncrementalCheckpoint, Manifest};
 pub use lease::{Lease, Leases, MAX_LEASE_TTL};
 pub use load::{CheckpointError, CheckpointLoader, RecentHash, RecentRecords};
 pub use mvcc::{
-    Events, KeyHash, KeyTable, KeyValueHash, KvRef, Layout, LoadError, Loader, Move, Mvcc,
-    RangePage, SegmentUsage, Sizes, Value, ValueFile, View,
+    DamagedValue, Events, KeyHash, KeyTable, KeyValueHash, KvRef, Layout, LoadError, Loader, Move,
+    Mvcc, RangePage, SegmentUsage, Sizes, StoredValues, Value, ValueFile, View,
 };
 pub use outcome::{Alarm, KeyValue, OpReply, Outcome, Refusal, Reply, TxnReply};
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
-pub use state::{RevisionOverflow, State};
+pub use state::{RevisionOverflow, State, assumption, undecided};
 pub use txn::txn_read_only;
+pub use undecided::{Assumption, Undecided};
 pub use version::{ClusterVersion, Level};

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::command::AlarmType;
-use crate::ids::{LeaseId, MemberId, Revision};
+use crate::ids::{LeaseId, MemberId, ModRevision, Revision};
 
 /// The result of one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +140,9 @@ pub struct Alarm {
 /// The reason for which a command was rejected. `server/src/rpc/status.rs` maps each to etcd's status and text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
+    /// The value that was written at this revision is damaged on this member. Never the outcome of an applied command:
+    /// see [`Undecided`](crate::Undecided).
+    Unreadable(ModRevision),
     /// The key is empty.
     EmptyKey,
     /// `ignore_value` or `ignore_lease` for a key that does not exist; also an empty `RequestOp`.

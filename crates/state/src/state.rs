@@ -15,6 +15,7 @@ use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
 use crate::txn;
+use crate::undecided::{Assumption, Undecided};
 
 /// The state after the journal's entries up to a position. The same on every member at that position.
 #[derive(Default)]
@@ -26,6 +27,8 @@ pub struct State {
     pub(crate) position: Position,
     pub(crate) epoch: Epoch,
     pub(crate) clock: Timestamp,
+    undecided: Option<Undecided>,
+    assumption: Option<Assumption>,
 }
 
 impl State {
@@ -288,6 +291,17 @@ impl<'a> From<&'a mut State> for Layout<'a> {
     fn from(state: &'a mut State) -> Self {
         Self(&mut state.keyspace.mvcc)
     }
+}
+
+/// The command at which `state` has stopped, if it has. Whoever applies entries to values on disk must ask after each.
+#[must_use]
+pub const fn undecided(state: &State) -> Option<&Undecided> {
+    state.undecided.as_ref()
+}
+
+/// The assumption under which `state` continues at such a command. Only `meridian salvage` sets one.
+pub const fn assumption(state: &mut State) -> &mut Option<Assumption> {
+    &mut state.assumption
 }
 
 /// Changes a copy, because readers hold the current one.

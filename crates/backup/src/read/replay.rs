@@ -41,11 +41,11 @@ impl Replay {
         store: &Store,
         checkpoint: &Checkpoint,
         target: Target,
+        mut values: ValueFolder,
         on_read: OnRead<'_>,
     ) -> Result<Self, Error> {
         let hasher = RandomState::new();
         let mut loader = CheckpointLoader::with_hash(Box::new(move |key| hasher.hash_one(key)));
-        let mut values = ValueFolder::temporary();
         let names: Vec<Name> = checkpoint.part_names().collect();
         let mut parts = stream::iter(names.clone()).zip(store.read_all(names));
         while let Some((name, payload)) = parts.next().await {
@@ -132,6 +132,11 @@ impl Replay {
                 Target::Revision(revision) => apply_until(&mut self.state, entry, revision),
                 Target::Latest | Target::Time(_) => apply(&mut self.state, &entry),
             }
+            if let Some(undecided) = state::undecided(&self.state) {
+                return Err(Error::Unavailable(format!(
+                    "a temporary file is damaged: {undecided}"
+                )));
+            }
             if self.target == Target::Revision(self.state.revision()) {
                 return Ok(ControlFlow::Break(()));
             }
@@ -156,7 +161,7 @@ fn apply_until(state: &mut State, entry: Entry, revision: Revision) {
         return apply(state, &entry);
     }
     for command in entry.commands {
-        if state.revision() < revision {
+        if state.revision() < revision && state::undecided(state).is_none() {
             let (epoch, clock) = (state.epoch(), entry.clock);
             apply(state, &Entry { epoch, clock, commands: vec![command], origins: Vec::new() });
         }

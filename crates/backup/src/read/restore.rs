@@ -1,5 +1,6 @@
 //! Rebuilds the state at a point in time.
 
+use engine::ValueFolder;
 use state::{Revision, State, Timestamp};
 
 use super::replay::{Progress, Replay};
@@ -33,6 +34,16 @@ pub async fn restore(
     selection: Selection,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
+    restore_into(store, selection, &ValueFolder::temporary(), progress).await
+}
+
+/// As [`restore`]. Values that do not fit into memory go to `values`.
+pub(super) async fn restore_into(
+    store: &Store,
+    selection: Selection,
+    values: &ValueFolder,
+    progress: Progress<'_>,
+) -> Result<Restored, Error> {
     let catalog = store.catalog().await?;
     let (timeline, target) = (selection.find(&catalog)?, selection.target);
     let mut skipped = Vec::new();
@@ -43,7 +54,8 @@ pub async fn restore(
             done += bytes;
             progress(done, total.max(done));
         };
-        let mut replay = match Replay::load(store, checkpoint, target, &mut on_read).await {
+        let loading = Replay::load(store, checkpoint, target, values.clone(), &mut on_read);
+        let mut replay = match loading.await {
             Err(error @ (Error::Damaged(_) | Error::Missing(_))) => {
                 skipped.push(error);
                 continue;

@@ -1,5 +1,6 @@
 //! Reads every object of an archive, and checks that the entries after each checkpoint lead to the next one.
 
+use engine::ValueFolder;
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
@@ -78,7 +79,9 @@ async fn replay_timeline(
     let mut replayed = None;
     for (index, checkpoint) in checkpoints.iter().enumerate() {
         let (name, expected) = (checkpoint.name(), replayed.take());
-        let loaded = Replay::load(store, checkpoint, Target::Latest, on_read).await;
+        let loaded =
+            Replay::load(store, checkpoint, Target::Latest, ValueFolder::temporary(), on_read)
+                .await;
         let Some(mut replay) = findings.check(name, loaded)? else { continue };
         if expected.is_some_and(|digest| digest != replay.state.digest()) {
             findings

@@ -2,7 +2,7 @@
 
 use encryption::WriteKey;
 use journal::Slot;
-use state::State;
+use state::{DamagedValue, State};
 
 use super::context::Context;
 use crate::catalog::Catalog;
@@ -18,6 +18,11 @@ pub(super) async fn upload(
     catalog: &Catalog,
     timeline: TimelineId,
 ) -> Result<Point, Error> {
+    // The upload would get as far as the damaged value, again and again.
+    if let Some(damaged) = context.engine.status().damage.named.first() {
+        return Err(unreadable(damaged));
+    }
+
     let pin = |state: &State| (state.checkpoint(), state.cluster().leader());
     let pinned = context.engine.inspect(pin).await;
     let (checkpoint, leader) = pinned.map_err(|fault| Error::Unavailable(fault.to_string()))?;
@@ -36,9 +41,9 @@ pub(super) async fn upload(
     let key = context.store.write_key()?;
     context.store.register_key(&key).await?;
     let (mut parts, mut payload) = (0, Vec::new());
-    let mut chunks = checkpoint.chunks().peekable();
+    let mut chunks = checkpoint.try_chunks().peekable();
     while let Some(chunk) = chunks.next() {
-        payload.extend_from_slice(&chunk);
+        payload.extend_from_slice(&chunk.map_err(|damaged| unreadable(&damaged))?);
         if payload.len() >= context.options.object_bytes || chunks.peek().is_none() {
             upload_object(context, end, Kind::Part(parts), &key, &payload).await?;
             payload.clear();
@@ -48,6 +53,10 @@ pub(super) async fn upload(
     upload_object(context, end, Kind::Checkpoint { parts }, &key, &[]).await?;
     tracing::info!(%timeline, slot = %link.slot, revision = %end.revision, parts, "archived a checkpoint");
     Ok(end)
+}
+
+fn unreadable(damaged: &DamagedValue) -> Error {
+    Error::Unavailable(format!("no checkpoint is archived while {damaged}"))
 }
 
 async fn upload_object(

@@ -4,16 +4,13 @@ use std::path::Path;
 
 use encryption::Encryption;
 use journal::JournalError;
-use state::{State, Value};
+use state::State;
 
 use super::{Checkpoint, Finding, Progress, Report, Severity};
 use crate::checkpoint::{self, Loaded};
 use crate::error::OpenError;
 use crate::restore::StoreError;
 use crate::values::ValueFolder;
-
-/// The damaged values that are listed one by one.
-const MAX_LISTED: usize = 100;
 
 /// Returns the state of the newest intact checkpoint. Fails for one that cannot be verified,
 /// because a newer version wrote it or its key is missing.
@@ -31,10 +28,12 @@ pub(super) fn read(
     for (age, path) in listing.checkpoints.iter().rev().enumerate() {
         let bytes = path.metadata().map_err(|error| StoreError::io(path, &error))?.len();
         let mut read = |offset| progress("reading checkpoints", done + offset, of);
-        match checkpoint::load(path, encryption, &mut ValueFolder::temporary(), &mut read) {
-            Ok(loaded)
-                if base.is_none() && !verify_values(path, &loaded.state, report, progress) => {}
+        let mut values = ValueFolder::temporary();
+        match checkpoint::load(path, encryption, &mut values, &mut read) {
             Ok(Loaded { state, end, .. }) => {
+                if base.is_none() {
+                    super::values::note_frail(folder, &state, &values, report);
+                }
                 note(path, bytes, end, &state, report);
                 base.get_or_insert(state);
             }
@@ -51,36 +50,6 @@ pub(super) fn read(
     }
     report.checkpoints.reverse();
     Ok(base)
-}
-
-/// Reads the values that are on disk, and reports the keys of damaged ones. Returns true if there are none.
-fn verify_values(path: &Path, state: &State, report: &mut Report, progress: Progress<'_>) -> bool {
-    let (view, mut done, mut damaged) = (state.view(), 0, 0);
-    for kv in view.records().filter(|kv| matches!(kv.value, Value::OnDisk { .. })) {
-        done += kv.value.len() as u64;
-        progress("reading values", done, view.sizes().on_disk);
-        let Err(error) = kv.value.try_read() else { continue };
-        damaged += 1;
-        if damaged <= MAX_LISTED {
-            let means = format!(
-                "the server stops when it reads key \"{}\" at revision {}",
-                kv.key.escape_ascii(),
-                kv.mod_revision
-            );
-            let advice = "restore from a backup; or start the server without clients, put or delete the key, and compact";
-            report
-                .findings
-                .push(Finding::new(Severity::Damage, path, error).means(means).advice(advice));
-        }
-    }
-    if damaged > MAX_LISTED {
-        report.findings.push(Finding::new(
-            Severity::Damage,
-            path,
-            format!("{} more values are damaged", damaged - MAX_LISTED),
-        ));
-    }
-    damaged == 0
 }
 
 fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
@@ -113,7 +82,8 @@ fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Findi
     } else {
         "it cannot replace the newer checkpoint"
     };
-    let advice = "keep the directory, check the disk, and restore from a backup; if the replay \
+    let advice = "keep the directory and check the disk; a server with --archive replaces the file \
+     when it starts, otherwise restore from a backup; if the replay \
      reached the newest slot without this file, moving it away is enough";
     Finding::new(Severity::Damage, path, what).means(means).advice(advice)
 }

@@ -16,7 +16,7 @@ pub enum Severity {
     Note,
     /// Damage to bytes that are no longer needed. No data is lost.
     Harmless,
-    /// Damage to acknowledged data. The server does not start.
+    /// Damage to acknowledged data. The server does not start, or refuses the requests that need a value.
     Damage,
 }
 
@@ -79,7 +79,7 @@ impl fmt::Display for Finding {
 /// The names in a data directory besides segments.
 const KNOWN: [&str; 5] = ["LOCK", "identity", "checkpoints", "archive", "lost+found"];
 /// Temporary files that the next start removes or replaces.
-const TEMPORARY: [&str; 2] = ["spare.tmp", "identity.unfinished"];
+const TEMPORARY: [&str; 3] = ["spare.tmp", "identity.unfinished", "checkpoints.healing"];
 
 /// Adds a note for each temporary or unknown file.
 pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), StoreError> {

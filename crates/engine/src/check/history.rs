@@ -9,7 +9,7 @@ use journal::file::{Readable, Survey};
 use journal::{Journal, JournalError, Record, Slot};
 use state::{Command, Digest, Entry, Epoch, Level, MemberId, Position, State};
 
-use super::{Finding, Progress, Reached, Report, Severity, log};
+use super::{Finding, Progress, Reached, Report, Severity, log, values};
 use crate::checkpoint::Written;
 use crate::entries;
 use crate::error::OpenError;
@@ -58,7 +58,16 @@ pub(super) async fn verify(
     )
     .await;
     match replayed {
-        Ok(recovered) => report.reached = Some(replay.reached(from, &recovered.state)),
+        Ok(recovered) => {
+            let folder = dir.join(super::CHECKPOINTS);
+            match state::undecided(&recovered.state) {
+                Some(stop) => report.findings.push(values::undecided(&folder, stop, encryption)),
+                None => {
+                    values::verify(&folder, &recovered.state, report, progress);
+                    report.reached = Some(replay.reached(from, &recovered.state));
+                }
+            }
+        }
         Err(OpenError::Journal(JournalError::Encrypted(why))) => return Err(StoreError(why)),
         Err(OpenError::Journal(JournalError::Damaged(what))) => {
             report.findings.push(altered(survey, replay.next, Severity::Damage, &what));
@@ -197,7 +206,9 @@ impl ReplayCheck {
                 self.member = Some(*member);
             }
             Command::DigestDue => {
-                self.computed.insert(Position(slot.0), state.digest());
+                // A damaged value is reported by itself, if the store still needs it.
+                let Ok(digest) = state.checkpoint().try_digest() else { return };
+                self.computed.insert(Position(slot.0), digest);
                 if self.computed.len() > DIGESTS {
                     self.computed.pop_first();
                 }
@@ -227,7 +238,7 @@ impl ReplayCheck {
             compacted: state.compact_revision(),
             epoch: state.epoch(),
             member: self.member,
-            digest: state.digest(),
+            digest: state.checkpoint().try_digest().ok(),
             keys: state.view().len() as u64,
             leases: state.leases().count(),
             digests: self.digests,

@@ -5,6 +5,7 @@ mod checkpoints;
 mod finding;
 mod history;
 mod log;
+mod values;
 
 use std::path::{Path, PathBuf};
 
@@ -64,8 +65,8 @@ pub struct Reached {
     pub epoch: Epoch,
     /// The last leader, if its claim comes after the checkpoint.
     pub member: Option<MemberId>,
-    /// The state's digest.
-    pub digest: Digest,
+    /// The state's digest; `None` if a value is damaged.
+    pub digest: Option<Digest>,
     /// The number of keys.
     pub keys: u64,
     /// The number of leases.

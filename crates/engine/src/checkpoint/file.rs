@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use encryption::CheckpointSealer;
-use state::Position;
+use state::{DamagedValue, Position};
 
 use crate::values;
 
@@ -20,6 +20,8 @@ pub(super) const ENCRYPTED_MAGIC: [u8; 8] = *b"MRDNCKP2";
 /// The length and checksum before each block.
 pub(super) const BLOCK_PREFIX: usize = 8;
 pub(super) const SUFFIX: &str = ".checkpoint";
+/// The extension of the files with spare copies of values.
+pub(crate) const SPARE: &str = "spare";
 const UNFINISHED: &str = ".unfinished";
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
 const SYNC_EVERY: usize = 4 << 20;
@@ -28,12 +30,13 @@ const SYNC_EVERY: usize = 4 << 20;
 pub(crate) fn write(
     folder: &Path,
     position: Position,
-    chunks: impl Iterator<Item = Bytes>,
+    chunks: impl Iterator<Item = Result<Bytes, DamagedValue>>,
     sealer: &mut CheckpointSealer,
 ) -> io::Result<(u64, Duration)> {
     let mut file = Unfinished::begin(folder, position, sealer.header())?;
     let mut unsynced = 0;
     for chunk in chunks {
+        let chunk = chunk.map_err(io::Error::other)?;
         file.write(sealer.seal(&chunk))?;
         unsynced += chunk.len();
         if unsynced >= SYNC_EVERY {
@@ -150,7 +153,9 @@ pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
             listing.checkpoints.push(path);
         } else if values::id_of(&path).is_some() {
             listing.values.push(path);
-        } else if !path.ends_with(values::DAMAGED) {
+        } else if !path.ends_with(values::DAMAGED)
+            && path.extension().is_none_or(|end| end != SPARE)
+        {
             listing.foreign.push(path);
         }
     }

@@ -62,8 +62,10 @@ impl Job {
     pub(super) fn run(self) -> Result<Written, String> {
         let Self { folder, pinned, mut sealer, journal, scope, replaced, stopping } = self;
         let (full, full_due_in, chunks): (_, _, Box<dyn Iterator<Item = _>>) = match &pinned {
-            Pinned::Full(full) => (full, None, Box::new(full.chunks())),
-            Pinned::Incremental(own, due_in) => (own.full(), Some(*due_in), Box::new(own.chunks())),
+            Pinned::Full(full) => (full, None, Box::new(full.try_chunks())),
+            Pinned::Incremental(own, due_in) => {
+                (own.full(), Some(*due_in), Box::new(own.chunks().map(Ok)))
+            }
         };
         let (position, begun) = (full.position(), Instant::now());
         let (bytes, sync) = file::write(&folder, position, chunks, &mut sealer)

@@ -23,11 +23,11 @@ use state::{IncrementalCheckpoint, State};
 use tokio::sync::oneshot;
 
 pub(crate) use applied::read as read_applied;
-pub(crate) use file::{list, newest, position_of};
+pub(crate) use file::{SPARE, list, newest, position_of, remove_before};
 pub(crate) use job::Written;
 pub use keys::CheckpointKeys;
 pub(crate) use parallel::{ParallelWriter, write_at_once};
-pub(crate) use reader::{Loaded, load, read, unforeseeable_hash};
+pub(crate) use reader::{Loaded, load, read, unforeseeable_hash, verified};
 pub(crate) use shared::{discard_local, fetch, replace, unreachable};
 
 use self::applied::AppliedFile;
@@ -141,7 +141,7 @@ impl Checkpointer {
         let (position, revision, folder_name) =
             (state.position(), state.revision(), folder.display());
         let mut sealer = self.encryption.seal_checkpoint(Slot(position.0));
-        match file::write(&folder, position, state.checkpoint().chunks(), &mut sealer) {
+        match file::write(&folder, position, state.checkpoint().try_chunks(), &mut sealer) {
             Ok(_) => {
                 tracing::warn!(folder = %folder_name, %position, %revision, "kept this member's state")
             }

@@ -30,17 +30,21 @@ pub(crate) fn write_at_once(
     let file = ParallelWriter::begin(folder, checkpoint.position(), encryption)?;
     thread::scope(|scope| {
         let computing = thread::Builder::new().name("digest".to_owned());
-        let computing = computing.spawn_scoped(scope, || checkpoint.digest())?;
+        let computing = computing.spawn_scoped(scope, || checkpoint.try_digest())?;
         let (mut all, mut digest) = (0, None);
-        let joined = || *digest.insert(computing.join().unwrap_or_else(|_| checkpoint.digest()));
+        let joined = || {
+            let computed = computing.join().unwrap_or_else(|_| checkpoint.try_digest());
+            computed.inspect(|computed| digest = Some(*computed))
+        };
         for chunk in checkpoint.chunks_with(joined) {
+            let chunk = chunk.map_err(io::Error::other)?;
             all += chunk.len() as u64;
             if !file.write(chunk) {
                 break;
             }
             written(all);
         }
-        Ok((file.finish()?, digest.unwrap_or_else(|| checkpoint.digest())))
+        Ok((file.finish()?, digest.expect("a finished checkpoint ends with its digest")))
     })
 }
 

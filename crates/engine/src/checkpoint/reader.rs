@@ -10,7 +10,9 @@ use std::thread;
 use bytes::BytesMut;
 use encryption::{BlockCipher, Encryption};
 use journal::JournalError;
-use state::{CheckpointError, CheckpointLoader, DecodeError, KeyHash, Manifest, State};
+use state::{
+    CheckpointError, CheckpointLoader, DecodeError, KeyHash, Manifest, State, StoredValues,
+};
 
 use super::file::{BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
 use crate::error::{NEWER, OpenError};
@@ -23,7 +25,20 @@ const READ_AHEAD: usize = 4;
 
 /// Reads a checkpoint for a subcommand. An error names the file, and the offset of damage or the missing key.
 pub(crate) fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
-    load(path, encryption, &mut ValueFolder::temporary(), &mut |_| {}).map(|loaded| loaded.state)
+    let state = load(path, encryption, &mut ValueFolder::temporary(), &mut |_| {})?.state;
+    verified(state)
+}
+
+/// Reads all values on disk, for a subcommand that needs the whole state and should fail before it writes anything.
+pub(crate) fn verified(state: State) -> Result<State, OpenError> {
+    let found = match state::undecided(&state) {
+        Some(undecided) => Some(undecided.to_string()),
+        None => StoredValues::of(&state.view()).damaged().next().map(|value| value.to_string()),
+    };
+    let Some(found) = found else { return Ok(state) };
+    Err(OpenError::Checkpoint(format!(
+        "{found}; use another copy of the store, or run `meridian salvage` on this one first"
+    )))
 }
 
 /// The content of a checkpoint file.

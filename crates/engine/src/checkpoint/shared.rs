@@ -43,10 +43,11 @@ pub(super) fn share_state(
 ) -> Result<(), String> {
     let mut piece = Vec::new();
     file::write_start(&mut piece, sealer.header()).map_err(|error| error.to_string())?;
-    let encoded = checkpoint.chunks().map(Some).chain([None]).map(|chunk| {
+    let encoded = checkpoint.try_chunks().map(Some).chain([None]).map(|chunk| {
         if stopping.load(Ordering::Relaxed) {
             return Err(JournalError::Unavailable("the member is stopping".to_owned()));
         }
+        let chunk = chunk.transpose().map_err(|error| JournalError::Damaged(error.to_string()))?;
         let block = chunk.as_ref().map_or(&[][..], |chunk| sealer.seal(chunk));
         file::write_block(&mut piece, block)
             .map_err(|error| JournalError::Unavailable(error.to_string()))?;
@@ -100,7 +101,7 @@ pub(crate) async fn replace(
 ) -> Result<(), String> {
     let (position, failed) = (checkpoint.position(), |error: JournalError| error.to_string());
     let mut sealer = encryption.seal_checkpoint(Slot(position.0));
-    file::write(folder, position, checkpoint.chunks(), &mut sealer)
+    file::write(folder, position, checkpoint.try_chunks(), &mut sealer)
         .map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;

@@ -9,6 +9,7 @@ use state::{Command, Entry, Outcome, Position, Reply, State};
 use super::backlog::is_compaction;
 use super::shared::Shared;
 use crate::checkpoint::{Checkpointer, Written};
+use crate::damage::Scrubber;
 use crate::entries::Stored;
 use crate::observer::{Applied, Checkpointed, Observer};
 use crate::status::Progress;
@@ -27,6 +28,7 @@ pub(crate) struct Applier {
     observer: Arc<dyn Observer>,
     pub(super) checkpointer: Checkpointer,
     pub(super) mover: Mover,
+    scrubber: Scrubber,
     /// When the running compaction was committed.
     compacting_since: Option<Duration>,
     /// The newest entry applied since the start.
@@ -50,6 +52,7 @@ impl Applier {
         observer: Arc<dyn Observer>,
         checkpointer: Checkpointer,
         mover: Mover,
+        scrubber: Scrubber,
     ) -> Self {
         Self {
             state,
@@ -58,6 +61,7 @@ impl Applier {
             observer,
             checkpointer,
             mover,
+            scrubber,
             compacting_since: None,
             last: Mark::default(),
         }
@@ -79,6 +83,9 @@ impl Applier {
         }
         let started = self.shared.clock.monotonic();
         let outcomes = self.state.apply(position, entry);
+        if state::undecided(&self.state).is_some() {
+            return outcomes;
+        }
         self.last = Mark { slot: stored.slot, nonce: stored.nonce };
         self.update_leases(&entry.commands, &outcomes);
         self.mover.free_memory(&mut self.state, started);
@@ -162,7 +169,16 @@ impl Applier {
         self.move_values_if_due();
     }
 
+    pub(super) fn check_values_if_due(&mut self, now: Duration) {
+        if let Some(report) = self.scrubber.tick(&self.shared.view(), now) {
+            self.shared.status.lock().damage = Arc::new(report);
+        }
+    }
+
     pub(super) fn checkpoint_if_due(&mut self, is_leader: bool) {
+        if state::undecided(&self.state).is_some() {
+            return;
+        }
         self.checkpointer.consider(
             &self.state,
             &self.mover,
@@ -189,6 +205,7 @@ impl Applier {
                 status.checkpoint_bytes = bytes;
                 drop(status);
                 tracing::info!(%position, bytes, ?took, "checkpoint is durable");
+                self.shared.admission.checkpointed(position);
                 self.mover.removed(self.checkpointer.removes);
                 self.move_values_if_due();
             }

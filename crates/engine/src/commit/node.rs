@@ -40,6 +40,7 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(shared: Arc<Shared>, journal: Arc<dyn Journal>, applier: Applier) -> Self {
         let next_slot = Slot(applier.state.position().0).next();
+        let is_halted = state::undecided(&applier.state).is_some();
         Self {
             backlog: Backlog::default(),
             pipeline: Pipeline::new(Arc::clone(&shared), journal, next_slot),
@@ -49,7 +50,7 @@ impl Node {
             role: Role::Leader,
             leader_lost: false,
             leases_due: false,
-            stopped: false,
+            stopped: is_halted,
             shared,
         }
     }
@@ -140,6 +141,13 @@ impl Node {
     ) -> Vec<Outcome> {
         self.pipeline.next_slot = self.pipeline.next_slot.max(stored.slot.next());
         let outcomes = self.applier.apply(stored, entry, times, self.progress());
+        if let Some(undecided) = state::undecided(self.state()) {
+            // The entry is committed, so it must be applied. Recovery can wait for a good copy; this loop cannot.
+            let error = self.stop(StopReason::Overtaken, undecided.to_string());
+            self.abort(&error);
+            self.queries.clear();
+            return outcomes;
+        }
         self.quota.applied(&self.shared.raising_alarm, &entry.commands, &outcomes);
         outcomes
     }
@@ -147,6 +155,9 @@ impl Node {
     /// Responds to the clients of an applied entry. If its epoch was over, their commands are tried again.
     pub(crate) fn respond(&mut self, append: InFlight, outcomes: Vec<Outcome>, durable: Duration) {
         assert_eq!(outcomes.len(), append.entry.commands.len());
+        if state::undecided(self.state()).is_some() {
+            return self.fail(append, &EngineError::outcome_unknown());
+        }
         if is_void(&outcomes) {
             return self.retry(append.entry.epoch, append.into_batch());
         }
@@ -216,11 +227,15 @@ impl Node {
 
     /// Checks the deadlines of leases, requests and checkpoints.
     pub(super) fn tick(&mut self, now: Duration) {
+        if state::undecided(self.state()).is_some() {
+            return;
+        }
         let is_leader = self.role == Role::Leader;
         self.leases_due = is_leader && self.shared.leases.is_due(now);
         self.pipeline.expire(self.shared.options.request_timeout, now);
         self.backlog.expire(self.shared.options.request_timeout, now);
         self.maintain();
+        self.applier.check_values_if_due(now);
         self.applier.move_values_if_due();
         self.applier.checkpoint_if_due(is_leader);
         self.applier.record_applied_if_due(now);

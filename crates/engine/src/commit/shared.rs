@@ -4,12 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use state::{Auth, Command, Identity, Level, Outcome, State, View};
+use state::{Auth, Command, Identity, KeyRange, Level, Outcome, State, View};
 use tokio::sync::{oneshot, watch};
 
 use super::inbox::Inbox;
 use super::lease_clock::LeaseClock;
 use crate::clock::Clock;
+use crate::damage::Admission;
 use crate::error::EngineError;
 use crate::level;
 use crate::observer::CommitTimes;
@@ -34,6 +35,10 @@ pub(crate) struct Shared {
     pub(super) raising_alarm: AtomicBool,
     /// Set once the journal is known to have lost applied entries. No read is served afterwards.
     pub(crate) diverged: OnceLock<String>,
+    /// Set if the replay has stopped at a command that needs a damaged value. The state lacks acknowledged writes then,
+    /// so only serializable reads are served.
+    halted: Option<String>,
+    pub(super) admission: Admission,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) options: Options,
 }
@@ -43,6 +48,7 @@ impl Shared {
     pub(crate) fn new(
         state: &State,
         status: Status,
+        admission: Admission,
         clock: Arc<dyn Clock>,
         options: Options,
     ) -> Self {
@@ -53,6 +59,8 @@ impl Shared {
         Self {
             inbox: Inbox::new(options.max_waiting, options.max_waiting_bytes),
             leases,
+            halted: status.damage.halted.clone(),
+            admission,
             status: Mutex::new(status),
             published: watch::Sender::new(Arc::new(state.view())),
             auth: watch::Sender::new(Arc::clone(state.auth())),
@@ -74,6 +82,28 @@ impl Shared {
         self.diverged.get().map_or(Ok(()), |why| Err(EngineError::Unavailable(why.clone())))
     }
 
+    /// Fails if the published view lacks acknowledged writes for good.
+    pub(crate) fn check_not_halted(&self) -> Result<(), EngineError> {
+        self.halted.as_ref().map_or(Ok(()), |why| Err(EngineError::Damaged(why.clone())))
+    }
+
+    /// Refuses a command if a value in `ranges`, which it may need, is damaged.
+    async fn check_values(&self, ranges: Vec<KeyRange>) -> Result<(), EngineError> {
+        let view = self.view();
+        let applied = self.status.lock().applied;
+        let Some(damaged) = self.admission.check(ranges, view, applied).await? else {
+            return Ok(());
+        };
+
+        // Permissions are checked in apply, so the sender may have no right to know the key.
+        let what = if self.auth.borrow().is_enabled() {
+            "a value that it needs is damaged; the log names the key".to_owned()
+        } else {
+            damaged.to_string()
+        };
+        Err(EngineError::Damaged(format!("the request had no effect, because {what}")))
+    }
+
     /// Marks a command as the server's own, which exempts it from permissions.
     pub(crate) fn internal(&self, command: Command) -> Command {
         if self.auth.borrow().is_enabled() { command.by(Identity::Server) } else { command }
@@ -88,6 +118,11 @@ impl Shared {
         if command.level() > Level::FIRST {
             level::check_command(&command, &self.status.lock().cluster, self.options.level)?;
         }
+        self.check_not_halted()?;
+        let needed = Admission::needs(&command);
+        if !needed.is_empty() {
+            Box::pin(self.check_values(needed)).await?;
+        }
         let outcome = self.inbox.push(command, self.clock.monotonic(), times)?;
         outcome.await.unwrap_or_else(|_| Err(EngineError::outcome_unknown()))
     }
@@ -101,6 +136,7 @@ impl Shared {
         &self,
         query: impl FnOnce(&State) -> T + Send + 'static,
     ) -> Result<T, EngineError> {
+        self.check_not_halted()?;
         let (reply, result) = oneshot::channel();
         self.inbox.push_query(Box::new(move |state| drop(reply.send(query(state)))))?;
         result.await.map_err(|_| EngineError::outcome_unknown())

@@ -45,7 +45,7 @@ impl Export {
     /// Writes the database page by page and returns `sink`.
     ///
     /// # Errors
-    /// If writing to `sink` fails.
+    /// If writing to `sink` fails, or with a [`DamagedValue`](state::DamagedValue) as the inner error.
     pub fn write<W: Write>(&self, sink: W) -> io::Result<W> {
         let mut writer = Writer::new(self.plan, sink)?;
         visit(&self.checkpoint, &self.member, &mut writer)?;
@@ -63,7 +63,7 @@ trait Pass {
     fn entry(&mut self, key: &[u8], value: &[&[u8]]) -> io::Result<()>;
 
     fn record(&mut self, key: &[u8], message: &Message, kv: &KvRef<'_>) -> io::Result<()> {
-        self.entry(key, &message.parts(kv.key, &kv.value.read()))
+        self.entry(key, &message.parts(kv.key, &kv.read_value().map_err(io::Error::other)?))
     }
 
     fn pair(&mut self, (key, value): &Pair) -> io::Result<()> {

@@ -234,6 +234,9 @@ impl Driver {
         times: EntryTimes,
     ) -> Vec<Outcome> {
         let outcomes = node.apply(stored, entry, times);
+        if state::undecided(node.state()).is_some() {
+            return outcomes;
+        }
         self.handle.applied.send_replace(node.state().position());
         if times.append.is_some() {
             self.handle.applied_own.send_replace(node.state().position());
@@ -256,8 +259,14 @@ impl Driver {
     fn compute_digest(&self, node: &Node) {
         let (state, inputs) = (node.state().checkpoint(), self.handle.inputs.clone());
         let work = move || {
-            let event = Event::DigestComputed(state.position(), state.digest());
-            drop(inputs.blocking_send(Input::Event(event)));
+            // Without a digest this member sits the comparison out. A damaged file is no sign of a different state.
+            match state.try_digest() {
+                Ok(digest) => {
+                    let event = Event::DigestComputed(state.position(), digest);
+                    drop(inputs.blocking_send(Input::Event(event)));
+                }
+                Err(error) => tracing::warn!(%error, "cannot compute the digest"),
+            }
         };
         if let Err(error) = self.spawner.run("digest", Box::new(work)) {
             tracing::warn!(%error, "cannot start the digest thread");

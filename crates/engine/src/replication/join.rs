@@ -144,6 +144,7 @@ impl Joiner<'_> {
             for record in records {
                 let entry = decode(record.slot, &record.body, self.level)?;
                 let outcomes = self.state.apply(Position(record.slot.0), &entry);
+                OpenError::check_decided(self.state)?;
                 for origin in
                     entry.origins.iter().filter(|origin| wanted(origin) && !is_void(&outcomes))
                 {

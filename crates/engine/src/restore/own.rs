@@ -27,8 +27,11 @@ pub fn checkpoint(
 ) -> Result<State, StoreError> {
     let size = path.metadata().map_or(0, |file| file.len());
     let (encryption, mut values) = (encryption.for_other_store(), ValueFolder::temporary());
-    let mut state =
-        checkpoint::load(path, &encryption, &mut values, &mut |done| progress(done, size))?.state;
+    let loaded =
+        checkpoint::load(path, &encryption, &mut values, &mut |done| progress(done, size))?;
+    // The values of a full checkpoint have just been verified with it.
+    let is_full = loaded.manifest.is_none();
+    let mut state = if is_full { loaded.state } else { checkpoint::verified(loaded.state)? };
     state.start_new_journal();
     Ok(state)
 }
@@ -86,7 +89,7 @@ impl Directory {
         };
         let replayed =
             recover::replay(&*journal, state, values, checkpoint, Level::NEWEST, &mut applied);
-        let mut state = replayed.await?.state;
+        let mut state = checkpoint::verified(replayed.await?.state)?;
         state.start_new_journal();
         Ok(state)
     }

@@ -1,48 +1,30 @@
 //! Reads a value file. The operating system's page cache is the only cache.
 
 use std::fs::File;
-use std::io::{self, IoSliceMut, Read};
+use std::io::{self, IoSliceMut};
 use std::num::NonZero;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
-use bytes::Bytes;
 use encryption::Encryption;
-use journal::JournalError;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use state::{KeyTable, ValueFile};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::format::{self, BlockCodec, MAX_START, TRAILER};
+use super::damage::FailedReads;
+use super::ends::{Ends, EndsReader};
+use super::format::{self, BlockCodec};
 use crate::error::OpenError;
 
-/// The file that tells the next start of a value that could not be read.
-pub(crate) const DAMAGED: &str = "damaged";
 /// The prefetches that follow one miss of the page cache. For a cached file they would only cost time.
 const PREFETCHES_PER_MISS: u32 = 4096;
 /// Linux reads no more than its read-ahead window for one hint; this is the default.
 const PREFETCH_STEP: usize = 128 << 10;
-
-/// The reaction to a value that cannot be read.
-#[derive(Clone)]
-pub(super) struct DamageHandler {
-    /// The path of [`DAMAGED`]; `None` for a command that must not change the directory.
-    pub(super) marker: Option<PathBuf>,
-    pub(super) stop: fn(&str) -> !,
-}
-
-impl DamageHandler {
-    pub(super) fn mark(&self, error: &str) {
-        if let Some(Err(error)) = self.marker.as_ref().map(|marker| std::fs::write(marker, error)) {
-            tracing::warn!(%error, "cannot record the damage for the next start");
-        }
-    }
-}
 
 /// The facts about a value file that its folder keeps.
 #[derive(Clone, Debug)]
@@ -58,12 +40,12 @@ pub(super) struct OpenFile {
     path: PathBuf,
     file: File,
     codec: BlockCodec,
-    damage: DamageHandler,
+    damage: FailedReads,
     prefetches_left: AtomicU32,
 }
 
 impl OpenFile {
-    pub(super) fn new(path: PathBuf, file: File, codec: BlockCodec, damage: DamageHandler) -> Self {
+    pub(super) fn new(path: PathBuf, file: File, codec: BlockCodec, damage: FailedReads) -> Self {
         Self { path, file, codec, damage, prefetches_left: AtomicU32::new(0) }
     }
 
@@ -72,38 +54,24 @@ impl OpenFile {
         folder: &Path,
         id: u64,
         encryption: &Encryption,
-        damage: DamageHandler,
+        damage: FailedReads,
     ) -> Result<(FileInfo, KeyTable), OpenError> {
         let path = format::path_of(folder, id);
-        let name = path.display().to_string();
-        let damaged = |what: &dyn std::fmt::Display| {
-            OpenError::Checkpoint(format!(
-                "{name} is damaged: {what}; restore the data directory from a backup"
-            ))
-        };
-        let file = File::open(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => OpenError::Checkpoint(format!("{name} is missing, and the checkpoint beside it needs it; restore the data directory from a backup")),
-            _ => OpenError::Io(format!("cannot open {name}: {error}")),
-        })?;
-        let (start, table) = read_ends(&file).map_err(|error| damaged(&error))?;
-        let header = format::encryption_header(&start)
-            .ok_or_else(|| damaged(&"it does not begin like a value file"))?;
-        let (key, cipher) = encryption.open_values(id, header).map_err(|error| match error {
-            encryption::Error::Damaged(what) => damaged(&what),
-            encryption::Error::Key(why) => {
-                JournalError::Encrypted(format!("cannot read {name}: {why}")).into()
-            }
-        })?;
-        let opened = Self::new(path, file, BlockCodec { id, cipher }, damage);
-        let encoded = opened.block(table.start, table.len()).map_err(|error| {
-            OpenError::Checkpoint(format!("{error}; restore the data directory from a backup"))
-        })?;
-        let info = FileInfo { id, bytes: u64::from(table.end) + TRAILER as u64, key };
-        Ok((
-            info,
-            KeyTable::decode(&Bytes::from(encoded), Arc::new(opened))
-                .map_err(|error| damaged(&error))?,
-        ))
+        let file = open(&path)?;
+        let reader = EndsReader { file: &file, path: &path, id, encryption };
+        let Ends { key, codec, table, bytes, fault } = reader.read()?;
+        if let Some(fault) = fault {
+            // The advice after the semicolon is for a file without a second copy.
+            let fault = fault.to_string();
+            let cause = fault.split("; ").next();
+            tracing::warn!(cause, "using the second copy of a value file's keys");
+            damage.mark_frail(id);
+        }
+
+        let malformed = |error| OpenError::Checkpoint(format!("{}: {error}", path.display()));
+        let opened = Self::new(path.clone(), file, codec, damage);
+        let table = KeyTable::decode(&table, Arc::new(opened)).map_err(malformed)?;
+        Ok((FileInfo { id, bytes, key }, table))
     }
 
     fn block(&self, offset: u32, length: usize) -> Result<Vec<u8>, String> {
@@ -131,20 +99,16 @@ impl OpenFile {
     }
 }
 
-/// The first bytes of a file, up to the end of its header, and the place of its key table.
-fn read_ends(file: &File) -> io::Result<(Vec<u8>, Range<u32>)> {
-    // The kernel's read-ahead would fetch values for nothing. A refused hint only costs time.
-    fadvise(file, 0, None, Advice::Random).ok();
-    let mut start = Vec::new();
-    for more in [4 << 10, MAX_START as u64] {
-        if format::encryption_header(&start).is_none() {
-            file.take(more).read_to_end(&mut start)?;
-        }
-    }
-    let (end, mut trailer) = (file.metadata()?.len().saturating_sub(TRAILER as u64), [0; TRAILER]);
-    file.read_exact_at(&mut trailer, end)?;
-    fadvise(file, 0, None, Advice::Normal).ok();
-    Ok((start, u32::from_le_bytes(trailer)..u32::try_from(end).map_err(io::Error::other)?))
+/// Opens a value file that a checkpoint names.
+pub(super) fn open(path: &Path) -> Result<File, OpenError> {
+    let name = path.display();
+    File::open(path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => OpenError::Checkpoint(format!(
+            "{name} is missing, and the checkpoint beside it needs it; restore the data directory \
+             from a backup"
+        )),
+        _ => OpenError::Io(format!("cannot open {name}: {error}")),
+    })
 }
 
 impl ValueFile for OpenFile {
@@ -154,6 +118,7 @@ impl ValueFile for OpenFile {
 
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
         self.block(offset, len as usize + self.codec.overhead())
+            .inspect_err(|_| self.damage.record(self.codec.id, offset))
     }
 
     fn prefetch(&self, bytes: Range<u32>) {
@@ -169,8 +134,20 @@ impl ValueFile for OpenFile {
         }
     }
 
-    fn fail(&self, error: &str) -> ! {
-        self.damage.mark(error);
-        (self.damage.stop)(error)
+    fn repair(&self, offset: u32, value: &[u8]) -> io::Result<()> {
+        // Encoding is deterministic, so these are the bytes that were there before, and an interrupted repair does no
+        // further harm. A file that was removed gets its values back this way, and is then rewritten for its keys.
+        let mut block = Vec::new();
+        self.codec.encode(offset, value, &mut block);
+
+        let write = || {
+            let mut options = File::options();
+            let file = options.write(true).create(true).mode(0o600).open(&self.path)?;
+            file.write_all_at(&block, offset.into())?;
+            file.sync_data()
+        };
+        write().map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot write {}: {error}", self.path.display()))
+        })
     }
 }

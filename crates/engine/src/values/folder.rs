@@ -8,7 +8,9 @@ use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use state::{CheckpointLoader, Import, KeyTable, Layout, Move, Sizes};
 
-use super::file::{DAMAGED, DamageHandler, FileInfo, OpenFile};
+use super::damage::FailedReads;
+use super::ends::EndsReader;
+use super::file::{self, FileInfo, OpenFile};
 use super::options::ValueOptions;
 use super::plan::Budget;
 use super::writer::{Destination, NewFile};
@@ -39,10 +41,7 @@ impl ValueFolder {
         options: ValueOptions,
         encryption: &Encryption,
     ) -> Self {
-        let damage = DamageHandler {
-            marker: folder.map(|folder| folder.join(DAMAGED)),
-            stop: options.on_damage,
-        };
+        let damage = FailedReads::in_folder(folder);
         Self {
             destination: Destination {
                 folder: folder.map(Path::to_owned).unwrap_or_default(),
@@ -57,24 +56,46 @@ impl ValueFolder {
     }
 
     /// For a subcommand. Values that do not fit into memory go to encrypted files without a name in `$TMPDIR` or
-    /// `/var/tmp`. A value that cannot be read ends the process.
+    /// `/var/tmp`.
     #[must_use]
     pub fn temporary() -> Self {
-        fn stop(error: &str) -> ! {
-            eprintln!("meridian: {error}; `meridian check` lists the affected keys");
-            std::process::exit(1)
-        }
-        let folder = std::env::var_os("TMPDIR").map_or("/var/tmp".into(), PathBuf::from);
+        Self::scratch(std::env::var_os("TMPDIR").map_or("/var/tmp".into(), PathBuf::from), None)
+    }
+
+    /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a name in `folder`.
+    pub(crate) fn scratch(folder: PathBuf, memory_limit: Option<u64>) -> Self {
         Self {
-            destination: Destination {
-                folder,
-                encryption: None,
-                damage: DamageHandler { marker: None, stop },
-            },
-            options: ValueOptions::default(),
+            destination: Destination { folder, encryption: None, damage: FailedReads::default() },
+            options: ValueOptions { memory_limit, ..ValueOptions::default() },
             files: BTreeMap::new(),
             replaced: Vec::new(),
             has_orphans: false,
+        }
+    }
+
+    pub(crate) const fn failed_reads(&self) -> &FailedReads {
+        &self.destination.damage
+    }
+
+    /// Has the files read first in which the previous run has found damage.
+    pub(crate) fn resume_checks(&self) {
+        self.failed_reads().resume(self.files.keys().copied());
+    }
+
+    /// Reads the header and key table of a file by its name, as the next start will. Returns the damage, if any.
+    pub(crate) fn fault_in_ends(&self, id: u64, encryption: &Encryption) -> Option<OpenError> {
+        // The files of a store that returns to full checkpoints are removed while they are still read.
+        if !self.options.on_disk {
+            return None;
+        }
+        let path = format::path_of(&self.destination.folder, id);
+        let ends = file::open(&path)
+            .and_then(|file| EndsReader { file: &file, path: &path, id, encryption }.read());
+        match ends {
+            Ok(ends) => ends.fault,
+            Err(fault @ OpenError::Checkpoint(_)) => Some(fault),
+            // A lack of descriptors or a KMS that is away says nothing about the file.
+            Err(_) => None,
         }
     }
 

@@ -3,23 +3,27 @@
 //! ```text
 //! 8       MRDNVAL1
 //! 4, …    length of the encryption header, and the header; 0 for clear text
-//! …       a block for each value, and last one for the key table
+//! …       a block for each value
+//! …       the second copy: a block with the key table, MRDNVAL2, that block's offset (4), and the first two rows again
+//! …       a block with the key table
 //! 4       offset of the key table
 //! ```
 //!
 //! A block is its content and a CRC-32C, or its ciphertext and tag. Both cover the file's id and the block's offset.
+//! Nothing refers to the second copy, and files of earlier versions have none.
 
 use std::path::{Path, PathBuf};
 
 use encryption::ValueCipher;
 
 const MAGIC: &[u8; 8] = b"MRDNVAL1";
+const SECOND_COPY: &[u8; 8] = b"MRDNVAL2";
 const SUFFIX: &str = ".values";
 /// The bytes that contain the longest possible header.
 pub(super) const MAX_START: usize = 132 << 10;
 pub(super) const TRAILER: usize = 4;
 
-pub(super) fn path_of(folder: &Path, id: u64) -> PathBuf {
+pub(crate) fn path_of(folder: &Path, id: u64) -> PathBuf {
     folder.join(format!("{id:016x}{SUFFIX}"))
 }
 
@@ -32,6 +36,17 @@ pub(crate) fn id_of(path: &Path) -> Option<u64> {
 /// The bytes before the first block.
 pub(super) fn start(header: &[u8]) -> Vec<u8> {
     [MAGIC, &(header.len() as u32).to_le_bytes()[..], header].concat()
+}
+
+/// The bytes after the second copy of the key table, which is at `table`.
+pub(super) fn second_copy(table: u32, header: &[u8]) -> Vec<u8> {
+    [SECOND_COPY, &table.to_le_bytes()[..], &start(header)].concat()
+}
+
+/// Reverses [`second_copy`]: the table's offset, and bytes that begin like the file. `None` for other bytes.
+pub(super) fn parse_second_copy(bytes: &[u8]) -> Option<(u32, &[u8])> {
+    let (table, start) = bytes.strip_prefix(SECOND_COPY)?.split_first_chunk()?;
+    Some((u32::from_le_bytes(*table), start))
 }
 
 /// The header in the first bytes of a file; `None` if they are not those of a value file.

@@ -4,6 +4,8 @@
 //! write it beside the commit loop, and `file` reads it. A value file counts once a checkpoint names it, and is removed
 //! after the first checkpoint that no longer does; until then the journal has everything.
 
+mod damage;
+mod ends;
 mod file;
 mod folder;
 mod format;
@@ -13,9 +15,10 @@ mod options;
 mod plan;
 mod writer;
 
-pub(crate) use file::DAMAGED;
+pub use damage::DamageReport;
+pub(crate) use damage::{DAMAGED, FailedReads};
 pub use folder::ValueFolder;
-pub(crate) use format::{encryption_header, id_of};
+pub(crate) use format::{encryption_header, id_of, path_of};
 pub(crate) use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
 pub use plan::{Pressure, ValueStatus};

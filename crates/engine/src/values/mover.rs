@@ -1,6 +1,5 @@
 //! Runs one move at a time beside the commit loop.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -37,8 +36,6 @@ pub(crate) struct Mover {
     job: Option<oneshot::Receiver<MoveResult>>,
     /// Set from a failed write until a successful one.
     retry_at: Option<Duration>,
-    /// Files with a value that cannot be read. They are left alone until the next start.
-    damaged: BTreeSet<u64>,
     /// The last look at the files found one to rewrite.
     rewrite_due: bool,
     /// Present while values are due to move to disk.
@@ -62,7 +59,6 @@ impl Mover {
             encryption,
             job: None,
             retry_at: None,
-            damaged: BTreeSet::new(),
             rewrite_due: false,
             progress: None,
             next_log: Duration::ZERO,
@@ -86,15 +82,15 @@ impl Mover {
     pub(crate) fn rewrite_files(&mut self, state: &mut State, now: Duration) {
         let (sizes, key) = (state.sizes(), self.encryption.write_key());
         let files = &self.folder.files;
-        let is_outdated = |id| files[&id].key != key.name();
-        let outdated = files
-            .values()
-            .filter(|file| file.key != key.name() && !self.damaged.contains(&file.id));
+        let failed = self.folder.failed_reads();
+        let is_outdated = |id| files[&id].key != key.name() || failed.is_frail(id);
+        // A damaged file counts too: it cannot be rewritten, and the store cannot start without its key.
+        let outdated = files.values().filter(|file| file.key != key.name());
         self.encryption.set_values_to_rewrite(outdated.map(|file| file.bytes).sum());
         if !self.folder.options.on_disk || state.needs_maintenance() {
             return;
         }
-        let (layout, is_usable) = (Layout::from(state), |id| !self.damaged.contains(&id));
+        let (layout, is_usable) = (Layout::from(state), |id| !failed.has_failed(id));
         let run = self.budget(sizes).files_to_rewrite(&layout.segments(), is_usable, is_outdated);
         self.rewrite_due = run.is_some();
         if let Some(run) = run.filter(|_| self.is_ready(now) && !self.waits_for_removal(sizes)) {
@@ -141,10 +137,8 @@ impl Mover {
                 self.retry_at = None;
                 return self.folder.install(&mut layout, &moved, file);
             }
-            Err(WriteError::Source { file, error }) => {
-                tracing::error!(error, "cannot rewrite a damaged value file");
-                self.folder.destination.damage.mark(&error);
-                self.damaged.insert(file);
+            Err(WriteError::Source(error)) => {
+                tracing::warn!(error, "cannot rewrite a value file until its damage is gone");
             }
             Err(WriteError::Io(error)) => {
                 let folder = self.folder.destination.folder.display();

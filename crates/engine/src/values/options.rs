@@ -10,8 +10,6 @@ pub struct ValueOptions {
     pub memory_limit: Option<u64>,
     /// Overrides the bytes of recent records that stay in memory, so that tests get value files from small stores.
     pub recent_bytes: Option<u64>,
-    /// Ends the member with this message when a value cannot be read.
-    pub on_damage: fn(&str) -> !,
 }
 
 impl ValueOptions {
@@ -21,11 +19,6 @@ impl ValueOptions {
 
 impl Default for ValueOptions {
     fn default() -> Self {
-        Self {
-            on_disk: true,
-            memory_limit: None,
-            recent_bytes: None,
-            on_damage: |error| panic!("{error}"),
-        }
+        Self { on_disk: true, memory_limit: None, recent_bytes: None }
     }
 }

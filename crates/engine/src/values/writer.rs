@@ -11,7 +11,8 @@ use encryption::{Encryption, ValueCipher};
 use journal::file::{Disk, RealDisk};
 use state::{KeyTable, Move, Value};
 
-use super::file::{DamageHandler, FileInfo, OpenFile};
+use super::damage::FailedReads;
+use super::file::{FileInfo, OpenFile};
 use super::format::{self, BlockCodec};
 
 const BUFFER: usize = 256 << 10;
@@ -21,11 +22,8 @@ const SYNC_EVERY: usize = 2 << 20;
 /// The reason why a value file was not written. Nothing is left of it.
 #[derive(Debug)]
 pub(super) enum WriteError {
-    /// A value of this older file cannot be read.
-    Source {
-        file: u64,
-        error: String,
-    },
+    /// A value of an older file cannot be read.
+    Source(String),
     Io(io::Error),
 }
 
@@ -38,7 +36,7 @@ impl From<io::Error> for WriteError {
 impl fmt::Display for WriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Source { error, .. } => error.fmt(f),
+            Self::Source(error) => error.fmt(f),
             Self::Io(error) => error.fmt(f),
         }
     }
@@ -53,7 +51,7 @@ pub(super) struct Destination {
     pub(super) folder: PathBuf,
     /// `None` for temporary files, which have no name and a key of their own.
     pub(super) encryption: Option<Encryption>,
-    pub(super) damage: DamageHandler,
+    pub(super) damage: FailedReads,
 }
 
 impl Destination {
@@ -88,6 +86,8 @@ impl Destination {
         let mut blocks =
             BlockWriter { file, codec: BlockCodec { id, cipher }, buffer, written: 0, synced: 0 };
         let table = moved.write(|value| blocks.copy(value))?;
+        let second = blocks.push(&table)?;
+        blocks.buffer.extend_from_slice(&format::second_copy(second, &header));
         let offset = blocks.push(&table)?;
         blocks.buffer.extend_from_slice(&offset.to_le_bytes());
         blocks.flush()?;
@@ -117,7 +117,7 @@ impl BlockWriter {
             Value::InMemory(bytes) => self.push(bytes)?,
             Value::OnDisk { file, offset, len } => {
                 let read = file.read(offset, len);
-                self.push(&read.map_err(|error| WriteError::Source { file: file.id(), error })?)?
+                self.push(&read.map_err(WriteError::Source)?)?
             }
         })
     }

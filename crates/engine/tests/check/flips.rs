@@ -23,7 +23,7 @@ async fn checked_severity(dir: &Path, file: &Path, expected: &Served, what: &str
     assert_eq!(others, 0, "{what}: others are blamed: {:?}", report.findings);
     if severity < Severity::Damage {
         let reached = report.reached.unwrap_or_else(|| panic!("{what}: nothing replayed"));
-        assert_eq!(reached.digest, expected.digest, "{what}");
+        assert_eq!(reached.digest, Some(expected.digest), "{what}");
         assert_eq!(reached.position, expected.position, "{what}");
     }
     severity

@@ -93,7 +93,7 @@ async fn the_replay_skips_a_damaged_checkpoint() {
     found(&report, Severity::Damage, &[name(&checkpoint), "at byte", "does not start"]);
     // This journal was never trimmed: it has everything.
     let reached = report.reached.expect("replayed from the beginning");
-    assert_eq!((reached.from.0, reached.digest), (0, fixture.served.digest));
+    assert_eq!((reached.from.0, reached.digest), (0, Some(fixture.served.digest)));
     start(&dir).await.expect_err("refused");
     fs::remove_file(&checkpoint).expect("removed");
     assert!(!check_dir(&dir).await.expect("checked").is_damaged());

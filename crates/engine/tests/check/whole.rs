@@ -23,7 +23,7 @@ async fn an_intact_directory_is_described() {
             (reached.position, reached.revision),
             (fixture.served.position, fixture.served.revision)
         );
-        assert_eq!(reached.digest, fixture.served.digest);
+        assert_eq!(reached.digest, Some(fixture.served.digest));
         assert_eq!((reached.epoch, reached.void), (Epoch(2), 0), "two starts");
         assert_eq!(reached.member, Some(state::MemberId(7)));
         assert_eq!(reached.from.0 > 0, checkpoint);

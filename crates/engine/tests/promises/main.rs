@@ -8,6 +8,7 @@ mod checkpoints;
 mod compaction;
 mod contention;
 mod crash;
+mod damage;
 mod full;
 mod inbox;
 mod leases;

@@ -26,7 +26,7 @@ fn limited() -> Options {
     }
 }
 
-fn value(key: usize) -> String {
+pub(crate) fn value(key: usize) -> String {
     format!("value {key:04}").repeat(100)
 }
 
@@ -60,10 +60,9 @@ pub(crate) fn damage_first_value(folder: &Path) -> PathBuf {
     value_files(folder).into_iter().find(damage).unwrap()
 }
 
-/// The message with which reading key 0 stops the member.
+/// The error of reading key 0.
 pub(crate) fn failed_read(engine: &Engine) -> String {
-    let panic = std::thread::scope(|scope| scope.spawn(|| get(engine, "0")).join()).unwrap_err();
-    *panic.downcast().unwrap()
+    engine.view().get(b"0").unwrap().value.try_read().unwrap_err().to_string()
 }
 
 /// Writes a large key until a checkpoint includes everything before.
@@ -74,14 +73,14 @@ pub(crate) async fn checkpoint(engine: &Engine) {
     until("a checkpoint", || engine.status().checkpoint > status.applied).await;
 }
 
-struct Store(TempDir, Arc<MemoryJournal>);
+pub(crate) struct Store(TempDir, Arc<MemoryJournal>);
 
 impl Store {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap(), memory())
     }
 
-    async fn filled(keys: usize) -> (Self, Node) {
+    pub(crate) async fn filled(keys: usize) -> (Self, Node) {
         let store = Self::new();
         let node = store.start(small_memory()).await.unwrap();
         fill(&node.engine, 0..keys).await;
@@ -89,11 +88,11 @@ impl Store {
         (store, node)
     }
 
-    fn folder(&self) -> PathBuf {
+    pub(crate) fn folder(&self) -> PathBuf {
         self.0.path().join("checkpoints")
     }
 
-    async fn start(&self, options: Options) -> Result<Node, OpenError> {
+    pub(crate) async fn start(&self, options: Options) -> Result<Node, OpenError> {
         Node::try_start(self.1.clone(), Some(self.folder()), options).await
     }
 
@@ -102,7 +101,7 @@ impl Store {
     }
 }
 
-async fn compact(engine: &Engine) {
+pub(crate) async fn compact(engine: &Engine) {
     engine.commit(Command::Compact { revision: engine.view().revision() }).await.unwrap();
     engine.wait_for_compaction().await.unwrap();
 }
@@ -163,9 +162,7 @@ async fn damage_is_named_and_the_only_copy_is_kept() {
 
     let (whole, files) = (fs::read(&file).unwrap(), value_files(&store.folder()));
     let other = fs::read(files.iter().find(|other| **other != file).unwrap()).unwrap();
-    let flipped = |at: usize| [&whole[..at], &[!whole[at]], &whole[at + 1..]].concat();
-    let ends = (0..12).chain(whole.len() - 12..whole.len());
-    for bytes in ends.map(flipped).chain([vec![], whole[..whole.len() / 2].to_vec(), other]) {
+    for bytes in [vec![], whole[..whole.len() / 2].to_vec(), other] {
         fs::write(&file, bytes).unwrap();
         let error = store.start(small_memory()).await.err().unwrap().to_string();
         assert!(error.contains(name), "{error}");

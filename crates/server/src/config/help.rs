@@ -37,6 +37,8 @@ pub(crate) fn help(program: &str) -> String {
          Inspect an archive, or export an etcd snapshot from it.\n\n  \
          {program} check DIRECTORY\n    \
          Verify every file in the data directory of a stopped server.\n\n  \
+         {program} salvage DATA-DIR [--yes]\n    \
+         List damaged values, or give them up; see {program} salvage --help.\n\n  \
          {program} repair [--keep=database|member] FLAGS\n    \
          Recover after the journal's database has lost entries; see {program} repair --help.\n\n  \
          {program} doctor [--endpoints URL,...]\n    \

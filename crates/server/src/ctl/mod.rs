@@ -7,5 +7,6 @@ pub mod doctor;
 mod progress;
 pub mod repair;
 pub mod restore;
+pub mod salvage;
 mod selection;
 pub mod status;

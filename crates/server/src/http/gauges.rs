@@ -164,6 +164,18 @@ fn server_status(services: &Services, out: &mut Exposition) {
     cluster(services, &status, out);
     lags(services, &status, out);
     alarms(&status, out);
+    damage(&status.damage, out);
+}
+
+fn damage(report: &engine::DamageReport, out: &mut Exposition) {
+    let help = "Versions of keys whose value cannot be read.";
+    out.single("meridian_values_damaged", Gauge, help, report.damaged);
+    let help = "Damaged values that were replaced by a good copy.";
+    out.single("meridian_values_healed_total", Counter, help, report.healed);
+    let help = "Bytes of values that the background check has read.";
+    out.single("meridian_values_checked_bytes_total", Counter, help, report.checked_bytes);
+    let help = "Times that the background check has read all value files.";
+    out.single("meridian_values_check_passes_total", Counter, help, report.passes);
 }
 
 /// Exposes the backlog of apply, watch, compaction and checkpoints.

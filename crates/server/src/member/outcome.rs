@@ -18,7 +18,8 @@ pub enum Stopped {
     Requested(&'static str),
     /// It was removed from the cluster.
     Removed,
-    /// The journal was trimmed past it. Its owner starts it again, and it then loads a shared checkpoint.
+    /// The journal was trimmed past it, or an entry needs a value that is damaged here. Its owner starts it again, and
+    /// it then loads a shared checkpoint.
     Overtaken,
 }
 

@@ -169,7 +169,8 @@ fn kind(fault: EngineError) -> Kind {
         EngineError::Timeout => Kind::Timeout(pb::Nothing {}),
         EngineError::NoSpace => Kind::NoSpace(pb::Nothing {}),
         EngineError::HeldBack(why) => Kind::HeldBack(why),
-        EngineError::Unavailable(why) => Kind::Unavailable(why),
+        // A member checks its own values before it forwards a command, so a leader never sends this error.
+        EngineError::Damaged(why) | EngineError::Unavailable(why) => Kind::Unavailable(why),
     }
 }
 

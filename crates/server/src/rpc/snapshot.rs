@@ -81,7 +81,9 @@ fn busy() -> Status {
 }
 
 fn failed(error: &io::Error) -> Status {
-    Status::new(Code::Internal, format!("meridian: cannot create a snapshot: {error}"))
+    let is_damage = error.get_ref().is_some_and(|cause| cause.is::<state::DamagedValue>());
+    let code = if is_damage { Code::DataLoss } else { Code::Internal };
+    Status::new(code, format!("meridian: cannot create a snapshot: {error}"))
 }
 
 type Sender = mpsc::Sender<Result<Bytes, Status>>;

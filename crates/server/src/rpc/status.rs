@@ -119,6 +119,13 @@ impl From<Refusal> for Status {
                 (FailedPrecondition, "meridian: not all members support that cluster level")
             }
             Refusal::Corrupt => (DataLoss, "etcdserver: corrupt cluster"),
+            Refusal::Unreadable(at) => {
+                let why = format!(
+                    "meridian: a value of revision {} is damaged; the log names its key",
+                    at.main
+                );
+                return Self::new(DataLoss, why);
+            }
             refused => return auth(refused),
         };
         Self::fixed(code, message)
@@ -187,6 +194,7 @@ fn auth(refusal: Refusal) -> Status {
         | Refusal::LeaseExists
         | Refusal::LeaseTtlTooLarge
         | Refusal::NoSpace
+        | Refusal::Unreadable(_)
         | Refusal::Corrupt => return refusal.into(),
     };
     Status::fixed(code, message)
@@ -205,6 +213,7 @@ impl From<EngineError> for Status {
             EngineError::HeldBack(why) => {
                 Self::new(Code::FailedPrecondition, format!("meridian: {why}"))
             }
+            EngineError::Damaged(why) => Self::new(Code::DataLoss, format!("meridian: {why}")),
             EngineError::Unavailable(why) => {
                 Self::new(Code::Unavailable, format!("etcdserver: no leader ({why})"))
             }

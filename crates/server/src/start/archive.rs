@@ -67,6 +67,11 @@ impl BoundArchive {
         Ok(Some(Self { journal: held, store, owner, options }))
     }
 
+    /// Lets the engine heal damaged values from the archive.
+    pub(super) fn copy(&self) -> Arc<dyn engine::Archive> {
+        Arc::new(backup::ArchiveCopy::new(self.store.clone(), tokio::runtime::Handle::current()))
+    }
+
     /// Tells the key rotation which keys the archive needs.
     pub(super) fn keys(&self) -> Arc<dyn ArchiveKeys> {
         Arc::new(KeyInventory::new(self.store.clone(), self.options.retention))

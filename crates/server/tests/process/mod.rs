@@ -2,6 +2,7 @@
 
 mod backup;
 mod checking;
+mod damage;
 mod dashboard;
 mod doctor;
 mod encryption;

@@ -9,7 +9,6 @@ use meridian::wire::etcdserverpb as pb;
 use tempfile::TempDir;
 
 use super::running::{Process, free_address, meridian, run};
-use crate::support::everything;
 
 /// The old program's HashKV.
 const HASH: u32 = 2790322113;
@@ -76,16 +75,7 @@ async fn old_data_is_loaded_within_a_limit_and_damage_is_named() {
     let checked = check.arg("check").arg(&data).stdin(Stdio::null()).output().unwrap();
     assert_eq!(checked.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&checked.stdout).contains("reads key \"/old/"), "{checked:?}");
-    let process = Process::start(&data);
-    assert!(
-        process
-            .client()
-            .await
-            .range(pb::RangeRequest { key: "/old/21".into(), sort_target: 4, ..everything() })
-            .await
-            .is_err()
-    );
-    process.ended().said(1, &[".values is damaged at byte"]);
+    Process::start(&data).says(&["a value is damaged", "/old/", ".values is damaged at byte"]);
 }
 
 #[test]

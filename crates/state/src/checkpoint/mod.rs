@@ -44,8 +44,8 @@ use crate::cluster::Cluster;
 use crate::codec::{fields, put_signed, put_unsigned};
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, ModRevision, Position, Revision, Timestamp};
-use crate::mvcc::{KvRef, View};
-use crate::outcome::Alarm;
+use crate::mvcc::{DamagedValue, KvRef, StoredValues, View};
+use crate::outcome::{Alarm, Refusal};
 use crate::version::Level;
 use block::Kind;
 
@@ -123,10 +123,24 @@ impl Checkpoint {
     }
 
     /// The digest of the state. Reads all records.
+    ///
+    /// # Errors
+    /// The first value that cannot be read.
+    pub fn try_digest(&self) -> Result<Digest, DamagedValue> {
+        match self.view.hash(Revision(0)) {
+            Ok(keys) => Ok(Digest { keys: keys.hash, rest: self.digest_of_rest() }),
+            Err(Refusal::Unreadable(at)) => Err(StoredValues::of(&self.view).describe(at)),
+            Err(refusal) => unreachable!("the newest revision is readable, but got {refusal:?}"),
+        }
+    }
+
+    /// As [`Checkpoint::try_digest`], for a state whose values have just been written or verified.
+    ///
+    /// # Panics
+    /// If a value cannot be read.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        let keys = self.view.hash(Revision(0)).expect("the newest revision is readable");
-        Digest { keys: keys.hash, rest: self.digest_of_rest() }
+        self.try_digest().unwrap_or_else(|damaged| panic!("{damaged}"))
     }
 
     /// [`Digest::rest`].
@@ -161,17 +175,26 @@ impl Checkpoint {
         }
     }
 
-    /// The encoded blocks of about 1 MiB. Each is encoded when the iterator reaches it.
-    pub fn chunks(&self) -> impl Iterator<Item = Bytes> + '_ {
-        self.chunks_with(|| self.digest())
+    /// The encoded blocks of about 1 MiB. Each is encoded when the iterator reaches it. A value that cannot be read
+    /// ends them with an error, and the blocks before it must be discarded.
+    pub fn try_chunks(&self) -> impl Iterator<Item = Result<Bytes, DamagedValue>> + '_ {
+        self.chunks_with(|| self.try_digest())
     }
 
-    /// As [`Checkpoint::chunks`], with the result of [`Checkpoint::digest`] from another thread. `digest` is called for the last
-    /// block.
+    /// As [`Checkpoint::try_chunks`], for a state whose values are in memory.
+    ///
+    /// # Panics
+    /// If a value cannot be read.
+    pub fn chunks(&self) -> impl Iterator<Item = Bytes> + '_ {
+        self.try_chunks().map(|chunk| chunk.unwrap_or_else(|damaged| panic!("{damaged}")))
+    }
+
+    /// As [`Checkpoint::try_chunks`], with the result of [`Checkpoint::try_digest`] from another thread. `digest` is called
+    /// for the last block.
     pub fn chunks_with<'a>(
         &'a self,
-        digest: impl FnOnce() -> Digest + 'a,
-    ) -> impl Iterator<Item = Bytes> + 'a {
+        digest: impl FnOnce() -> Result<Digest, DamagedValue> + 'a,
+    ) -> impl Iterator<Item = Result<Bytes, DamagedValue>> + 'a {
         Chunks { checkpoint: self, stage: Stage::Header, digest: Some(Box::new(digest)) }
     }
 
@@ -239,7 +262,7 @@ impl Checkpoint {
 struct Chunks<'a> {
     checkpoint: &'a Checkpoint,
     stage: Stage<'a>,
-    digest: Option<Box<dyn FnOnce() -> Digest + 'a>>,
+    digest: Option<Box<dyn FnOnce() -> Result<Digest, DamagedValue> + 'a>>,
 }
 
 enum Stage<'a> {
@@ -279,11 +302,11 @@ impl Chunks<'_> {
 }
 
 impl Iterator for Chunks<'_> {
-    type Item = Bytes;
+    type Item = Result<Bytes, DamagedValue>;
 
-    fn next(&mut self) -> Option<Bytes> {
+    fn next(&mut self) -> Option<Self::Item> {
         if let Some(block) = self.next_before_records() {
-            return Some(block);
+            return Some(Ok(block));
         }
         let checkpoint = self.checkpoint;
         match &mut self.stage {
@@ -295,26 +318,31 @@ impl Iterator for Chunks<'_> {
             }
             Stage::Records { rest, count } => {
                 if rest.peek().is_some() {
-                    return Some(record_block(rest, count));
+                    return Some(
+                        record_block(rest, count).inspect_err(|_| self.stage = Stage::Done),
+                    );
                 }
                 let count = *count;
                 self.stage = Stage::Done;
                 let digest =
-                    self.digest.take().map_or_else(|| checkpoint.digest(), |digest| digest());
-                Some(checkpoint.trailer(count, digest))
+                    self.digest.take().map_or_else(|| checkpoint.try_digest(), |digest| digest());
+                Some(digest.map(|digest| checkpoint.trailer(count, digest)))
             }
             Stage::Done => None,
         }
     }
 }
 
-fn record_block<'a>(rest: &mut impl Iterator<Item = KvRef<'a>>, count: &mut u64) -> Bytes {
+fn record_block<'a>(
+    rest: &mut impl Iterator<Item = KvRef<'a>>,
+    count: &mut u64,
+) -> Result<Bytes, DamagedValue> {
     let mut out = block::begin(BLOCK + BLOCK / 16);
     let mut last = ModRevision::default();
     while out.len() < BLOCK {
         let Some(kv) = rest.next() else { break };
-        record::encode(&mut out, &mut last, &kv);
+        record::encode(&mut out, &mut last, &kv, &kv.read_value()?);
         *count += 1;
     }
-    block::finish(out, Kind::Records)
+    Ok(block::finish(out, Kind::Records))
 }

@@ -23,14 +23,15 @@ use crate::mvcc::KvRef;
 const TOMBSTONE: u8 = 1;
 const LEASED: u8 = 2;
 
-pub(crate) fn encode(out: &mut BytesMut, last: &mut ModRevision, kv: &KvRef<'_>) {
+/// `value` has the bytes of the record's value, which the caller has read.
+pub(crate) fn encode(out: &mut BytesMut, last: &mut ModRevision, kv: &KvRef<'_>, value: &[u8]) {
     let leased = kv.lease != LeaseId::NONE;
     out.put_u8(u8::from(kv.tombstone) * TOMBSTONE + u8::from(leased) * LEASED);
     put_unsigned(out, (kv.mod_revision.0 - last.main.0) as u64);
     put_unsigned(out, u64::from(kv.sub));
     put_string(out, kv.key);
     if !kv.tombstone {
-        put_string(out, &kv.value.read());
+        put_string(out, value);
         put_signed(out, kv.create_revision.0);
         put_signed(out, kv.version);
     }

@@ -118,7 +118,7 @@ impl StreamedCheckpoint {
         } else {
             self.add_new(kv);
         }
-        record::encode(&mut self.open, &mut self.last_in_block, kv);
+        record::encode(&mut self.open, &mut self.last_in_block, kv, &kv.value.read());
         self.count += 1;
         Ok((self.open.len() >= BLOCK).then(|| self.close()))
     }

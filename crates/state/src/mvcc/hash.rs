@@ -10,7 +10,8 @@ use super::lookup::Lookup;
 use super::record::KvRef;
 use super::retained::Visible;
 use super::versions::Versions;
-use crate::ids::Revision;
+use crate::ids::{ModRevision, Revision};
+use crate::outcome::Refusal;
 use crate::range::KeyRange;
 
 /// The result of `HashKV`.
@@ -24,11 +25,14 @@ pub struct KeyValueHash {
     pub revision: Revision,
 }
 
-/// The hash at `revision`.
-pub(super) fn at(versions: &Versions, revision: Revision) -> u32 {
+/// The hash at `revision`. Fails if a value cannot be read.
+pub(super) fn at(versions: &Versions, revision: Revision) -> Result<u32, Refusal> {
     let mut hasher = older(versions, revision);
     above_compacted(versions, revision).for_each(|kv| hasher.add(&kv));
-    hasher.finish()
+    match hasher.unreadable {
+        Some(at) => Err(Refusal::Unreadable(at)),
+        None => Ok(hasher.finish()),
+    }
 }
 
 /// Hashes the records up to the compacted revision: those that are their key's visible version at `revision`. If no
@@ -71,6 +75,8 @@ pub(crate) struct RecordHasher {
     bytes: usize,
     buffer: Vec<u8>,
     records: u64,
+    /// The first record whose value could not be read. Those after it are ignored, and the hash matches no other.
+    unreadable: Option<ModRevision>,
 }
 
 impl RecordHasher {
@@ -80,7 +86,7 @@ impl RecordHasher {
 
     /// For records that follow those of another hasher; see [`RecordHasher::followed_by`].
     pub(crate) fn continuation() -> Self {
-        Self { crc: 0, bytes: 0, buffer: Vec::with_capacity(BUFFER), records: 0 }
+        Self { crc: 0, bytes: 0, buffer: Vec::with_capacity(BUFFER), records: 0, unreadable: None }
     }
 
     /// The number of records so far.
@@ -89,6 +95,14 @@ impl RecordHasher {
     }
 
     pub(crate) fn add(&mut self, kv: &KvRef<'_>) {
+        if self.unreadable.is_some() {
+            return;
+        }
+        let Ok(value) = kv.value.try_read() else {
+            self.unreadable = Some(kv.at());
+            return;
+        };
+
         let out = &mut self.buffer;
         out.extend_from_slice(&kv.mod_revision.0.to_be_bytes());
         out.push(b'_');
@@ -104,10 +118,10 @@ impl RecordHasher {
             number(out, 4, kv.version);
             length(out, 5, kv.value.len());
             if kv.value.len() < BUFFER {
-                out.extend_from_slice(&kv.value.read());
+                out.extend_from_slice(&value);
             } else {
                 self.flush();
-                self.crc = crc32c::crc32c_append(self.crc, &kv.value.read());
+                self.crc = crc32c::crc32c_append(self.crc, &value);
                 self.bytes += kv.value.len();
             }
             number(&mut self.buffer, 6, kv.lease.0);

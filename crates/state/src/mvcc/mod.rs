@@ -26,6 +26,7 @@ mod record;
 mod retained;
 mod segment;
 mod store;
+mod stored;
 mod table;
 mod value;
 mod versions;
@@ -43,8 +44,9 @@ pub use page::RangePage;
 pub use record::KvRef;
 pub(crate) use store::MAX_CHANGES;
 pub use store::Mvcc;
+pub use stored::StoredValues;
 pub use table::KeyTable;
-pub use value::{Value, ValueFile};
+pub use value::{DamagedValue, Value, ValueFile};
 pub use view::{Sizes, View};
 
 #[cfg(test)]

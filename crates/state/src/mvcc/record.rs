@@ -5,11 +5,12 @@
 //! Lengths and numbers are LEB128. Revisions are distances back from the
 //! record's own revision, so a record can be copied to another segment unchanged.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::value::{Value, ValueFile};
+use super::value::{DamagedValue, Value, ValueFile};
 use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::outcome::KeyValue;
 
@@ -68,6 +69,16 @@ impl<'a> KvRef<'a> {
             version: self.version,
             lease: self.lease,
         }
+    }
+
+    /// As [`Value::try_read`], with an error that names the key.
+    ///
+    /// # Errors
+    /// If the value is on disk and cannot be read.
+    #[inline]
+    pub fn read_value(&self) -> Result<Cow<'a, [u8]>, DamagedValue> {
+        let key = || Bytes::copy_from_slice(self.key);
+        self.value.try_read().map_err(|cause| DamagedValue { key: key(), at: self.at(), cause })
     }
 
     /// A tombstone.

@@ -5,10 +5,14 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
+use crate::ids::ModRevision;
+
 /// Values that are at most this far apart in a file are prefetched together.
 const PREFETCH_GAP: u32 = 4 << 10;
 
-/// An immutable file with the values of one segment. The engine implements it.
+/// A file with the values of one segment, whose content never changes. The engine implements it.
 pub trait ValueFile: Send + Sync {
     /// The number by which a checkpoint refers to the file.
     fn id(&self) -> u64;
@@ -22,9 +26,33 @@ pub trait ValueFile: Send + Sync {
     /// Announces that these bytes will be read soon.
     fn prefetch(&self, bytes: Range<u32>);
 
-    /// Stops the member after a failed read. Without the value its state would differ from the other members'.
-    fn fail(&self, error: &str) -> !;
+    /// Durably writes `value` over a damaged block. It must be the very value that was written at `offset` before.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    fn repair(&self, offset: u32, value: &[u8]) -> std::io::Result<()>;
 }
+
+/// A version of a key whose value cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamagedValue {
+    /// The key.
+    pub key: Bytes,
+    /// The revision of the version.
+    pub at: ModRevision,
+    /// The file, the offset and what is wrong there.
+    pub cause: String,
+}
+
+impl fmt::Display for DamagedValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { key, at, cause } = self;
+        let key = key.escape_ascii();
+        write!(f, "the value of key \"{key}\" at revision {} cannot be read: {cause}", at.main)
+    }
+}
+
+impl std::error::Error for DamagedValue {}
 
 /// A value. Its length is always at hand; its bytes may have to be read from disk.
 #[derive(Clone, Copy)]
@@ -61,22 +89,21 @@ impl<'a> Value<'a> {
         self.len() == 0
     }
 
-    /// The bytes. May wait for the disk, and calls [`ValueFile::fail`] if they cannot be read.
+    /// The bytes of a value that is known to be in memory, and of any value in a test.
+    ///
+    /// # Panics
+    /// If the value is on disk and cannot be read. A running store uses [`Value::try_read`].
     #[inline]
     #[must_use]
     pub fn read(self) -> Cow<'a, [u8]> {
-        match self {
-            Self::InMemory(bytes) => bytes.into(),
-            Self::OnDisk { file, offset, len } => {
-                file.read(offset, len).unwrap_or_else(|error| file.fail(&error)).into()
-            }
-        }
+        self.try_read().unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// As [`Value::read`], for a caller that can go on without the value.
+    /// The bytes. May wait for the disk. The file reports a failure itself, so that the value is healed.
     ///
     /// # Errors
     /// As [`ValueFile::read`].
+    #[inline]
     pub fn try_read(self) -> Result<Cow<'a, [u8]>, String> {
         match self {
             Self::InMemory(bytes) => Ok(bytes.into()),

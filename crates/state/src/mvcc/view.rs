@@ -146,11 +146,11 @@ impl View {
     /// etcd's `HashKV` at revision `asked`; 0 is the newest. Reads all records.
     ///
     /// # Errors
-    /// As [`View::resolve`].
+    /// As [`View::resolve`], or [`Refusal::Unreadable`].
     pub fn hash(&self, asked: Revision) -> Result<KeyValueHash, Refusal> {
         // As in etcd, no key exists at a negative revision.
         let revision = if asked.0 < 0 { asked } else { self.resolve(asked)? };
-        let hash = hash::at(&self.versions, revision);
+        let hash = hash::at(&self.versions, revision)?;
         Ok(KeyValueHash { hash, compact_revision: self.compact_revision(), revision })
     }
 

@@ -26,8 +26,8 @@ impl ValueFile for MemoryFile {
         assert!(bytes.end as usize <= self.values.len());
     }
 
-    fn fail(&self, error: &str) -> ! {
-        panic!("{error}")
+    fn repair(&self, _: u32, _: &[u8]) -> std::io::Result<()> {
+        unreachable!("the state machine repairs nothing")
     }
 }
 

@@ -4,8 +4,9 @@ use std::fs;
 
 use journal::{Journal, Objects, Slot};
 
-use super::cluster::Cluster;
-use crate::support::memory;
+use super::cluster::{Cluster, TestMember, assert_agree};
+use crate::damage::{compare, first_key};
+use crate::support::{get, memory, until};
 use crate::values::{
     assert_filled, checkpoint, damage_first_value, failed_read, fill, small_memory, value_files,
 };
@@ -47,4 +48,53 @@ async fn lost_and_damaged_files_are_fetched_again_if_there_is_another_copy() {
     fs::write(&files[0], "").unwrap();
     assert!(cluster.try_start(1).await.err().unwrap().to_string().contains("is damaged"));
     assert_eq!(value_files(&own).len(), files.len());
+}
+
+/// A cluster whose values are on disk and whose journal is trimmed, after the first pass of each background check.
+async fn filled(dir: &tempfile::TempDir) -> (Cluster, [TestMember; 2]) {
+    let journal = memory();
+    let folder = Some(dir.path().to_owned());
+    let options = small_memory();
+    let cluster = Cluster { options, initial_members: 2, folder, ..Cluster::new(journal.clone()) };
+    let leader = cluster.start(1).await;
+    fill(&leader.engine, 0..200).await;
+    checkpoint(&leader.engine).await;
+    let members = [leader, cluster.start(2).await];
+    for member in &members {
+        let status = || member.engine.status();
+        until("a checkpoint", || status().checkpoint_bytes < status().values.on_disk).await;
+        until("a pass", || status().values.to_move == 0 && status().damage.passes > 0).await;
+    }
+    assert!(journal.read(Slot(1), 1).await.is_err(), "the journal is trimmed");
+    (cluster, members)
+}
+
+#[tokio::test]
+async fn running_members_heal_their_values_from_the_shared_checkpoint() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_cluster, members) = filled(&dir).await;
+    for (member, name) in members.iter().zip(["1", "2"]) {
+        damage_first_value(&dir.path().join(name));
+        failed_read(&member.engine);
+        until("the value is healed", || member.engine.status().damage.healed == 1).await;
+        assert_filled(&member.engine, 0..200);
+        assert!(!dir.path().join(name).join("damaged").exists());
+    }
+    assert_agree(&[&members[0], &members[1]]).await;
+}
+
+#[tokio::test]
+#[ignore = "apply does not stop yet"]
+async fn a_member_that_cannot_decide_an_entry_starts_again_and_agrees_with_the_others() {
+    let dir = tempfile::tempdir().unwrap();
+    let (cluster, [leader, follower]) = filled(&dir).await;
+    damage_first_value(&dir.path().join("2"));
+    leader.engine.commit(compare(first_key())).await.unwrap();
+
+    until("the follower stops", || follower.engine.status().stop_reason.is_some()).await;
+    assert!(get(&follower.engine, "result").is_none());
+    follower.stop().await;
+    let follower = cluster.start(2).await;
+    assert_agree(&[&leader, &follower]).await;
+    assert_eq!(get(&follower.engine, "result").unwrap().value, "held");
 }

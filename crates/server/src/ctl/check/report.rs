@@ -77,7 +77,7 @@ fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
         reached.keys,
         reached.leases,
         reached.epoch.0,
-        reached.digest.keys,
+        reached.digest.map_or("unknown".to_owned(), |digest| digest.keys.to_string()),
     )?;
     if reached.digests > 0 {
         writeln!(out, "{} digests in the journal were computed again", reached.digests)?;

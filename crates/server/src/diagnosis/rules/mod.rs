@@ -1,6 +1,7 @@
 //! Turns facts into findings. No I/O and no clock.
 
 mod cosmos;
+mod damage;
 mod files;
 mod format;
 mod growth;
@@ -25,6 +26,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     }
     if let Some(runtime) = &facts.runtime {
         runtime::check_member(runtime, &facts.journal, out.about(&member));
+        damage::check(&runtime.status.damage, &facts.journal, out.about(&member));
         runtime::check_store(runtime, out.about("cluster"));
         growth::check(&runtime.usage, &mut out);
     }

@@ -1,0 +1,157 @@
+//! Keeps commands out of the journal that could not be applied because a value is damaged.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use encryption::Encryption;
+use state::{
+    Command, CompareTarget, DamagedValue, KeyRange, KvRef, Op, Position, Put, RangeQuery, State,
+    Txn, Value, View,
+};
+use tokio::sync::{Semaphore, oneshot};
+
+use super::spare::Spares;
+use crate::error::EngineError;
+use crate::spawner::Spawner;
+
+/// Up to this many bytes of single keys are read on the caller's thread.
+const INLINE_BYTES: usize = 256 << 10;
+/// The larger checks that run at a time.
+const JOBS: usize = 4;
+
+/// Reads the values on disk that a command may need in apply, before the command is queued.
+///
+/// It does not evaluate the command, so it also reads values that only the other branch of a transaction needs.
+pub(crate) struct Admission {
+    spawner: Arc<dyn Spawner>,
+    jobs: Arc<Semaphore>,
+    /// `None` if the journal is shared, because it then holds a copy of everything.
+    spares: Option<Arc<Spares>>,
+}
+
+impl Admission {
+    /// Spare copies go to `folder`, if there is one. `state` is the recovered one.
+    pub(crate) fn new(
+        spawner: Arc<dyn Spawner>,
+        folder: Option<&Path>,
+        encryption: &Encryption,
+        state: &State,
+    ) -> Self {
+        let spares = folder.map(|folder| Spares::new(folder, encryption.clone(), state.position()));
+        Self { spawner, jobs: Arc::new(Semaphore::new(JOBS)), spares: spares.map(Arc::new) }
+    }
+
+    /// The keys whose current value may decide the outcome of `command`. Most commands have none.
+    pub(crate) fn needs(command: &Command) -> Vec<KeyRange> {
+        let mut ranges = Vec::new();
+        match command.bare() {
+            Command::Put(put) => add_put(put, &mut ranges),
+            Command::Txn(txn) => add_txn(txn, &mut ranges),
+            _ => {}
+        }
+        ranges
+    }
+
+    /// Returns the first damaged value in `ranges`. `applied` is the newest slot in `view`, or a later one.
+    pub(crate) async fn check(
+        &self,
+        ranges: Vec<KeyRange>,
+        view: Arc<View>,
+        applied: Position,
+    ) -> Result<Option<DamagedValue>, EngineError> {
+        if view.sizes().on_disk == 0 {
+            return Ok(None);
+        }
+        let reader = Reader { view, applied, spares: self.spares.clone() };
+        if reader.is_cheap(&ranges) {
+            return Ok(reader.read(&ranges, || false).err());
+        }
+
+        let permit = Arc::clone(&self.jobs).acquire_owned().await;
+        let (done, result) = oneshot::channel();
+        let work = move || {
+            let damaged = reader.read(&ranges, || done.is_closed()).err();
+            drop(permit);
+            drop(done.send(damaged));
+        };
+        // A failed spawn drops `done`. The command has not been queued, so the client can safely try again.
+        drop(self.spawner.run("admit", Box::new(work)));
+        result.await.map_err(|_| EngineError::TooManyRequests)
+    }
+
+    /// Tells that the checkpoint at `position` is durable.
+    pub(crate) fn checkpointed(&self, position: Position) {
+        if let Some(spares) = &self.spares {
+            spares.checkpointed(position);
+        }
+    }
+}
+
+fn add_put(put: &Put, ranges: &mut Vec<KeyRange>) {
+    if put.ignore_value {
+        ranges.push(KeyRange::point(put.key.clone()));
+    }
+}
+
+fn add_txn(txn: &Txn, ranges: &mut Vec<KeyRange>) {
+    for compare in &txn.compare {
+        if matches!(compare.target, CompareTarget::Value(_)) {
+            ranges.push(compare.range.clone());
+        }
+    }
+    for op in txn.success.iter().chain(&txn.failure) {
+        match op {
+            Op::Put(put) => add_put(put, ranges),
+            Op::Txn(txn) => add_txn(txn, ranges),
+            Op::Range(_) | Op::DeleteRange(_) => {}
+        }
+    }
+}
+
+/// The check of one command.
+struct Reader {
+    view: Arc<View>,
+    applied: Position,
+    spares: Option<Arc<Spares>>,
+}
+
+impl Reader {
+    fn is_cheap(&self, ranges: &[KeyRange]) -> bool {
+        let on_disk = |range: &KeyRange| match self.view.get(&range.key).map(|kv| kv.value) {
+            Some(Value::OnDisk { len, .. }) => len as usize,
+            _ => 0,
+        };
+        ranges.iter().all(KeyRange::is_point)
+            && ranges.iter().map(on_disk).sum::<usize>() <= INLINE_BYTES
+    }
+
+    fn read(
+        &self,
+        ranges: &[KeyRange],
+        is_cancelled: impl Fn() -> bool,
+    ) -> Result<(), DamagedValue> {
+        for (index, range) in ranges.iter().enumerate() {
+            if range.is_point() {
+                self.view.get(&range.key).map_or(Ok(()), |kv| self.read_one(&kv))?;
+            } else if !is_cancelled() && !ranges[..index].contains(range) {
+                let query = RangeQuery { range: range.clone(), ..RangeQuery::default() };
+                let Ok(page) = self.view.range(&query) else { continue };
+                page.iter()
+                    .take_while(|_| !is_cancelled())
+                    .try_for_each(|kv| self.read_one(&kv))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read_one(&self, kv: &KvRef<'_>) -> Result<(), DamagedValue> {
+        if matches!(kv.value, Value::InMemory(_)) {
+            return Ok(());
+        }
+        let value = kv.read_value()?;
+        if let Some(spares) = &self.spares {
+            spares.keep(kv, &value, self.applied);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,305 @@
+//! The background check: finds damaged values before a client does, and has them healed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use encryption::Encryption;
+use state::{DamagedValue, ModRevision, Revision, StoredValues, Value, View};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use super::copies::Copies;
+use crate::error::OpenError;
+use crate::spawner::Spawner;
+use crate::values::{DamageReport, FailedReads, ValueFolder};
+
+/// The average rate at which values are read.
+const BYTES_PER_SECOND: u64 = 4 << 20;
+/// Each value counts as this much longer, since reading a small one still takes a system call.
+const READ_COST: u64 = 512;
+/// The pause after the last file, so that a small store is not read without end.
+const PASS_PAUSE: Duration = Duration::from_secs(60);
+/// The pause after an attempt to heal has failed. It doubles up to the maximum.
+const MIN_RETRY: Duration = Duration::from_secs(2);
+const MAX_RETRY: Duration = Duration::from_secs(300);
+/// The pause is also at least this many times as long as the attempt, which may have read the whole archive.
+const RETRY_FACTOR: u32 = 4;
+
+/// The result of a job.
+enum Done {
+    Verified { bytes: u64, cost: u64, damaged: Vec<DamagedValue> },
+    Healed { readable: Vec<ModRevision>, error: Option<OpenError> },
+}
+
+/// A damaged value and the id of its file.
+struct Found {
+    value: DamagedValue,
+    file: u64,
+}
+
+/// Decides what to verify or heal next, and runs one job at a time. The commit loop owns it and calls it at every tick,
+/// so it has no timer of its own.
+pub(crate) struct Scrubber {
+    files: Arc<Verifier>,
+    /// `None` for a member without a folder, which has no value files.
+    copies: Option<Copies>,
+    spawner: Arc<dyn Spawner>,
+    job: Option<oneshot::Receiver<Done>>,
+    job_began: Duration,
+    /// The files that the current pass has yet to read, the next one last.
+    pass: Vec<u64>,
+    verify_at: Duration,
+    heal_at: Duration,
+    retry: Duration,
+    found: BTreeMap<ModRevision, Found>,
+    /// The compacted revision up to which `found` has been cleared.
+    compacted: Revision,
+    report: DamageReport,
+}
+
+impl Scrubber {
+    pub(crate) fn new(
+        folder: &ValueFolder,
+        encryption: &Encryption,
+        copies: Option<Copies>,
+        spawner: &Arc<dyn Spawner>,
+    ) -> Self {
+        let encryption = encryption.clone();
+        let failed = folder.failed_reads().clone();
+        Self {
+            files: Arc::new(Verifier { folder: folder.clone(), failed, encryption }),
+            copies,
+            spawner: Arc::clone(spawner),
+            job: None,
+            job_began: Duration::ZERO,
+            pass: Vec::new(),
+            verify_at: Duration::ZERO,
+            heal_at: Duration::ZERO,
+            retry: MIN_RETRY,
+            found: BTreeMap::new(),
+            compacted: Revision::NEVER_COMPACTED,
+            report: DamageReport::default(),
+        }
+    }
+
+    /// Takes the result of a finished job and starts the next that is due. Returns a new report if it has changed.
+    pub(crate) fn tick(&mut self, view: &Arc<View>, now: Duration) -> Option<DamageReport> {
+        let done = match self.job.as_mut().map(oneshot::Receiver::try_recv) {
+            Some(Err(TryRecvError::Empty)) => return None,
+            Some(Ok(done)) => Some(done),
+            Some(Err(TryRecvError::Closed)) => {
+                // The thread has panicked or never started. Trying again at once would do the same.
+                self.verify_at = now + PASS_PAUSE;
+                self.heal_at = now + PASS_PAUSE;
+                self.job = None;
+                return None;
+            }
+            None => None,
+        };
+        self.job = None;
+
+        let mut changed = done.is_some();
+        match done {
+            Some(Done::Verified { bytes, cost, damaged }) => {
+                self.verified(bytes, cost, now);
+                self.add(view, damaged, now);
+            }
+            Some(Done::Healed { readable, error }) => self.healed(&readable, error, now),
+            None => {}
+        }
+        changed |= self.forget_compacted(view);
+
+        let report = changed.then(|| self.settle());
+        self.begin_next(view, now);
+        report
+    }
+
+    fn verified(&mut self, bytes: u64, cost: u64, now: Duration) {
+        self.report.checked_bytes += bytes;
+        let pause = Duration::from_millis(cost * 1000 / BYTES_PER_SECOND);
+        self.verify_at = self.verify_at.max(now + pause);
+    }
+
+    fn add(&mut self, view: &View, damaged: Vec<DamagedValue>, now: Duration) {
+        let mut new = 0;
+        for value in damaged {
+            let place = StoredValues::of(view).retained(value.at).map(|kv| kv.value);
+            let Some(Value::OnDisk { file, .. }) = place else { continue };
+            if self.found.contains_key(&value.at) {
+                continue;
+            }
+            new += 1;
+            if new <= DamageReport::MAX_NAMED {
+                let key = value.key.escape_ascii();
+                let revision = value.at.main.0;
+                tracing::error!(%key, revision, cause = value.cause, "a value is damaged");
+            }
+            self.found.insert(value.at, Found { value, file: file.id() });
+        }
+
+        if new > DamageReport::MAX_NAMED {
+            let count = new - DamageReport::MAX_NAMED;
+            tracing::error!(count, "more values are damaged; `meridian salvage` lists all");
+        }
+        if new > 0 {
+            self.heal_at = now;
+            self.retry = MIN_RETRY;
+        }
+    }
+
+    fn healed(&mut self, readable: &[ModRevision], error: Option<OpenError>, now: Duration) {
+        self.report.healed += readable.len() as u64;
+        for at in readable {
+            self.found.remove(at);
+        }
+        if !readable.is_empty() {
+            tracing::info!(values = readable.len(), "healed damaged values");
+        }
+
+        self.heal_at = now + self.retry.max(now.saturating_sub(self.job_began) * RETRY_FACTOR);
+        self.retry = MAX_RETRY.min(self.retry * 2);
+        self.report.no_copy = error.map(|error| error.to_string());
+        if let Some(error) = &self.report.no_copy {
+            tracing::warn!(
+                values = self.found.len(),
+                error,
+                remedy = "make the archive reachable; without a copy, stop the server and give \
+                          the values up with `meridian salvage DATA-DIR --yes`",
+                "cannot fetch a good copy of damaged values"
+            );
+        }
+    }
+
+    /// Drops the values that no request can ask for any more. Returns true if there were any.
+    fn forget_compacted(&mut self, view: &View) -> bool {
+        if self.compacted == view.compact_revision() {
+            return false;
+        }
+        self.compacted = view.compact_revision();
+        let before = self.found.len();
+        self.found.retain(|at, _| StoredValues::of(view).retained(*at).is_some());
+        self.found.len() < before
+    }
+
+    /// Releases the files without damage for rewriting, and describes the rest.
+    fn settle(&mut self) -> DamageReport {
+        let files: BTreeSet<u64> = self.found.values().map(|found| found.file).collect();
+        self.files.failed.keep_only(&files);
+
+        if self.found.is_empty() {
+            self.report.no_copy = None;
+        }
+        let named = self.found.values().take(DamageReport::MAX_NAMED);
+        DamageReport {
+            damaged: self.found.len() as u64,
+            named: named.map(|found| found.value.clone()).collect(),
+            ..self.report.clone()
+        }
+    }
+
+    fn begin_next(&mut self, view: &Arc<View>, now: Duration) {
+        // Suspects go before healing, so that one download serves all values that were damaged together.
+        let suspects = self.files.failed.suspects();
+        if !suspects.is_empty() {
+            return self.verify(view, suspects, now);
+        }
+
+        if let Some(copies) = &self.copies
+            && !self.found.is_empty()
+            && now >= self.heal_at
+        {
+            let damaged = self.found.values().map(|found| found.value.clone()).collect();
+            let copies = copies.clone();
+            let view = Arc::clone(view);
+            return self.spawn("heal", now, move || heal(&copies, &view, damaged));
+        }
+
+        if now >= self.verify_at
+            && let Some(file) = self.next_file(view, now)
+        {
+            self.verify(view, vec![file], now);
+        }
+    }
+
+    fn next_file(&mut self, view: &View, now: Duration) -> Option<u64> {
+        if self.pass.is_empty() {
+            self.pass.extend(StoredValues::of(view).files());
+            self.pass.reverse();
+        }
+        let file = self.pass.pop()?;
+        if self.pass.is_empty() {
+            // The count is published with the result of this last file.
+            self.report.passes += 1;
+            self.verify_at = now + PASS_PAUSE;
+        }
+        Some(file)
+    }
+
+    fn verify(&mut self, view: &Arc<View>, ids: Vec<u64>, now: Duration) {
+        let files = Arc::clone(&self.files);
+        let view = Arc::clone(view);
+        self.spawn("scrub", now, move || files.verify(&view, &ids));
+    }
+
+    fn spawn(
+        &mut self,
+        name: &'static str,
+        now: Duration,
+        work: impl FnOnce() -> Done + Send + 'static,
+    ) {
+        let (done, job) = oneshot::channel();
+        self.job = Some(job);
+        self.job_began = now;
+        // A failed spawn drops `done`, which fails the job.
+        if let Err(error) = self.spawner.run(name, Box::new(move || drop(done.send(work())))) {
+            tracing::warn!(%error, "cannot start the thread that checks values");
+        }
+    }
+}
+
+/// What a job needs to read value files.
+struct Verifier {
+    folder: ValueFolder,
+    failed: FailedReads,
+    encryption: Encryption,
+}
+
+impl Verifier {
+    fn verify(&self, view: &View, files: &[u64]) -> Done {
+        let stored = StoredValues::of(view);
+        let mut bytes = 0;
+        let mut cost = 0;
+        let mut damaged = Vec::new();
+        for &file in files {
+            for kv in stored.in_file(file) {
+                bytes += kv.value.len() as u64;
+                cost += kv.value.len() as u64 + READ_COST;
+                damaged.extend(stored.verify(&kv));
+            }
+            // The failures of this very job have made the file a suspect, so this comes after the reads.
+            self.failed.examined(file);
+
+            if stored.files().any(|current| current == file)
+                && let Some(fault) = self.folder.fault_in_ends(file, &self.encryption)
+                && self.failed.mark_frail(file)
+            {
+                // The advice after the semicolon is for a member that no longer has the keys in memory.
+                let fault = fault.to_string();
+                let cause = fault.split("; ").next();
+                tracing::warn!(cause, "a value file has lost its keys and is written again");
+            }
+        }
+        Done::Verified { bytes, cost, damaged }
+    }
+}
+
+fn heal(copies: &Copies, view: &View, mut damaged: Vec<DamagedValue>) -> Done {
+    let is_readable = |at: ModRevision| view.record(at).is_some_and(|kv| kv.read_value().is_ok());
+    let all: Vec<ModRevision> = damaged.iter().map(|value| value.at).collect();
+
+    // A read can also fail for a reason that passes, such as a lack of descriptors.
+    damaged.retain(|value| !is_readable(value.at));
+    let error = if damaged.is_empty() { None } else { copies.heal(view, &damaged).err() };
+
+    Done::Healed { readable: all.into_iter().filter(|at| is_readable(*at)).collect(), error }
+}

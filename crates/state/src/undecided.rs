@@ -1,0 +1,37 @@
+//! What the state machine does about a command whose outcome depends on a value that cannot be read.
+//!
+//! Other members, or this one before a restart, have read that value and decided. Any outcome chosen here could differ
+//! from theirs, so the state machine chooses none: it stops before the command.
+
+use std::fmt;
+
+use bytes::Bytes;
+
+use crate::ids::Position;
+use crate::mvcc::DamagedValue;
+
+/// The command at which a state has stopped. The commands before it in the entry have been applied, so the state is that
+/// of no slot: it can be read, but takes no further entry and cannot be written as a checkpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undecided {
+    /// The slot of the entry.
+    pub position: Position,
+    /// The value that the command needs.
+    pub value: DamagedValue,
+}
+
+impl fmt::Display for Undecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the entry at slot {} cannot be applied, because {}", self.position, self.value)
+    }
+}
+
+/// An operator's decision for all such commands. A state with one may differ from what clients have seen, so it must
+/// not be served under the same revisions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Assumption {
+    /// The result of each comparison with a damaged value.
+    pub comparisons_hold: bool,
+    /// The keys that a put with `ignore_value` has given an empty value in place of a damaged one.
+    pub emptied: Vec<Bytes>,
+}
