@@ -27,7 +27,7 @@ pub(crate) enum AppendOutcome {
     Refused(JournalError),
     /// The slot was trimmed. The member must start again from a shared checkpoint.
     Overtaken(String),
-    /// The slot holds an entry that cannot be read.
+    /// The slot holds an entry that cannot be read, or the journal's disk has failed.
     Failed(String),
     /// The journal has lost entries that this member relies on.
     Diverged(String),
@@ -62,6 +62,9 @@ pub(crate) fn append_until_known(
                 }
                 Append::Unknown(why @ JournalError::Trimmed { .. }) => {
                     return AppendOutcome::Overtaken(why.to_string());
+                }
+                Append::Unknown(why @ JournalError::Failed(_)) => {
+                    return AppendOutcome::Failed(why.to_string());
                 }
                 Append::Unknown(error) | Append::Refused(error) => {
                     unknown = true;

@@ -51,7 +51,8 @@ pub enum Append {
     /// The slot holds another entry. Read and apply it, then try the next slot.
     Lost,
     /// The entry may have been written, may be written later, or never. Retry with the *same* slot,
-    /// nonce and body until it is committed or lost; an empty slot proves nothing.
+    /// nonce and body until it is committed or lost; an empty slot proves nothing. After
+    /// [`JournalError::Failed`] no retry can tell.
     Unknown(JournalError),
     /// The backend knows that the entry was not written and cannot be written later, for example
     /// because the disk is full or the journal is sealed. The slot is unchanged.
@@ -87,6 +88,9 @@ pub enum JournalError {
     /// The entry needs an encryption key that is not available. The text names the key and the
     /// remedy.
     Encrypted(String),
+    /// A write or sync of the journal's disk failed, so its content is unknown. The error is
+    /// permanent: the member must stop, and only opening the journal again shows what was stored.
+    Failed(String),
     /// Any other failure of the backend. The text is meant for the log.
     Unavailable(String),
 }
@@ -101,6 +105,7 @@ impl fmt::Display for JournalError {
             Self::Diverged(reason) => write!(f, "the journal has lost entries: {reason}"),
             Self::Occupied(reason) => write!(f, "journal occupied: {reason}"),
             Self::Encrypted(reason) => f.write_str(reason),
+            Self::Failed(reason) => write!(f, "the journal's disk failed: {reason}"),
             Self::Unavailable(reason) => write!(f, "journal unavailable: {reason}"),
         }
     }

@@ -73,8 +73,8 @@ pub struct FileOptions {
     /// How long appends are refused after the disk was found full, before it is tried again.
     pub retry_full: Duration,
     /// Called on the writer thread when a write or sync fails. A failed sync is never retried,
-    /// because the kernel may have dropped the dirty pages. The default prints the error and aborts
-    /// the process. If the callback returns, all later appends have an unknown outcome.
+    /// because the kernel may have dropped the dirty pages. This append and all later ones have an
+    /// unknown outcome, with [`JournalError::Failed`]. The default does nothing.
     pub on_fault: OnFault,
     /// Called on the writer thread after each sync and before the replies are sent, so it must be
     /// fast. The default does nothing.
@@ -89,10 +89,7 @@ impl Default for FileOptions {
             segment_bytes: 16 << 20,
             mark_after: Duration::from_secs(1),
             retry_full: Duration::from_millis(500),
-            on_fault: Arc::new(|message| {
-                eprintln!("the journal's disk failed, stopping so that nothing is lost: {message}");
-                std::process::abort();
-            }),
+            on_fault: Arc::new(|_| {}),
             on_flush: Arc::new(|_| {}),
             failure: FailureSignal::default(),
         }
@@ -314,7 +311,7 @@ impl Journal for FileJournal {
             let layout = self.layout.read();
             match &layout.failure {
                 None => Ok(layout.tail),
-                Some(reason) => Err(JournalError::Unavailable(reason.clone())),
+                Some(reason) => Err(JournalError::Failed(reason.clone())),
             }
         }
         .boxed()

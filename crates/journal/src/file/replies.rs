@@ -27,7 +27,7 @@ impl Replies {
             Reply::Seal(..) => 0,
         };
         queue.release(self.0.len(), self.0.iter().map(bytes).sum());
-        let failure = failure.map(|reason| JournalError::Unavailable(reason.into()));
+        let failure = failure.map(|reason| JournalError::Failed(reason.into()));
         // The receiver may be gone: dropping the future does not cancel a request.
         for pending in self.0.drain(..) {
             match (pending, failure.clone()) {

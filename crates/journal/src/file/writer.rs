@@ -171,7 +171,7 @@ impl Writer {
         let slot = append.slot;
         if let Some(reason) = &self.failure {
             // An earlier attempt of this append may have reached the disk.
-            return Action::Reply(Append::Unknown(JournalError::Unavailable(reason.clone())));
+            return Action::Reply(Append::Unknown(JournalError::Failed(reason.clone())));
         }
         if slot == Slot(0) {
             let reason = JournalError::Unavailable("there is no slot 0".into());
@@ -283,7 +283,7 @@ impl Writer {
 
     fn seal_now(&mut self, successor: &Successor) -> Result<Slot, JournalError> {
         if let Some(reason) = &self.failure {
-            return Err(JournalError::Unavailable(reason.clone()));
+            return Err(JournalError::Failed(reason.clone()));
         }
         if successor.0.len() > MAX_SUCCESSOR {
             let message = format!("the successor's name is longer than {MAX_SUCCESSOR} bytes");
@@ -434,7 +434,7 @@ impl Writer {
     /// Stops the journal permanently, because the content of the disk is now unknown.
     fn fail(&mut self, message: String) {
         for append in std::mem::take(&mut self.waiting).into_values().flatten() {
-            let reason = JournalError::Unavailable(message.clone());
+            let reason = JournalError::Failed(message.clone());
             self.replies.append(append, Append::Unknown(reason));
         }
         self.parts.layout.write().failure = Some(message.clone());

@@ -113,7 +113,10 @@ fn assert_stopped(disk: &Recorder, journal: FileJournal, messages: &Mutex<Vec<St
     disk.faults.write_fails.store(false, Ordering::SeqCst);
     for slot in [3, 6, 7, 9] {
         let outcome = append(&journal, slot, 100);
-        assert!(matches!(outcome, Append::Unknown(_)), "slot {slot}: {outcome:?}");
+        assert!(
+            matches!(outcome, Append::Unknown(JournalError::Failed(_))),
+            "slot {slot}: {outcome:?}"
+        );
     }
     assert!(block_on(journal.tail()).is_err(), "the tail is not known any more");
     assert!(block_on(journal.seal(Successor("x".into()))).is_err());
