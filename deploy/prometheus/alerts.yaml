@@ -22,6 +22,12 @@ groups:
         annotations:
           summary: "alarm {{ $labels.alarm_type }} is raised on {{ $labels.instance }}"
           description: "NOSPACE: raise --quota-backend-bytes, delete keys, or free the journal's disk; it ends by itself. CORRUPT: the member's log says what to do."
+      - alert: MeridianWritesRefused
+        expr: meridian_writes_refused{job="meridian", reason!="quota"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes that add data, for lack of {{ $labels.reason }}"
+          description: "/readyz?verbose has the remedy. Deletes and compaction go on, and writes return by themselves."
       - alert: MeridianQuotaNearlyUsed
         expr: etcd_mvcc_db_total_size_in_use_in_bytes{job="meridian"} / (etcd_server_quota_backend_bytes{job="meridian"} > 0) > 0.8
         for: 10m

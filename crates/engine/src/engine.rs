@@ -10,7 +10,7 @@ use journal::{FailureSignal, Journal};
 use state::{Auth, Command, Epoch, MemberId, Outcome, Revision, State, View};
 use tokio::sync::watch;
 
-use crate::checkpoint::{Checkpointer, Written};
+use crate::checkpoint::{self, Checkpointer, Written};
 use crate::clock::Clock;
 use crate::commit::{self, Applier, Node, Shared, Standalone};
 use crate::damage::{self, Admission, Copies, Scrubber};
@@ -98,6 +98,7 @@ impl Engine {
         let own = options.level;
         let folder = checkpoints.as_deref();
         let copies = folder.map(|folder| Copies::new(&journal, objects.clone(), folder, &options));
+        checkpoint::recycle_unfinished(folder, &options.reserve);
         let found = recover::recover_member(
             &*journal,
             folder,
@@ -272,7 +273,9 @@ impl Engine {
     /// A copy of the current status.
     #[must_use]
     pub fn status(&self) -> Status {
-        self.shared.status.lock().clone()
+        let reserve = &self.shared.options.reserve;
+        let status = self.shared.status.lock().clone();
+        Status { shortage: reserve.shortage(), reserved_bytes: reserve.held_bytes(), ..status }
     }
 
     /// The current epoch, which clients see as the Raft term.

@@ -14,7 +14,7 @@ pub enum EngineError {
     TooManyRequests,
     /// The journal did not answer in time; the command may still take effect.
     Timeout,
-    /// The journal or the memory limit has no room. Nothing was written.
+    /// The journal, the disk or the memory limit has no room. Nothing was written.
     NoSpace,
     /// A member could not apply the command; the text names it. Nothing was ordered.
     HeldBack(String),

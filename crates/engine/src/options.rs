@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use encryption::Encryption;
 use journal::FailureSignal;
+use journal::file::Reserve;
 use state::Level;
 
 use crate::archive::Archive;
@@ -35,6 +36,8 @@ pub struct Options {
     /// The highest level that this member declares. A lower one than the newest holds the cluster back, so that it can
     /// return to programs of that level.
     pub level: Level,
+    /// The disk space that is held back for deletes. The caller gives the same one to a file journal.
+    pub reserve: Reserve,
     /// The placement of values.
     pub values: ValueOptions,
     /// The archive, from which damaged values are healed.
@@ -61,6 +64,7 @@ impl Default for Options {
             auto_compaction: AutoCompaction::Off,
             checkpoint_after: 64 << 20,
             level: Level::NEWEST,
+            reserve: Reserve::default(),
             values: ValueOptions::default(),
             archive: None,
             watch: crate::watch::Options::default(),

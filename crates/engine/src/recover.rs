@@ -48,7 +48,8 @@ pub(crate) async fn recover_member(
     spawner: &dyn Spawner,
     options: &Options,
 ) -> Result<Recovered, OpenError> {
-    let values = ValueFolder::of_member(folder, options.values, &options.encryption);
+    let values = ValueFolder::of_member(folder, options.values, &options.encryption)
+        .with_reserve(&options.reserve);
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
     if let Some(marker) = folder.map(|folder| folder.join(DAMAGED))
@@ -157,7 +158,7 @@ pub(crate) async fn recover(
                 if newest_position(folder) > begun => {}
             Err(OpenError::Journal(JournalError::Trimmed { .. }))
                 if let (Some(objects), Some(folder)) = (objects, folder)
-                    && checkpoint::fetch(objects, folder, begun).await? => {}
+                    && checkpoint::fetch(objects, folder, begun, no_values.reserve()).await? => {}
             Err(OpenError::Journal(JournalError::Trimmed { first })) if objects.is_some() => {
                 return Err(checkpoint::unreachable(first, begun));
             }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use encryption::Encryption;
+use journal::file::Reserve;
 use journal::{FileJournal, FileOptions, Journal, Record, Slot};
 use state::{
     Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
@@ -202,7 +203,7 @@ impl Salvage {
         state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
 
         checkpoint::write_at_once(&self.folder, &state.checkpoint(), &mut |_| {}, &self.encryption)
-            .and_then(|_| checkpoint::remove_before(&self.folder, position))
+            .and_then(|_| checkpoint::remove_before(&self.folder, position, &Reserve::default()))
             .map_err(|error| StoreError::io(&self.folder, &error))?;
         // An archive that no longer finds its last entry in the journal begins a new timeline.
         self.journal.trim(Slot(position.0)).await.map_err(|error| StoreError(error.to_string()))

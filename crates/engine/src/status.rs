@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use journal::file::Shortage;
 use state::{Alarm, Cluster, Epoch, MemberId, Position, Revision, State, Timestamp};
 
 use crate::values::{DamageReport, ValueStatus};
@@ -65,6 +66,10 @@ pub struct Status {
     pub values: ValueStatus,
     /// The damaged values, and the progress of the background check.
     pub damage: Arc<DamageReport>,
+    /// What the member lacks to write more data.
+    pub shortage: Option<Shortage>,
+    /// The disk space that is held back for deletes.
+    pub reserved_bytes: u64,
     /// At how many bytes writes are refused; `None` is never.
     pub quota: Option<u64>,
     /// The alarms that are on.

@@ -6,6 +6,7 @@ pub mod cli;
 pub mod config;
 pub mod ctl;
 pub mod dashboard;
+pub mod descriptors;
 mod diagnosis;
 pub mod grpc;
 pub mod http;

@@ -33,6 +33,7 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     meridian::resolver::configure();
+    meridian::descriptors::limit_value_files();
     let invocation = cli::this_process();
     if !matches!(invocation, Invocation::Serve(..)) {
         abort_on_panic();
@@ -167,6 +168,7 @@ fn run(config: &Config, notices: &[Notice], shutdown: Shutdown) -> ExitCode {
     if let Err(error) = observe::process::raise_descriptor_limit() {
         tracing::warn!(%error, "cannot raise the open file limit; clients may exhaust it");
     }
+    meridian::descriptors::limit_value_files();
 
     let runtime = match Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,

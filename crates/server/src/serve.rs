@@ -18,20 +18,14 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use crate::dashboard::Dashboard;
+use crate::descriptors::connection_limit;
 use crate::grpc;
 use crate::http::Access;
-use crate::observe::process;
 use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Credentials;
 use accept::{Acceptor, Shared};
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
-
-/// File descriptors reserved for files, as in etcd.
-const RESERVED_DESCRIPTORS: u64 = 150;
-/// Bounds of the connection limit. The maximum applies if the descriptor limit is unknown.
-const MIN_CONNECTIONS: u64 = 16;
-const MAX_CONNECTIONS: u64 = 1 << 20;
 
 /// The services and settings for [`serve`].
 pub struct Parts {
@@ -131,10 +125,4 @@ pub async fn serve(
     periodic.shutdown().await;
     parts.services.flush_audit_log().await;
     Ok(())
-}
-
-fn connection_limit() -> usize {
-    let descriptors = process::descriptor_limit().unwrap_or(MAX_CONNECTIONS);
-    let limit = descriptors.saturating_sub(RESERVED_DESCRIPTORS);
-    usize::try_from(limit.clamp(MIN_CONNECTIONS, MAX_CONNECTIONS)).unwrap_or(usize::MAX)
 }

@@ -18,7 +18,7 @@ use std::fs::File;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use ::journal::file::{Disk, RealDisk, UnsyncedDisk};
+use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
 use encryption::Encryption;
 use engine::repair::Repair;
@@ -160,6 +160,7 @@ struct Storage {
     known_id: Option<u64>,
     lock: DirectoryLock,
     commit_thread: CommitThread,
+    reserve: Reserve,
     failure: FailureSignal,
 }
 
@@ -174,11 +175,13 @@ impl Storage {
     ) -> Result<Self, StartError> {
         let commit_thread = CommitThread::start()
             .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
+        let reserve = Reserve::new(Arc::new(RealDisk), &config.data_dir);
         let context = Context {
             store: Arc::clone(&metrics.store),
             commit_runtime: commit_thread.handle(),
             failure: failure.clone(),
             disk,
+            reserve: reserve.clone(),
         };
         let mut opened = backend::open(config, context).await?;
 
@@ -190,7 +193,7 @@ impl Storage {
 
         let encrypted = Encrypted::wrap(&mut opened, keys);
         let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
-        Ok(Self { opened, encrypted, archive, known_id, lock, commit_thread, failure })
+        Ok(Self { opened, encrypted, archive, known_id, lock, commit_thread, reserve, failure })
     }
 
     fn engine_parts(
@@ -214,6 +217,7 @@ impl Storage {
                 encryption: self.encrypted.encryption.clone(),
                 archive: self.archive.as_ref().map(BoundArchive::copy),
                 failure: self.failure.clone(),
+                reserve: self.reserve.clone(),
                 ..engine_options(config)
             },
         }

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use journal::file::{Disk, RealDisk, is_full};
 use journal::remote::Mark;
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
@@ -39,7 +40,23 @@ impl AppliedFile {
 }
 
 fn write(folder: &Path, mark: Mark) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
+    match replace(folder, mark) {
+        Err(error) if is_full(&error) => overwrite(folder, mark).map_err(|_| error),
+        result => result,
+    }
+}
+
+/// Needs no new block. The text lies in one sector, and its checksum shows if it was torn.
+fn overwrite(folder: &Path, mark: Mark) -> io::Result<()> {
+    let text = text(mark);
+    let mut file = File::options().write(true).open(folder.join(NAME))?;
+    file.write_all(text.as_bytes())?;
+    file.set_len(text.len() as u64)?;
+    file.sync_all()
+}
+
+fn replace(folder: &Path, mark: Mark) -> io::Result<()> {
+    RealDisk.create_dir(folder)?;
     let (path, new) = (folder.join(NAME), folder.join("applied.new"));
     let mut file = File::create(&new)?;
     file.write_all(text(mark).as_bytes())?;

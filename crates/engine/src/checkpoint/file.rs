@@ -9,8 +9,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use encryption::CheckpointSealer;
+use journal::file::{Purpose, Reserve};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use state::{DamagedValue, Position};
 
+use crate::space::{self, ReservedFile};
 use crate::values;
 
 /// The last byte is the version.
@@ -26,14 +29,23 @@ const UNFINISHED: &str = ".unfinished";
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
 const SYNC_EVERY: usize = 4 << 20;
 
+/// The space for a checkpoint on a full disk. The default is none.
+#[derive(Clone, Default)]
+pub(crate) struct Room {
+    pub(super) reserve: Reserve,
+    /// About the size of the file.
+    pub(super) bytes: u64,
+}
+
 /// Writes a checkpoint durably to `folder`. Returns the file's size and the time of the final sync.
 pub(crate) fn write(
     folder: &Path,
     position: Position,
     chunks: impl Iterator<Item = Result<Bytes, DamagedValue>>,
     sealer: &mut CheckpointSealer,
+    room: &Room,
 ) -> io::Result<(u64, Duration)> {
-    let mut file = Unfinished::begin(folder, position, sealer.header())?;
+    let mut file = Unfinished::begin(folder, position, sealer.header(), room)?;
     let mut unsynced = 0;
     for chunk in chunks {
         let chunk = chunk.map_err(io::Error::other)?;
@@ -50,7 +62,8 @@ pub(crate) fn write(
 /// A checkpoint file under its temporary name. Dropping it deletes the file, because on a full disk
 /// the journal needs the space.
 pub(super) struct Unfinished {
-    file: File,
+    file: ReservedFile,
+    reserve: Reserve,
     path: PathBuf,
     named: PathBuf,
     finished: bool,
@@ -60,7 +73,7 @@ impl Drop for Unfinished {
     fn drop(&mut self) {
         if !self.finished {
             // Best effort: the next start removes it, too.
-            drop(fs::remove_file(&self.path));
+            drop(space::remove(&self.reserve, &self.path));
         }
     }
 }
@@ -71,17 +84,27 @@ impl Unfinished {
         folder: &Path,
         position: Position,
         header: Option<&[u8]>,
+        room: &Room,
     ) -> io::Result<Self> {
-        fs::create_dir_all(folder)?;
-        let named = folder.join(format!("{:020}{SUFFIX}", position.0));
-        let path = named.with_extension("unfinished");
-        let file = File::create(&path)?;
-        let mut unfinished = Self { file, path, named, finished: false };
+        let mut unfinished = Self::create(folder, position, room)?;
         write_start(&mut unfinished.file, header)?;
         Ok(unfinished)
     }
 
-    pub(super) const fn file(&self) -> &File {
+    /// Creates an empty file, for a copy of a whole checkpoint.
+    pub(super) fn create(folder: &Path, position: Position, room: &Room) -> io::Result<Self> {
+        let named = folder.join(format!("{:020}{SUFFIX}", position.0));
+        let path = named.with_extension("unfinished");
+        let file = ReservedFile::create(&room.reserve, &path, room.bytes, Purpose::Checkpoint)?;
+        Ok(Self { file, reserve: room.reserve.clone(), path, named, finished: false })
+    }
+
+    /// Writes bytes of a copy.
+    pub(super) fn copy(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all(bytes)
+    }
+
+    pub(super) fn file(&self) -> &File {
         &self.file
     }
 
@@ -95,15 +118,29 @@ impl Unfinished {
         self.file.sync_data()
     }
 
-    /// Syncs and renames the file. Returns its size and the time of the sync.
+    /// Writes the end, then does [`Unfinished::install`].
     pub(super) fn finish(mut self) -> io::Result<(u64, Duration)> {
         write_block(&mut self.file, &[])?;
+        self.install()
+    }
+
+    /// Syncs and renames the file. Returns its size and the time of the sync.
+    pub(super) fn install(mut self) -> io::Result<(u64, Duration)> {
+        self.file.end()?;
         let begun = Instant::now();
         self.file.sync_all()?;
         let sync = begun.elapsed();
         let bytes = self.file.metadata()?.len();
-        fs::rename(&self.path, &self.named)?;
-        self.finished = true;
+
+        // A rename over a checkpoint of the same slot would free its blocks. After an exchange, dropping this value
+        // gives them to the reserve.
+        let is_exchanged = self.reserve.is_disk_full()
+            && self.named.is_file()
+            && renameat_with(CWD, &self.path, CWD, &self.named, RenameFlags::EXCHANGE).is_ok();
+        if !is_exchanged {
+            fs::rename(&self.path, &self.named)?;
+            self.finished = true;
+        }
         sync_folder(&self.named)?;
         Ok((bytes, sync))
     }
@@ -175,12 +212,23 @@ pub(crate) fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
     Ok(listing.checkpoints.into_iter().next_back())
 }
 
+/// Gives the space of interrupted writes back to the reserve, if it lacks any. [`newest`] removes what is left.
+pub(crate) fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
+    let listing = folder.and_then(|folder| list(folder).ok()).unwrap_or_default();
+    for path in listing.unfinished {
+        reserve.recycle(&path);
+    }
+}
+
 /// Removes the checkpoints older than the one at `position`.
-pub(crate) fn remove_before(folder: &Path, position: Position) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
+pub(crate) fn remove_before(
+    folder: &Path,
+    position: Position,
+    reserve: &Reserve,
+) -> io::Result<()> {
+    for path in list(folder)?.checkpoints {
         if position_of(&path).is_some_and(|older| older < position) {
-            fs::remove_file(&path)?;
+            space::remove(reserve, &path)?;
         }
     }
     Ok(())
@@ -201,7 +249,8 @@ mod tests {
     #[test]
     fn an_unfinished_file_is_deleted() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut file = Unfinished::begin(dir.path(), Position(7), None).expect("begun");
+        let mut file =
+            Unfinished::begin(dir.path(), Position(7), None, &Room::default()).expect("begun");
         file.write(b"block").expect("written");
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 1);
         drop(file);
@@ -210,7 +259,8 @@ mod tests {
         // A directory blocks the rename.
         fs::create_dir(dir.path().join(format!("{:020}{SUFFIX}", 8))).expect("made");
         let checkpoint = state::State::new().checkpoint();
-        let mut file = Unfinished::begin(dir.path(), Position(8), None).expect("begun");
+        let mut file =
+            Unfinished::begin(dir.path(), Position(8), None, &Room::default()).expect("begun");
         checkpoint.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
         assert!(file.finish().is_err());
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 0);

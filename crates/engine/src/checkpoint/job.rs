@@ -1,16 +1,19 @@
 //! The work of one checkpoint, outside the commit loop: write it, then remove what it makes unnecessary.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use encryption::CheckpointSealer;
+use journal::file::{Disk, RealDisk, is_full};
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, IncrementalCheckpoint, Position, Timestamp};
 
-use super::file::{self, newest, position_of};
+use super::file::{self, Room, newest, position_of};
 use super::shared;
+use crate::space::Retired;
 
 /// A checkpoint that is durable. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,7 +45,15 @@ pub(super) enum Scope {
     /// All members: the leader also uploads the state as a full checkpoint and trims the journal.
     Shared(Arc<dyn Objects>, Box<CheckpointSealer>),
     /// This member's own restart.
-    Local,
+    Local(Arc<dyn Objects>),
+}
+
+impl Scope {
+    /// True if a member without local files could recover.
+    fn has_copy(&self, journal: &dyn Journal) -> bool {
+        let (Self::Shared(objects, _) | Self::Local(objects)) = self else { return false };
+        futures::executor::block_on(shared::can_rebuild(journal, &**objects)).unwrap_or(false)
+    }
 }
 
 /// Everything that the checkpoint thread needs.
@@ -54,13 +65,16 @@ pub(super) struct Job {
     pub(super) scope: Scope,
     /// The value files that only older checkpoints name.
     pub(super) replaced: Vec<PathBuf>,
+    pub(super) retired: Retired,
+    pub(super) room: Room,
     /// Set at shutdown, to end a long upload.
     pub(super) stopping: Arc<AtomicBool>,
 }
 
 impl Job {
     pub(super) fn run(self) -> Result<Written, String> {
-        let Self { folder, pinned, mut sealer, journal, scope, replaced, stopping } = self;
+        let Self { folder, pinned, mut sealer, journal, scope, replaced, retired, room, stopping } =
+            self;
         let (full, full_due_in, chunks): (_, _, Box<dyn Iterator<Item = _>>) = match &pinned {
             Pinned::Full(full) => (full, None, Box::new(full.try_chunks())),
             Pinned::Incremental(own, due_in) => {
@@ -68,15 +82,25 @@ impl Job {
             }
         };
         let (position, begun) = (full.position(), Instant::now());
-        let (bytes, sync) = file::write(&folder, position, chunks, &mut sealer)
-            .map_err(|error| error.to_string())?;
+        let written = file::write(&folder, position, chunks, &mut sealer, &room);
         let took = begun.elapsed();
+
         // A failed removal is repeated after the next checkpoint, or for value files at the next start.
-        if let Err(error) = file::remove_before(&folder, position)
-            .and(replaced.iter().try_for_each(std::fs::remove_file))
-        {
+        let remove_replaced = || replaced.iter().try_for_each(|path| retired.remove(path));
+        let removed = match &written {
+            Ok(_) => file::remove_before(&folder, position, &room.reserve).and(remove_replaced()),
+            // Writes through other members can outgrow the reserve. The cluster has the state, so the last checkpoint
+            // may go, and with it the value files that it keeps on the disk.
+            Err(error) if is_full(error) && !replaced.is_empty() && scope.has_copy(&*journal) => {
+                remove_all(&folder, &room).and_then(|()| remove_replaced())
+            }
+            Err(_) => Ok(()),
+        };
+        if let Err(error) = removed {
             tracing::warn!(%error, "cannot remove older checkpoints");
         }
+        let (bytes, sync) = written.map_err(|error| error.to_string())?;
+
         match scope {
             Scope::Alone => trim_behind(&folder, position, &*journal)?,
             Scope::Shared(objects, mut sealer) => {
@@ -89,10 +113,16 @@ impl Job {
                     tracing::warn!(error, "cannot share the checkpoint");
                 }
             }
-            Scope::Local => {}
+            Scope::Local(_) => {}
         }
         Ok(Written { position, bytes, full_due_in, took, sync, at: None })
     }
+}
+
+/// Removes all checkpoints durably, so that none comes back without its value files.
+fn remove_all(folder: &Path, room: &Room) -> io::Result<()> {
+    file::remove_before(folder, Position(u64::MAX), &room.reserve)?;
+    RealDisk.sync_dir(folder)
 }
 
 /// Trims the slots up to and including `position`.

@@ -23,7 +23,7 @@ use state::{IncrementalCheckpoint, State};
 use tokio::sync::oneshot;
 
 pub(crate) use applied::read as read_applied;
-pub(crate) use file::{SPARE, list, newest, position_of, remove_before};
+pub(crate) use file::{SPARE, list, newest, position_of, recycle_unfinished, remove_before};
 pub(crate) use job::Written;
 pub use keys::CheckpointKeys;
 pub(crate) use parallel::{ParallelWriter, write_at_once};
@@ -31,13 +31,18 @@ pub(crate) use reader::{Loaded, load, read, unforeseeable_hash, verified};
 pub(crate) use shared::{discard_local, fetch, replace, unreachable};
 
 use self::applied::AppliedFile;
+use self::file::Room;
 use self::job::{Job, Pinned, Scope};
 use crate::options::Options;
+use crate::space::Keeper;
+use crate::space::plan::{self, Trade};
 use crate::spawner::Spawner;
 use crate::values::Mover;
 
 /// The pause after a failed checkpoint.
 const RETRY: Duration = Duration::from_secs(30);
+/// The same while space or descriptors are short, because only a checkpoint frees space.
+const RETRY_IN_SHORTAGE: Duration = Duration::from_secs(2);
 /// The subfolder for the state of a member whose journal has lost entries.
 pub(crate) const PRESERVED: &str = "lost";
 /// The interval at which the last applied entry is recorded.
@@ -65,8 +70,12 @@ pub(crate) struct Checkpointer {
     /// Journal bytes until the state is shared again, while checkpoints are incremental.
     full_due_in: u64,
     last: Written,
-    /// The earliest time for a retry after a failure.
-    not_before: Option<Duration>,
+    /// Maintains the disk space for the next checkpoint.
+    keeper: Keeper,
+    /// The disk has been full since [`Checkpointer::relieves_disk`] last decided.
+    was_full: bool,
+    /// When the last job was found to have failed.
+    failed_at: Option<Duration>,
     failed: bool,
     /// Present for a shared journal, whose database can lose entries.
     applied: Option<Arc<AppliedFile>>,
@@ -91,6 +100,7 @@ impl Checkpointer {
             folder,
             journal,
             objects,
+            keeper: Keeper::new(options.reserve.clone(), Arc::clone(&spawner)),
             spawner,
             encryption: options.encryption.clone(),
             after: options.checkpoint_after,
@@ -101,7 +111,8 @@ impl Checkpointer {
             stopping: Arc::default(),
             full_due_in: last.full_due_in.unwrap_or(last.bytes).saturating_sub(since_last),
             last,
-            not_before: None,
+            was_full: false,
+            failed_at: None,
             failed: false,
         }
     }
@@ -141,7 +152,8 @@ impl Checkpointer {
         let (position, revision, folder_name) =
             (state.position(), state.revision(), folder.display());
         let mut sealer = self.encryption.seal_checkpoint(Slot(position.0));
-        match file::write(&folder, position, state.checkpoint().try_chunks(), &mut sealer) {
+        let pinned = state.checkpoint();
+        match file::write(&folder, position, pinned.try_chunks(), &mut sealer, &Room::default()) {
             Ok(_) => {
                 tracing::warn!(folder = %folder_name, %position, %revision, "kept this member's state")
             }
@@ -159,20 +171,70 @@ impl Checkpointer {
         now: Duration,
         is_leader: bool,
     ) {
-        if self.job.is_some() || self.folder.is_none() {
+        if self.folder.is_none() {
             return;
         }
+        let mut needs = plan::needs(
+            plan::checkpoint_bytes(state.sizes(), mover.has_files()),
+            mover.largest_file(),
+        );
+        needs.expected_checkpoint = self.expected_bytes(state, mover);
+        self.was_full |= self.keeper.reserve().is_disk_full();
+        self.keeper.consider(needs, now);
+        if self.job.is_some() {
+            return;
+        }
+
         if std::mem::take(&mut self.failed) {
-            self.not_before = Some(now.saturating_add(RETRY));
+            self.failed_at = Some(now);
         }
         // Waiting for the size of the last one bounds both the write amplification and the time to replay.
         let has_grown = self.since_last >= self.after.max(self.last.bytes);
         let due = (has_grown || self.encryption.wants_checkpoint())
             && state.position() > self.last.position;
-        let may_retry = self.not_before.is_none_or(|moment| now >= moment);
-        if (due || self.frees_space(state, mover)) && may_retry {
+        let pause =
+            if self.keeper.reserve().shortage().is_some() { RETRY_IN_SHORTAGE } else { RETRY };
+        let may_retry = self.failed_at.is_none_or(|at| now >= at.saturating_add(pause));
+        if may_retry && (due || self.frees_space(state, mover) || self.relieves_disk(state, mover))
+        {
             self.begin(state, mover, is_leader);
         }
+    }
+
+    /// About the size of a checkpoint that begins now.
+    fn expected_bytes(&self, state: &State, mover: &Mover) -> u64 {
+        let most = plan::checkpoint_bytes(state.sizes(), mover.has_files());
+        let is_repeat = state.position() == self.last.position
+            && self.last.full_due_in.is_some() == mover.has_files();
+        if is_repeat { most.min(self.last.bytes) } else { most }
+    }
+
+    /// True if the disk is full and a checkpoint would free some of it.
+    ///
+    /// After a compaction the reserve shrinks, which can end the shortage before the deleted data has left the disk. So
+    /// this decides once more after the end.
+    fn relieves_disk(&mut self, state: &State, mover: &Mover) -> bool {
+        // A compaction or a rewrite under way makes the checkpoint smaller, or lets it free more.
+        if state.needs_maintenance() || mover.is_running() || !std::mem::take(&mut self.was_full) {
+            return false;
+        }
+        let replaced = mover.replaced_bytes();
+        if replaced == 0 && state.position() == self.last.position {
+            return false;
+        }
+
+        // Older segments go once a checkpoint covers all slots before the active one.
+        let segment = self.keeper.reserve().active_segment();
+        let first_slots = self.last.position.0 + 2..=state.position().0 + 1;
+        let trims = segment.is_some_and(|segment| first_slots.contains(&segment.first.0));
+        let trade = Trade {
+            next_checkpoint: self.expected_bytes(state, mover),
+            last_checkpoint: self.last.bytes,
+            replaced,
+            journal: trims.then_some(self.since_last),
+            journal_is_small: segment.is_some_and(|segment| segment.is_small),
+        };
+        trade.pays()
     }
 
     /// True if a checkpoint is worth writing for the files that it makes unnecessary: replaced value files, or a
@@ -185,7 +247,9 @@ impl Checkpointer {
             return false;
         }
         let sizes = state.sizes();
-        let pays = is_converted || replaced >= self.last.bytes.min(sizes.in_use);
+        // A mover that fails may be waiting for just this space.
+        let pays =
+            is_converted || mover.is_failing() || replaced >= self.last.bytes.min(sizes.in_use);
         (pays && !mover.is_running()) || mover.waits_for_removal(sizes)
     }
 
@@ -208,7 +272,7 @@ impl Checkpointer {
         let scope = match self.objects.clone() {
             None => Scope::Alone,
             Some(objects) if is_leader && shares => Scope::Shared(objects, Box::new(sealer())),
-            Some(_) => Scope::Local,
+            Some(objects) => Scope::Local(objects),
         };
         let (journal, stopping) = (Arc::clone(&self.journal), Arc::clone(&self.stopping));
         let job = Job {
@@ -218,6 +282,11 @@ impl Checkpointer {
             journal,
             scope,
             replaced: mover.replaced(),
+            retired: self.keeper.retired().clone(),
+            room: Room {
+                reserve: self.keeper.reserve().clone(),
+                bytes: self.expected_bytes(state, mover),
+            },
             stopping,
         };
         let (done, result) = oneshot::channel();
@@ -241,7 +310,7 @@ impl Checkpointer {
             Ok(written) => {
                 assert!(written.position >= self.last.position, "checkpoints go forward");
                 self.last = *written;
-                self.not_before = None;
+                self.failed_at = None;
             }
             // These bytes still need a checkpoint.
             Err(_) => {
@@ -260,5 +329,6 @@ impl Checkpointer {
         {
             tracing::warn!(%error, "checkpoint was not finished");
         }
+        self.keeper.close().await;
     }
 }

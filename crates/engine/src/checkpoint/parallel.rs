@@ -12,7 +12,7 @@ use encryption::{CheckpointSealer, Encryption};
 use journal::Slot;
 use state::{Checkpoint, Digest, Position};
 
-use super::file::Unfinished;
+use super::file::{Room, Unfinished};
 
 /// The capacity of the write queue, in blocks.
 const AHEAD: usize = 4;
@@ -62,7 +62,7 @@ impl ParallelWriter {
         encryption: &Encryption,
     ) -> io::Result<Self> {
         let sealer = encryption.seal_checkpoint(Slot(position.0));
-        let file = Unfinished::begin(folder, position, sealer.header())?;
+        let file = Unfinished::begin(folder, position, sealer.header(), &Room::default())?;
         let (blocks, made) = mpsc::sync_channel(AHEAD);
         let thread = thread::Builder::new().name("write".to_owned());
         let writing = thread.spawn(move || write(file, sealer, made))?;

@@ -2,7 +2,7 @@
 //! the journal no longer reaches back to its own.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,11 +11,13 @@ use encryption::{CheckpointSealer, Encryption};
 use futures::channel::mpsc;
 use futures::executor::block_on;
 use futures::{StreamExt, future, stream};
+use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Position};
 
-use super::file::{self, SUFFIX, position_of, remove_before};
+use super::file::{self, Room, SUFFIX, Unfinished, position_of, remove_before};
 use crate::error::OpenError;
+use crate::space;
 
 /// The newest checkpoint and its predecessor, which a member may still be downloading.
 const KEPT: usize = 2;
@@ -101,7 +103,7 @@ pub(crate) async fn replace(
 ) -> Result<(), String> {
     let (position, failed) = (checkpoint.position(), |error: JournalError| error.to_string());
     let mut sealer = encryption.seal_checkpoint(Slot(position.0));
-    file::write(folder, position, checkpoint.try_chunks(), &mut sealer)
+    file::write(folder, position, checkpoint.try_chunks(), &mut sealer, &Room::default())
         .map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
@@ -128,23 +130,29 @@ pub(crate) async fn fetch(
     objects: &dyn Objects,
     folder: &Path,
     after: Position,
+    reserve: &Reserve,
 ) -> Result<bool, OpenError> {
     let newest = positions(objects).await?.into_iter().next_back();
     let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
     let Some(mut pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
     tracing::info!(position = %newest, "fetching a shared checkpoint");
-    let failed = |error: io::Error| OpenError::Io(format!("cannot save a checkpoint: {error}"));
-    std::fs::create_dir_all(folder).map_err(failed)?;
-    let target = folder.join(name(newest));
-    let unfinished = target.with_extension("unfinished");
-    let mut file = File::create(&unfinished).map_err(failed)?;
-    while let Some(piece) = pieces.next().await {
-        file.write_all(&piece?).map_err(failed)?;
+    let failed = |error: io::Error| {
+        OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
+    };
+    if reserve.is_disk_full() || reserve.looks_full() {
+        // The journal no longer reaches back to these files, and the download needs their space.
+        clear(folder, reserve).map_err(failed)?;
     }
-    file.sync_all().map_err(failed)?;
-    std::fs::rename(&unfinished, &target).map_err(failed)?;
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
-    remove_before(folder, newest).map_err(failed)?;
+
+    // The size is not known, so this asks for the largest piece if the disk is full.
+    let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
+    let room = Room { reserve: reserve.clone(), bytes };
+    let mut file = Unfinished::create(folder, newest, &room).map_err(failed)?;
+    while let Some(piece) = pieces.next().await {
+        file.copy(&piece?).map_err(failed)?;
+    }
+    file.install().map_err(failed)?;
+    remove_before(folder, newest, reserve).map_err(failed)?;
     Ok(true)
 }
 
@@ -155,6 +163,29 @@ pub(crate) async fn discard_local(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<bool, OpenError> {
+    if !can_rebuild(journal, objects).await? {
+        return Ok(false);
+    }
+    let failed = |error| OpenError::Io(format!("cannot clear {}: {error}", folder.display()));
+    clear(folder, &Reserve::default()).map_err(failed)?;
+    Ok(true)
+}
+
+/// Removes the checkpoints, and then the value files that they name.
+fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
+    let listing = file::list(folder)?;
+    listing
+        .checkpoints
+        .iter()
+        .chain(&listing.values)
+        .try_for_each(|path| space::remove(reserve, path))
+}
+
+/// True if the journal and the shared checkpoints hold the whole state.
+pub(super) async fn can_rebuild(
+    journal: &dyn Journal,
+    objects: &dyn Objects,
+) -> Result<bool, JournalError> {
     let newest = positions(objects).await?.pop();
     if let Some(newest) = newest
         && objects.get(&name(newest)).await?.is_none()
@@ -162,18 +193,9 @@ pub(crate) async fn discard_local(
         return Ok(false);
     }
     match journal.read(Slot(newest.unwrap_or_default().0).next(), 1).await {
-        Err(JournalError::Trimmed { .. }) => return Ok(false),
-        read => drop(read?),
+        Err(JournalError::Trimmed { .. }) => Ok(false),
+        read => read.map(|_| true),
     }
-    let failed = |error| OpenError::Io(format!("cannot clear {}: {error}", folder.display()));
-    let listing = file::list(folder).map_err(failed)?;
-    listing
-        .checkpoints
-        .iter()
-        .chain(&listing.values)
-        .try_for_each(std::fs::remove_file)
-        .map_err(failed)?;
-    Ok(true)
 }
 
 /// The positions of the shared checkpoints, oldest first.

@@ -195,17 +195,30 @@ impl Backlog {
 
     /// Fails the clients that `select` chooses and drops their queued commands. A forwarded one may still take effect.
     pub(super) fn fail(&mut self, error: &EngineError, select: impl Fn(&Waiter) -> bool) {
-        for pending in
-            self.remove_if(|source| matches!(source, Source::Client(waiter) if select(waiter)))
-        {
+        let removed =
+            self.remove_if(|source| matches!(source, Source::Client(waiter) if select(waiter)));
+        self.fail_removed(removed, error);
+        for (_, (waiter, load)) in self.forwarded.extract_if(.., |_, (waiter, _)| select(waiter)) {
+            self.released.add(load);
+            waiter.respond(Err(error.clone()));
+        }
+    }
+
+    /// Fails the queued commands of local clients that add data.
+    pub(super) fn refuse_growth(&mut self, error: &EngineError) {
+        let grows = |pending: &Pending| {
+            matches!(pending.source, Source::Client(_)) && pending.command.cost() > 0
+        };
+        let refused = self.remove_pending_if(grows);
+        self.fail_removed(refused, error);
+    }
+
+    fn fail_removed(&mut self, removed: Vec<Pending>, error: &EngineError) {
+        for pending in removed {
             if let Source::Client(waiter) = pending.source {
                 self.released.add(Load::one(pending.size));
                 waiter.respond(Err(error.clone()));
             }
-        }
-        for (_, (waiter, load)) in self.forwarded.extract_if(.., |_, (waiter, _)| select(waiter)) {
-            self.released.add(load);
-            waiter.respond(Err(error.clone()));
         }
     }
 
@@ -215,11 +228,14 @@ impl Backlog {
     }
 
     fn remove_if(&mut self, select: impl Fn(&Source) -> bool) -> Vec<Pending> {
+        self.remove_pending_if(|pending| select(&pending.source))
+    }
+
+    fn remove_pending_if(&mut self, select: impl Fn(&Pending) -> bool) -> Vec<Pending> {
         let mut removed = Vec::new();
         for queue in [&mut self.retries, &mut self.fresh] {
-            if queue.iter().any(|pending| select(&pending.source)) {
-                let (selected, kept): (VecDeque<_>, _) =
-                    queue.drain(..).partition(|pending| select(&pending.source));
+            if queue.iter().any(&select) {
+                let (selected, kept): (VecDeque<_>, _) = queue.drain(..).partition(&select);
                 *queue = kept;
                 removed.extend(selected);
             }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use journal::file::Reserve;
 use journal::{Journal, Slot};
 use state::{Command, Entry, Epoch, Outcome, State};
 
@@ -11,7 +12,7 @@ use super::applier::{Applier, EntryTimes};
 use super::backlog::{Backlog, Batch};
 use super::inbox::Query;
 use super::pipeline::{InFlight, Pipeline};
-use super::quota::Quota;
+use super::quota::{Quota, check_shortage};
 use super::shared::Shared;
 use crate::entries::{Stored, is_void};
 use crate::error::EngineError;
@@ -74,13 +75,20 @@ impl Node {
     /// The next batch to append. While an append is in flight a small batch waits for more commands.
     pub(crate) fn next_batch(&mut self, max_in_flight: usize) -> Option<Batch> {
         let options = &self.shared.options;
+        let mut max_bytes = options.max_batch_bytes;
+        if let Err(error) = check_shortage(&self.shared) {
+            // These were admitted before the shortage began, and would use up the reserve.
+            self.backlog.refuse_growth(&error);
+            max_bytes = max_bytes.min(Reserve::MAX_ENTRY_BYTES / 4);
+        }
+
         while !self.backlog.is_empty() {
             let eager =
                 self.pipeline.len() < max_in_flight && self.backlog.bytes() >= options.eager_bytes;
             if !self.pipeline.is_empty() && !eager {
                 break;
             }
-            let batch = self.backlog.next_batch(options.max_batch_bytes);
+            let batch = self.backlog.next_batch(max_bytes);
             if !batch.commands.is_empty() {
                 return Some(batch);
             }

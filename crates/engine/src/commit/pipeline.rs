@@ -11,7 +11,7 @@ use futures::{FutureExt, StreamExt};
 use journal::{Journal, JournalError, Record, Slot};
 use state::{Entry, Epoch};
 
-use super::backlog::Batch;
+use super::backlog::{Batch, is_compaction};
 use super::inbox::{Load, Waiter};
 use super::shared::Shared;
 use crate::append::{AppendOutcome, append_until_known, random_nonce};
@@ -81,6 +81,15 @@ impl Pipeline {
 
     /// Starts the append to the next slot.
     pub(super) fn send(&mut self, append: InFlight) {
+        // Only whole segments are trimmed. In a new one, the compaction also frees the segment with the deleted data.
+        let reserve = &self.shared.options.reserve;
+        if reserve.is_disk_full()
+            && append.entry.commands.iter().any(is_compaction)
+            && reserve.active_segment().is_some_and(|segment| !segment.is_small)
+        {
+            self.journal.start_segment();
+        }
+
         self.next_slot = append.record.slot.next();
         self.shared.next_append.store(self.next_slot.0, Ordering::Release);
         let mut outcome = self.outcome_of(&append.record);

@@ -6,6 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use journal::file::Shortage;
 use state::{
     Alarm, AlarmAction, AlarmType, Command, MemberId, OpReply, Outcome, Refusal, Reply, Revision,
     State, TxnReply,
@@ -20,6 +21,9 @@ const MEMORY_POLL: Duration = Duration::from_millis(5);
 
 /// True if `bytes` more fit the quota. Otherwise raises the alarm, once for all concurrent requests.
 pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {
+    if bytes > 0 {
+        check_shortage(shared)?;
+    }
     if bytes > 0
         && shared.options.values.memory_limit.is_some()
         && shared.status.lock().values.pressure != Pressure::None
@@ -31,6 +35,18 @@ pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, Eng
     }
     // Boxed, because this future is part of that of every write.
     Box::pin(raise_alarm(shared, bytes)).await
+}
+
+/// Fails while this member cannot create files. The shortage is its own, so it raises no alarm for the cluster.
+pub(super) fn check_shortage(shared: &Shared) -> Result<(), EngineError> {
+    match shared.options.reserve.shortage() {
+        None => Ok(()),
+        Some(Shortage::Space) => Err(EngineError::NoSpace),
+        Some(Shortage::Descriptors) => Err(EngineError::Unavailable(
+            "no file descriptor is left for its next file; raise the limit of open files"
+                .to_owned(),
+        )),
+    }
 }
 
 async fn raise_alarm(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use futures::executor::block_on;
+use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{DamagedValue, KvRef, Position, Revision, State, StoredValues, Value, View};
 
@@ -70,7 +71,9 @@ impl Copies {
         // The damaged files go only after the new checkpoint is durable, the value files as orphans.
         let encryption = &self.options.encryption;
         checkpoint::write_at_once(&self.folder, &state.checkpoint(), &mut |_| {}, encryption)
-            .and_then(|_| checkpoint::remove_before(&self.folder, state.position()))
+            .and_then(|_| {
+                checkpoint::remove_before(&self.folder, state.position(), &Reserve::default())
+            })
             .map_err(|error| {
                 OpenError::Io(format!("cannot save it in {}: {error}", self.folder.display()))
             })
@@ -113,7 +116,7 @@ impl Copies {
     fn journal_start(&self, mut values: ValueFolder) -> Result<State, OpenError> {
         let Some(objects) = &self.objects else { return Ok(State::new()) };
         let scratch = self.scratch();
-        block_on(checkpoint::fetch(&**objects, &scratch, Position(0)))?;
+        block_on(checkpoint::fetch(&**objects, &scratch, Position(0), &Reserve::default()))?;
 
         let newest = checkpoint::newest(&scratch).map_err(|error| {
             OpenError::Io(format!("cannot list {}: {error}", scratch.display()))

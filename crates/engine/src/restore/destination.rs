@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
+use journal::file::{Disk, RealDisk};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Digest, Position, State};
 
@@ -188,13 +189,12 @@ fn contents(dir: &Path) -> io::Result<Vec<String>> {
 
 /// Prepares the directory and its marker. Returns whether the directory was created.
 fn make(dir: &Path) -> io::Result<bool> {
-    use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+    use std::os::unix::fs::PermissionsExt;
     let new = !dir.exists();
     if !new {
         fs::set_permissions(dir, fs::Permissions::from_mode(0o700))?;
     } else {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        dir.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync)?;
+        RealDisk.create_dir(dir)?;
     }
     let mut mark = File::create(dir.join(RESTORING))?;
     mark.write_all(MARKER_TEXT.as_bytes())?;

@@ -20,6 +20,7 @@ use super::damage::FailedReads;
 use super::ends::{Ends, EndsReader};
 use super::format::{self, BlockCodec};
 use crate::error::OpenError;
+use crate::space::Descriptor;
 
 /// The prefetches that follow one miss of the page cache. For a cached file they would only cost time.
 const PREFETCHES_PER_MISS: u32 = 4096;
@@ -38,7 +39,7 @@ pub(super) struct FileInfo {
 /// An open value file. The segments that refer to it own it, so a pinned view can read it after its removal.
 pub(super) struct OpenFile {
     path: PathBuf,
-    file: File,
+    file: Descriptor,
     codec: BlockCodec,
     damage: FailedReads,
     prefetches_left: AtomicU32,
@@ -46,6 +47,7 @@ pub(super) struct OpenFile {
 
 impl OpenFile {
     pub(super) fn new(path: PathBuf, file: File, codec: BlockCodec, damage: FailedReads) -> Self {
+        let file = Descriptor::new(&path, file);
         Self { path, file, codec, damage, prefetches_left: AtomicU32::new(0) }
     }
 
@@ -85,13 +87,14 @@ impl OpenFile {
 
     /// Reads from the page cache if possible. Otherwise the other tasks of this thread move to another one first.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        match preadv2(&self.file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
+        let file = self.file.get()?;
+        match preadv2(&*file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
             Ok(read) if read == into.len() => return Ok(()),
             Ok(_) | Err(Errno::AGAIN) => self.prefetches_left.store(PREFETCHES_PER_MISS, Relaxed),
             // The file system cannot tell.
-            Err(_) => return self.file.read_exact_at(into, offset),
+            Err(_) => return file.read_exact_at(into, offset),
         }
-        let mut read = || self.file.read_exact_at(into, offset);
+        let mut read = || file.read_exact_at(into, offset);
         match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
             Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
             _ => read(),
@@ -126,11 +129,12 @@ impl ValueFile for OpenFile {
         {
             return;
         }
+        let Ok(file) = self.file.get() else { return };
         let end = u64::from(bytes.end) + self.codec.overhead() as u64;
         for offset in (u64::from(bytes.start)..end).step_by(PREFETCH_STEP) {
             let length = NonZero::new((end - offset).min(PREFETCH_STEP as u64));
             // A refused hint only costs time.
-            fadvise(&self.file, offset, length, Advice::WillNeed).ok();
+            fadvise(&*file, offset, length, Advice::WillNeed).ok();
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::{fs, io, thread};
+use std::{io, thread};
 
 use encryption::Encryption;
-use journal::file::{Disk, RealDisk};
+use journal::file::{Disk, Purpose, RealDisk, Reserve};
 use state::{CheckpointLoader, Import, KeyTable, Layout, Move, Sizes};
 
 use super::damage::FailedReads;
@@ -16,6 +16,7 @@ use super::plan::Budget;
 use super::writer::{Destination, NewFile};
 use super::{format, machine};
 use crate::error::OpenError;
+use crate::space;
 
 /// The threads that load key tables. They keep the disk busy while others decode.
 const LOAD_THREADS: usize = 8;
@@ -32,6 +33,8 @@ pub struct ValueFolder {
     pub(super) replaced: Vec<FileInfo>,
     /// The folder may have files of an earlier run that no checkpoint names.
     has_orphans: bool,
+    /// A full disk has ended the moves of this start.
+    is_out_of_room: bool,
 }
 
 impl ValueFolder {
@@ -45,6 +48,7 @@ impl ValueFolder {
         Self {
             destination: Destination {
                 folder: folder.map(Path::to_owned).unwrap_or_default(),
+                reserve: Reserve::default(),
                 encryption: Some(encryption.clone()),
                 damage,
             },
@@ -52,6 +56,7 @@ impl ValueFolder {
             files: BTreeMap::new(),
             replaced: Vec::new(),
             has_orphans: folder.is_some(),
+            is_out_of_room: false,
         }
     }
 
@@ -65,11 +70,17 @@ impl ValueFolder {
     /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a name in `folder`.
     pub(crate) fn scratch(folder: PathBuf, memory_limit: Option<u64>) -> Self {
         Self {
-            destination: Destination { folder, encryption: None, damage: FailedReads::default() },
+            destination: Destination {
+                folder,
+                reserve: Reserve::default(),
+                encryption: None,
+                damage: FailedReads::default(),
+            },
             options: ValueOptions { memory_limit, ..ValueOptions::default() },
             files: BTreeMap::new(),
             replaced: Vec::new(),
             has_orphans: false,
+            is_out_of_room: false,
         }
     }
 
@@ -97,6 +108,16 @@ impl ValueFolder {
             // A lack of descriptors or a KMS that is away says nothing about the file.
             Err(_) => None,
         }
+    }
+
+    /// Lets the files use `reserve`.
+    pub(crate) fn with_reserve(mut self, reserve: &Reserve) -> Self {
+        self.destination.reserve = reserve.clone();
+        self
+    }
+
+    pub(crate) const fn reserve(&self) -> &Reserve {
+        &self.destination.reserve
     }
 
     /// Opens the files that a checkpoint in `folder` names, and returns their key tables in the same order.
@@ -134,7 +155,16 @@ impl ValueFolder {
         while let Some(budget) = self.exhausted(layout.sizes()) {
             self.remove_orphans()?;
             let moved = layout.begin_move(budget.oldest_in_memory(&layout.segments()));
-            let written = self.destination.write(&moved).map_err(|error| {
+            // It replaces a file of the last run, whose space has just gone to the reserve.
+            let written = self.destination.write(&moved, Purpose::Rewrite);
+            if written.is_err() && self.reserve().is_disk_full() {
+                // Only a member that starts can delete anything.
+                tracing::warn!("the disk is full; values stay in memory beyond the limit");
+                layout.cancel_move();
+                self.is_out_of_room = true;
+                break;
+            }
+            let written = written.map_err(|error| {
                 let folder = self.destination.folder.display();
                 OpenError::Io(format!("the values do not fit into memory and cannot be written to {folder}: {error}; make room there"))
             })?;
@@ -161,7 +191,7 @@ impl ValueFolder {
     fn exhausted(&self, sizes: Sizes) -> Option<Budget> {
         let memory_limit = self.options.memory_limit.or(Some(*machine::MEMORY));
         let budget = Budget::new(&ValueOptions { memory_limit, ..self.options }, sizes);
-        (self.options.on_disk && budget.is_exhausted()).then_some(budget)
+        (self.options.on_disk && !self.is_out_of_room && budget.is_exhausted()).then_some(budget)
     }
 
     /// Puts a new file into the state, and retires those that it replaces.
@@ -190,7 +220,7 @@ impl ValueFolder {
                 // If the loaded checkpoint's name is not durable yet, an older one may still need them.
                 RealDisk.sync_dir(folder)?;
             }
-            orphans.iter().try_for_each(fs::remove_file)
+            orphans.iter().try_for_each(|path| space::remove(self.reserve(), path))
         };
         remove().map_err(|error| {
             OpenError::Io(format!(

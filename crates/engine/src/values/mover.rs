@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use encryption::Encryption;
+use journal::file::Purpose;
 use state::{Layout, Move, Sizes, State};
 use tokio::sync::oneshot;
 
@@ -15,6 +16,7 @@ use super::format;
 use super::plan::{Budget, Pressure, ValueStatus};
 use super::writer::{NewFile, WriteError};
 use crate::progress::ProgressLog;
+use crate::space::plan;
 use crate::spawner::Spawner;
 
 /// The pause after a file could not be written.
@@ -41,6 +43,8 @@ pub(crate) struct Mover {
     /// Present while values are due to move to disk.
     progress: Option<ProgressLog>,
     next_log: Duration,
+    /// The size of the largest file, as of the last look at them.
+    largest_file: u64,
 }
 
 impl Mover {
@@ -54,6 +58,7 @@ impl Mover {
             folder.replaced.extend(std::mem::take(&mut folder.files).into_values());
         }
         Self {
+            largest_file: folder.files.values().map(|file| file.bytes).max().unwrap_or(0),
             folder,
             spawner,
             encryption,
@@ -70,11 +75,11 @@ impl Mover {
         let budget = self.budget(state.sizes());
         if budget.excess() == 0 {
             self.progress = None;
-        } else if self.is_ready(now) {
+        } else if self.is_ready(now) && !self.folder.reserve().is_disk_full() {
             let begin = || ProgressLog::new("moving values to disk", budget.excess());
             self.progress.get_or_insert_with(begin).update(budget.excess());
             let layout = Layout::from(state);
-            self.begin(budget.oldest_in_memory(&layout.segments()), layout);
+            self.begin(budget.oldest_in_memory(&layout.segments()), layout, Purpose::Growth);
         }
     }
 
@@ -87,15 +92,36 @@ impl Mover {
         // A damaged file counts too: it cannot be rewritten, and the store cannot start without its key.
         let outdated = files.values().filter(|file| file.key != key.name());
         self.encryption.set_values_to_rewrite(outdated.map(|file| file.bytes).sum());
+        self.largest_file = files.values().map(|file| file.bytes).max().unwrap_or(0);
         if !self.folder.options.on_disk || state.needs_maintenance() {
             return;
+        }
+        if self.folder.reserve().is_disk_full() {
+            return self.free_disk(Layout::from(state), now);
         }
         let (layout, is_usable) = (Layout::from(state), |id| !failed.has_failed(id));
         let run = self.budget(sizes).files_to_rewrite(&layout.segments(), is_usable, is_outdated);
         self.rewrite_due = run.is_some();
         if let Some(run) = run.filter(|_| self.is_ready(now) && !self.waits_for_removal(sizes)) {
-            self.begin(run, layout);
+            self.begin(run, layout, Purpose::Rewrite);
         }
+    }
+
+    /// Takes the next step on a full disk: dead files go first, because that writes nothing. Then one file is rewritten
+    /// into the reserve, and the next only after a checkpoint has given back the space of the old one.
+    fn free_disk(&mut self, layout: Layout<'_>, now: Duration) {
+        if self.job.is_none() {
+            let segments = layout.segments();
+            let mut run = plan::dead_files(&segments);
+            if run.is_none() && self.folder.replaced.is_empty() && self.is_ready(now) {
+                run =
+                    plan::sparsest_file(&segments, |id| !self.folder.failed_reads().has_failed(id));
+            }
+            if let Some(run) = run {
+                self.begin(run, layout, Purpose::Rewrite);
+            }
+        }
+        self.rewrite_due = self.job.is_some();
     }
 
     fn budget(&self, sizes: Sizes) -> Budget {
@@ -108,12 +134,14 @@ impl Mover {
             && self.retry_at.is_none_or(|at| now >= at)
     }
 
-    fn begin(&mut self, run: Range<usize>, mut layout: Layout<'_>) {
+    fn begin(&mut self, run: Range<usize>, mut layout: Layout<'_>, purpose: Purpose) {
         let (moved, destination) = (layout.begin_move(run), self.folder.destination.clone());
         let (done, job) = oneshot::channel();
         self.job = Some(job);
         let work = move || {
-            drop(done.send(MoveResult(destination.write(&moved).map(|file| (moved, file)))))
+            drop(
+                done.send(MoveResult(destination.write(&moved, purpose).map(|file| (moved, file)))),
+            )
         };
         // A failed spawn drops `done`, which fails the job.
         if let Err(error) = self.spawner.run("values", Box::new(work)) {
@@ -153,6 +181,15 @@ impl Mover {
         self.job.is_some()
     }
 
+    /// True from a failed write until a successful one.
+    pub(crate) const fn is_failing(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
+    pub(crate) const fn largest_file(&self) -> u64 {
+        self.largest_file
+    }
+
     /// True if the next checkpoint has to be an incremental one.
     pub(crate) fn has_files(&self) -> bool {
         !self.folder.files.is_empty()
@@ -180,12 +217,16 @@ impl Mover {
     /// Forgets the first `count` of [`Mover::replaced`].
     pub(crate) fn removed(&mut self, count: usize) {
         self.folder.replaced.drain(..count);
+        if self.folder.reserve().is_disk_full() {
+            // The checkpoint has returned space to the reserve, so a rewrite that found none may fit now.
+            self.retry_at = None;
+        }
     }
 
     /// The current placement. Logs the remedy while the memory limit holds writes back.
     pub(crate) fn report(&mut self, sizes: Sizes, now: Duration) -> ValueStatus {
         let (budget, options) = (self.budget(sizes), self.folder.options);
-        let pressure = budget.pressure(self.retry_at.is_some());
+        let pressure = budget.pressure(self.is_failing() || self.folder.reserve().is_disk_full());
         let remedy = match pressure {
             Pressure::None => None,
             Pressure::SlowDisk => {

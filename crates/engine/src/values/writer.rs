@@ -1,19 +1,20 @@
 //! Writes a value file.
 
+use std::convert::Infallible;
 use std::fmt;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use encryption::{Encryption, ValueCipher};
-use journal::file::{Disk, RealDisk};
+use journal::file::{Disk, Purpose, RealDisk, Reserve};
 use state::{KeyTable, Move, Value};
 
 use super::damage::FailedReads;
 use super::file::{FileInfo, OpenFile};
 use super::format::{self, BlockCodec};
+use crate::space::{self, ReservedFile};
 
 const BUFFER: usize = 256 << 10;
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
@@ -49,6 +50,7 @@ pub(super) type NewFile = Option<(FileInfo, KeyTable)>;
 #[derive(Clone)]
 pub(super) struct Destination {
     pub(super) folder: PathBuf,
+    pub(super) reserve: Reserve,
     /// `None` for temporary files, which have no name and a key of their own.
     pub(super) encryption: Option<Encryption>,
     pub(super) damage: FailedReads,
@@ -56,22 +58,24 @@ pub(super) struct Destination {
 
 impl Destination {
     /// Writes the live records of a move. The file and its name are durable on return.
-    pub(super) fn write(&self, moved: &Move) -> Result<NewFile, WriteError> {
+    pub(super) fn write(&self, moved: &Move, purpose: Purpose) -> Result<NewFile, WriteError> {
         if moved.is_empty() {
             return Ok(None);
         }
         let id = rand::random();
         let path = format::path_of(&self.folder, id);
-        RealDisk.create_dir(&self.folder)?;
-        let file =
-            File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+        let bytes = if self.reserve.is_enabled() { file_bytes(moved) } else { 0 };
+        let file = ReservedFile::create(&self.reserve, &path, bytes, purpose)?;
+
         // On a full disk the journal needs the space. If the removal fails, the next start repeats it.
-        self.fill(file, &path, id, moved).map(Some).inspect_err(|_| drop(fs::remove_file(&path)))
+        self.fill(file, &path, id, moved)
+            .map(Some)
+            .inspect_err(|_| drop(space::remove(&self.reserve, &path)))
     }
 
     fn fill(
         &self,
-        file: File,
+        file: ReservedFile,
         path: &Path,
         id: u64,
         moved: &Move,
@@ -91,11 +95,17 @@ impl Destination {
         let offset = blocks.push(&table)?;
         blocks.buffer.extend_from_slice(&offset.to_le_bytes());
         blocks.flush()?;
+        blocks.file.end()?;
         blocks.file.sync_all()?;
         RealDisk.sync_dir(&self.folder)?;
         let key = key.map(|key| key.name().to_owned()).unwrap_or_default();
         let info = FileInfo { id, bytes: blocks.written as u64, key };
-        let opened = OpenFile::new(path.to_owned(), blocks.file, blocks.codec, self.damage.clone());
+        let opened = OpenFile::new(
+            path.to_owned(),
+            blocks.file.into_file(),
+            blocks.codec,
+            self.damage.clone(),
+        );
         Ok((
             info,
             KeyTable::decode(&table, Arc::new(opened)).expect("a new key table is well-formed"),
@@ -103,8 +113,19 @@ impl Destination {
     }
 }
 
+/// About the size of the file for a move. Reads no value.
+fn file_bytes(moved: &Move) -> u64 {
+    let mut values = 0;
+    let Ok(table) = moved.write(|value| {
+        let offset = values as u32;
+        values += value.len() + ValueCipher::OVERHEAD;
+        Ok::<_, Infallible>(offset)
+    });
+    (values + 2 * table.len()) as u64
+}
+
 struct BlockWriter {
-    file: File,
+    file: ReservedFile,
     codec: BlockCodec,
     buffer: Vec<u8>,
     written: usize,

@@ -16,6 +16,7 @@ mod power_loss;
 mod replication;
 mod scale;
 mod shutdown;
+mod space;
 mod support;
 mod unknown;
 mod values;

@@ -9,13 +9,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::disk::DiskFile;
+use super::closed::ClosedFile;
+use super::disk::{Disk, DiskFile};
 use super::frame::{Found, FrameReader, Kind};
 use super::segment::Segment;
 use crate::{JournalError, Record, Slot, Successor};
 
 /// How much a reader fetches at a time; larger frames are fetched whole.
 const READ_CHUNK: usize = 64 << 10;
+/// The newest segments, which most reads need, stay open.
+const OPEN_SEGMENTS: usize = 4;
 
 /// The segments and how far they are durable.
 pub(crate) struct Layout {
@@ -27,6 +30,13 @@ pub(crate) struct Layout {
     pub(crate) sealed: Option<Successor>,
     /// The I/O error that stopped the journal. The tail is unknown after it.
     pub(crate) failure: Option<String>,
+}
+
+/// Closes the segment that the addition of a new last one has made too old to stay open.
+pub(crate) fn close_older(segments: &mut VecDeque<Segment>, disk: &Arc<dyn Disk>) {
+    if let Some(segment) = segments.iter_mut().rev().nth(OPEN_SEGMENTS) {
+        segment.file = Arc::new(ClosedFile { disk: Arc::clone(disk), path: segment.path.clone() });
+    }
 }
 
 /// A byte range of one segment.
@@ -95,8 +105,12 @@ pub(crate) fn read(
             }
             layout.locate(collector.next)?
         };
-        if !collector.collect(&range)? {
-            return Ok(collector.records);
+        match collector.collect(&range) {
+            Ok(true) => {}
+            Ok(false) => return Ok(collector.records),
+            // A trim has removed or overwritten the file meanwhile, which the next turn reports.
+            Err(_) if collector.next < layout.read().first() => {}
+            Err(error) => return Err(error),
         }
     }
 }

@@ -29,7 +29,7 @@ impl ManualDriver {
         options: FileOptions,
     ) -> Result<(FileJournal, Self, Opening), JournalError> {
         let (opened, opening) = FileJournal::recover(disk, dir, options)?;
-        let (spares, remover, worker) = spare::manual(Arc::clone(&opened.disk), dir);
+        let (spares, remover, worker) = spare::manual(opened.place());
         let assembled = opened.assemble(spares, remover);
         let (journal, writer) = assembled.map_err(|error| unavailable(dir, &error))?;
         Ok((journal, Self { writer, worker }, opening))

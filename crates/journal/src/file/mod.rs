@@ -4,6 +4,7 @@
 //! damage to synced data is an error, while a tail torn by a crash is truncated and reported. Reads
 //! run on the calling thread. `segment` and `frame` describe the format.
 
+mod closed;
 mod disk;
 mod flush;
 mod frame;
@@ -15,6 +16,7 @@ mod real;
 mod recent;
 mod recovery;
 mod replies;
+mod reserve;
 mod segment;
 mod spare;
 mod survey;
@@ -35,13 +37,14 @@ use futures::channel::oneshot;
 use futures::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 
-pub use disk::{Disk, DiskFile, Lock};
+pub use disk::{Disk, DiskFile, Lock, SyncDir, is_full, lacks_descriptors};
 pub use flush::{Flush, OnFlush};
 pub use layout::Damage;
 pub use manual::ManualDriver;
 pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
 pub use recovery::TornTail;
+pub use reserve::{ActiveSegment, Needs, Purpose, Reserve, Shortage};
 pub use survey::{Readable, Survey, Surveyed};
 pub use unsynced::UnsyncedDisk;
 
@@ -49,7 +52,7 @@ use layout::Layout;
 use queue::{AppendRequest, PushError, Queue, Request};
 use recovery::Recovered;
 use segment::{HEADER, Header};
-use spare::{ActivateSegmentError, FillMode, Remover, Spares};
+use spare::{ActivateSegmentError, FillMode, Place, Remover, Spares};
 use writer::{Writer, WriterParts};
 
 use crate::failure::FailureSignal;
@@ -72,6 +75,8 @@ pub struct FileOptions {
     pub mark_after: Duration,
     /// How long appends are refused after the disk was found full, before it is tried again.
     pub retry_full: Duration,
+    /// Supplies segments for small entries while the disk is full. The default is none.
+    pub reserve: Reserve,
     /// Called on the writer thread when a write or sync fails. A failed sync is never retried,
     /// because the kernel may have dropped the dirty pages. This append and all later ones have an
     /// unknown outcome, with [`JournalError::Failed`]. The default does nothing.
@@ -89,6 +94,7 @@ impl Default for FileOptions {
             segment_bytes: 16 << 20,
             mark_after: Duration::from_secs(1),
             retry_full: Duration::from_millis(500),
+            reserve: Reserve::default(),
             on_fault: Arc::new(|_| {}),
             on_flush: Arc::new(|_| {}),
             failure: FailureSignal::default(),
@@ -153,14 +159,18 @@ impl OpenedLog {
     /// Starts the writer and segment threads.
     fn start(self) -> std::io::Result<FileJournal> {
         let failure = self.options.failure.clone();
-        let (spares, remover, spare_thread) =
-            spare::start(Arc::clone(&self.disk), &self.dir, failure.clone())?;
+        let (spares, remover, spare_thread) = spare::start(self.place(), failure.clone())?;
         let (mut journal, writer) = self.assemble(spares, remover)?;
         let thread = std::thread::Builder::new().name("journal".into());
         let writer_thread =
             thread.spawn(move || failure.guard("the journal's writer", || writer.run()))?;
         journal.threads = vec![writer_thread, spare_thread];
         Ok(journal)
+    }
+
+    fn place(&self) -> Place {
+        let reserve = self.options.reserve.clone();
+        Place { disk: Arc::clone(&self.disk), dir: self.dir.clone(), reserve }
     }
 
     fn assemble(self, spares: Spares, remover: Remover) -> std::io::Result<(FileJournal, Writer)> {
@@ -235,7 +245,9 @@ impl FileJournal {
         let failed = |error| unavailable(dir, &error);
         disk.create_dir(dir).map_err(failed)?;
         let lock = lock(&*disk, dir)?;
-        let recovered = recovery::recover(&*disk, dir)?;
+        // Recovery would remove it, and on a full disk its space would then be gone.
+        options.reserve.recycle(&dir.join(spare::SPARE));
+        let recovered = recovery::recover(&disk, dir)?;
         let created = recovered.is_none();
         let recovered =
             recovered.map_or_else(|| create_log(&*disk, dir, options.segment_bytes), Ok)?;

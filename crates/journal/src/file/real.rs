@@ -11,9 +11,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::fs::{Advice, OFlags, fadvise};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, statvfs};
+use rustix::io::{Errno, retry_on_intr};
 
-use super::disk::{BLOCK, Disk, DiskFile, Lock};
+use super::disk::{BLOCK, Disk, DiskFile, Lock, SyncDir, write_zeros};
 
 /// How much is copied for one direct write.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -24,15 +25,17 @@ pub struct RealDisk;
 
 impl Disk for RealDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        let missing: Vec<&Path> = dir.ancestors().take_while(|path| !path.exists()).collect();
-        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        for path in missing {
-            match path.parent() {
-                Some(parent) if !parent.as_os_str().is_empty() => self.sync_dir(parent)?,
-                _ => self.sync_dir(Path::new("."))?,
-            }
+        if dir.as_os_str().is_empty() || dir.is_dir() {
+            return Ok(());
         }
-        Ok(())
+        let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let parent = parent.unwrap_or(Path::new("."));
+        self.create_dir(parent)?;
+
+        // Opened first: a later call would find the folder and take it for durable.
+        let sync_parent = self.prepare_sync_dir(parent)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        sync_parent()
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -79,7 +82,18 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        File::open(dir)?.sync_all()
+        self.prepare_sync_dir(dir)?()
+    }
+
+    fn prepare_sync_dir<'a>(&'a self, dir: &'a Path) -> io::Result<SyncDir<'a>> {
+        let dir = File::open(dir)?;
+        Ok(Box::new(move || dir.sync_all()))
+    }
+
+    fn available(&self, dir: &Path) -> Option<u64> {
+        // Some network file systems report no size.
+        let stats = statvfs(dir).ok().filter(|stats| stats.f_blocks > 0)?;
+        Some(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
 }
 
@@ -175,6 +189,21 @@ impl DiskFile for RealFile {
 
     fn size(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
+    }
+
+    fn allocate(&self, size: u64) -> io::Result<()> {
+        let end = self.size()?;
+        if size <= end {
+            return Ok(());
+        }
+        match retry_on_intr(|| fallocate(&self.file, FallocateFlags::empty(), end, size - end)) {
+            Err(Errno::OPNOTSUPP) => write_zeros(self, end..size),
+            result => Ok(result?),
+        }
+    }
+
+    fn truncate(&self, size: u64) -> io::Result<()> {
+        self.file.set_len(size)
     }
 }
 

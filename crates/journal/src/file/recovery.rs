@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use super::disk::{Disk, DiskFile};
 use super::frame::{Found, FrameHeader, FrameReader, Kind, seed};
-use super::layout::{Damage, Layout, damaged};
+use super::layout::{Damage, Layout, close_older, damaged};
 use super::recent::RecentNonces;
 use super::segment::{self, HEADER, Header, HeaderError, Segment};
 use super::spare;
@@ -102,7 +102,11 @@ pub(super) struct Scanner {
 }
 
 /// Recovers the log in `dir`. Returns `None` if there is none.
-pub(crate) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Option<Recovered>, JournalError> {
+pub(crate) fn recover(
+    shared: &Arc<dyn Disk>,
+    dir: &Path,
+) -> Result<Option<Recovered>, JournalError> {
+    let disk = &**shared;
     let first_slots = first_slots(disk, dir)?;
     let Some(first) = first_slots.first().copied() else { return Ok(None) };
     let mut scanner = Scanner::new(first);
@@ -118,6 +122,7 @@ pub(crate) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Option<Recovered>, 
             scanner.repair_tail(&segment, cut.as_ref())?;
         }
         segments.push_back(segment);
+        close_older(&mut segments, shared);
     }
     let spare = dir.join(spare::SPARE);
     if disk.exists(&spare) {

@@ -14,7 +14,8 @@ use futures::channel::oneshot;
 use parking_lot::Mutex;
 
 use super::disk::{Disk, DiskFile, is_full};
-use super::segment::{self, Header, Segment};
+use super::reserve::{JOURNAL_PIECE, Purpose, Reserve};
+use super::segment::{self, HEADER, Header, Segment};
 use crate::JournalError;
 use crate::failure::FailureSignal;
 
@@ -46,10 +47,17 @@ enum Job {
     Remove(Vec<PathBuf>, oneshot::Sender<Result<(), JournalError>>),
 }
 
+/// Where segments are created, and where their space comes from on a full disk.
+#[derive(Clone)]
+pub(crate) struct Place {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) dir: PathBuf,
+    pub(crate) reserve: Reserve,
+}
+
 /// The writer's handle for requesting spares.
 pub(crate) struct Spares {
-    disk: Arc<dyn Disk>,
-    dir: PathBuf,
+    place: Place,
     jobs: mpsc::Sender<Job>,
     done: mpsc::Receiver<Result<Spare, JournalError>>,
     requested: bool,
@@ -73,8 +81,7 @@ impl Drop for Remover {
 
 /// Runs the jobs of [`Spares`] and [`Remover`] in order.
 pub(crate) struct SegmentWorker {
-    disk: Arc<dyn Disk>,
-    dir: PathBuf,
+    place: Place,
     stop: Arc<AtomicBool>,
     queue: Mutex<mpsc::Receiver<Job>>,
     /// Files to remove, oldest first. A file whose removal failed stays at the front.
@@ -84,11 +91,10 @@ pub(crate) struct SegmentWorker {
 
 /// Starts the worker thread, which exits when both handles are dropped.
 pub(crate) fn start(
-    disk: Arc<dyn Disk>,
-    dir: &Path,
+    place: Place,
     failure: FailureSignal,
 ) -> io::Result<(Spares, Remover, JoinHandle<()>)> {
-    let (spares, remover, worker) = handles(disk, dir);
+    let (spares, remover, worker) = handles(place);
     let work = move || {
         let queue = worker.queue.lock();
         while let Ok(job) = queue.recv() {
@@ -101,38 +107,31 @@ pub(crate) fn start(
 }
 
 /// Like [`start`], but the caller drives the worker.
-pub(crate) fn manual(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, Arc<SegmentWorker>) {
-    let (mut spares, mut remover, worker) = handles(disk, dir);
+pub(crate) fn manual(place: Place) -> (Spares, Remover, Arc<SegmentWorker>) {
+    let (mut spares, mut remover, worker) = handles(place);
     let worker = Arc::new(worker);
     spares.manual = Some(Arc::clone(&worker));
     remover.manual = Some(Arc::clone(&worker));
     (spares, remover, worker)
 }
 
-fn handles(disk: Arc<dyn Disk>, dir: &Path) -> (Spares, Remover, SegmentWorker) {
+fn handles(place: Place) -> (Spares, Remover, SegmentWorker) {
     let (jobs, queue) = mpsc::channel();
     let (ready, done) = mpsc::channel();
-    let (stop, dir) = (Arc::new(AtomicBool::new(false)), dir.to_path_buf());
-    let spares = Spares {
-        disk: Arc::clone(&disk),
-        dir: dir.clone(),
-        jobs: jobs.clone(),
-        done,
-        requested: false,
-        manual: None,
-    };
+    let stop = Arc::new(AtomicBool::new(false));
+    let spares =
+        Spares { place: place.clone(), jobs: jobs.clone(), done, requested: false, manual: None };
     let remover = Remover { jobs, stop: Arc::clone(&stop), manual: None };
     let (queue, to_remove) = (Mutex::new(queue), Mutex::default());
-    (spares, remover, SegmentWorker { disk, dir, stop, queue, to_remove, ready })
+    (spares, remover, SegmentWorker { place, stop, queue, to_remove, ready })
 }
 
 impl SegmentWorker {
     fn run(&self, job: Job) {
-        let (disk, dir) = (&*self.disk, &self.dir);
         match job {
             // If the receiver is gone, the next open removes the file.
             Job::Prepare(size) => {
-                drop(self.ready.send(prepare(disk, dir, size, FillMode::Background(&self.stop))));
+                drop(self.ready.send(self.place.prepare(size, FillMode::Background(&self.stop))));
             }
             Job::Remove(paths, reply) => drop(reply.send(self.remove(paths))),
         }
@@ -140,15 +139,17 @@ impl SegmentWorker {
 
     /// Retries earlier failed removals, then removes `paths`.
     fn remove(&self, paths: Vec<PathBuf>) -> Result<(), JournalError> {
+        let Place { disk, dir, reserve } = &self.place;
         let mut to_remove = self.to_remove.lock();
         to_remove.extend(paths);
         while let Some(path) = to_remove.front() {
-            let removed = match self.disk.remove(path) {
+            let removed = if reserve.recycle(path) { Ok(()) } else { disk.remove(path) };
+            let removed = match removed {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
                 removed => removed,
             };
             // One by one: a crash in between must leave a suffix of the log, never a gap.
-            removed.and_then(|()| self.disk.sync_dir(&self.dir)).map_err(|error| {
+            removed.and_then(|()| disk.sync_dir(dir)).map_err(|error| {
                 JournalError::Unavailable(format!("removing {}: {error}", path.display()))
             })?;
             to_remove.pop_front();
@@ -164,15 +165,16 @@ impl SegmentWorker {
 }
 
 impl Spares {
-    /// Requests a spare of `size` bytes, unless one is already requested.
+    /// Requests a spare of `size` bytes, unless one is already requested or the disk is full.
     pub(crate) fn request(&mut self, size: u64) {
-        if !self.requested {
+        if !self.requested && !self.place.reserve.is_disk_full() {
             self.requested = self.jobs.send(Job::Prepare(size)).is_ok();
         }
     }
 
-    /// Waits for the requested spare. Prepares one now if there is none or it is too small.
-    pub(crate) fn take(&mut self, size: u64) -> Result<Spare, JournalError> {
+    /// Returns a spare of `size` bytes: the requested one, or else one prepared now. With a reserve,
+    /// a disk that lacks the space yields a smaller one of at least `least` bytes.
+    pub(crate) fn take(&mut self, size: u64, least: u64) -> Result<Spare, JournalError> {
         if let Some(worker) = &self.manual {
             while worker.step() {}
         }
@@ -182,7 +184,59 @@ impl Spares {
         {
             return Ok(spare);
         }
-        prepare(&*self.disk, &self.dir, size, FillMode::Foreground)
+
+        let place = &self.place;
+        if !place.reserve.is_enabled() {
+            return place.prepare(size, FillMode::Foreground);
+        }
+        // While the disk is full, the little that is free goes to the reserve.
+        if !place.reserve.is_disk_full() {
+            for size in [size, (size / 4).next_multiple_of(HEADER).max(least)] {
+                match place.prepare(size, FillMode::Foreground) {
+                    Err(JournalError::Full(_)) => {}
+                    result => return result,
+                }
+            }
+        }
+        place.reserve.note(&io::ErrorKind::StorageFull.into());
+        if least <= HEADER + Reserve::MAX_ENTRY_BYTES as u64
+            && let Some(spare) = place.borrow(size)?
+        {
+            return Ok(spare);
+        }
+        place.prepare(least.max(JOURNAL_PIECE.min(size)), FillMode::Foreground)
+    }
+}
+
+impl Place {
+    fn prepare(&self, size: u64, mode: FillMode<'_>) -> Result<Spare, JournalError> {
+        create(&*self.disk, &self.dir, size, mode).map_err(|error| {
+            // A smaller spare may still fit, so a lack of space is no shortage yet.
+            if !is_full(&error) {
+                self.reserve.note(&error);
+            }
+            not_prepared(&self.dir, size, &error)
+        })
+    }
+
+    /// Turns a piece of the reserve into a spare of at most `limit` bytes; `None` if there is none.
+    fn borrow(&self, limit: u64) -> Result<Option<Spare>, JournalError> {
+        let path = self.dir.join(SPARE);
+        let borrow = || {
+            if !self.reserve.lend(&path, JOURNAL_PIECE, Purpose::Journal)? {
+                return Ok(None);
+            }
+            let file = self.disk.open(&path)?;
+            let size = limit.min(file.size()? / HEADER * HEADER);
+            self.reserve.reclaim(|| file.truncate(size))?;
+            // A piece reads as zeros, but its blocks may never have been written.
+            fill(&*file, size, FillMode::Foreground)?;
+            Ok(Some(Spare { file, path: path.clone(), size }))
+        };
+        borrow().map_err(|error| {
+            self.reserve.recycle(&path);
+            not_prepared(&self.dir, JOURNAL_PIECE, &error)
+        })
     }
 }
 
@@ -206,29 +260,23 @@ pub(crate) fn prepare(
     size: u64,
     mode: FillMode,
 ) -> Result<Spare, JournalError> {
-    let path = dir.join(SPARE);
-    match fill(disk, &path, size, mode) {
-        Ok(file) => Ok(Spare { file, path, size }),
-        Err(error) => {
-            // Best effort: the next attempt truncates the file, and the next open removes it.
-            drop(disk.remove(&path));
-            let message = format!("preparing {size} bytes at {}: {error}", path.display());
-            Err(if is_full(&error) {
-                JournalError::Full(message)
-            } else {
-                JournalError::Unavailable(message)
-            })
-        }
-    }
+    create(disk, dir, size, mode).map_err(|error| not_prepared(dir, size, &error))
 }
 
-fn fill(
-    disk: &dyn Disk,
-    path: &Path,
-    size: u64,
-    mode: FillMode<'_>,
-) -> io::Result<Arc<dyn DiskFile>> {
-    let file = disk.create(path)?;
+fn create(disk: &dyn Disk, dir: &Path, size: u64, mode: FillMode<'_>) -> io::Result<Spare> {
+    let path = dir.join(SPARE);
+    let filled = disk.create(&path).and_then(|file| fill(&*file, size, mode).map(|()| file));
+    // Best effort: the next attempt truncates the file, and the next open removes it.
+    let file = filled.inspect_err(|_| drop(disk.remove(&path)))?;
+    Ok(Spare { file, path, size })
+}
+
+fn not_prepared(dir: &Path, size: u64, error: &io::Error) -> JournalError {
+    let message = format!("preparing {size} bytes at {}: {error}", dir.join(SPARE).display());
+    if is_full(error) { JournalError::Full(message) } else { JournalError::Unavailable(message) }
+}
+
+fn fill(file: &dyn DiskFile, size: u64, mode: FillMode<'_>) -> io::Result<()> {
     let zeros = vec![0; FILL.min(size as usize)];
     let mut at = 0;
     while at < size {
@@ -243,8 +291,7 @@ fn fill(
             FillMode::Foreground => {}
         }
     }
-    file.sync()?;
-    Ok(file)
+    file.sync()
 }
 
 pub(crate) enum ActivateSegmentError {
@@ -268,8 +315,10 @@ pub(crate) fn activate(
     };
     let page = header.encode();
     spare.file.write_at(0, &page).and_then(|()| spare.file.sync()).map_err(refused)?;
+    // After the rename, every error ends the journal. A lack of descriptors must not be one of them.
+    let sync_dir = disk.prepare_sync_dir(dir).map_err(refused)?;
     disk.rename(&spare.path, &path).map_err(refused)?;
-    disk.sync_dir(dir).map_err(|error| {
+    sync_dir().map_err(|error| {
         ActivateSegmentError::Unknown(format!(
             "syncing the directory after creating {}: {error}",
             path.display()

@@ -25,6 +25,7 @@ use super::layout::{self, Layout};
 use super::queue::{AppendRequest, Queue, Request, SealReply, Taken};
 use super::recent::RecentNonces;
 use super::replies::Replies;
+use super::reserve::{JOURNAL_PIECE, Reserve};
 use super::segment::{HEADER, Header};
 use super::spare::{ActivateSegmentError, Spares, activate};
 use crate::failure::StoreFailure;
@@ -94,6 +95,7 @@ impl Writer {
         let (path, file, size, end, sealed) = {
             let layout = parts.layout.read();
             let last = &layout.segments[layout.segments.len() - 1];
+            parts.options.reserve.segment_begun(last.first, last.size);
             let sealed = layout.sealed.clone().map(|successor| (layout.tail, successor));
             (last.path.clone(), Arc::clone(&last.file), last.size, last.end, sealed)
         };
@@ -307,22 +309,30 @@ impl Writer {
         if used > self.size / 2 {
             self.parts.spares.request(self.parts.options.segment_bytes);
         }
-        let size = self.parts.options.segment_bytes.max((HEADER + need).next_multiple_of(HEADER));
+        let least = (HEADER + need).next_multiple_of(HEADER);
         let roll_requested = self.parts.queue.roll_requested.swap(false, Ordering::Relaxed);
-        if used + need <= self.size {
+
+        // Large puts that were on their way when the disk filled must leave the reserve to deletes.
+        let reserve = &self.parts.options.reserve;
+        let is_small = need <= Reserve::MAX_ENTRY_BYTES as u64;
+        let is_in_reserve = self.size <= JOURNAL_PIECE && reserve.is_disk_full();
+        let may_borrow = is_small && reserve.is_enabled();
+        if used + need <= self.size && (is_small || !is_in_reserve) {
             // An empty segment is already new, and its successor would have the same name.
             if roll_requested && used > HEADER {
                 // On failure the frame still fits in the current segment.
-                drop(self.roll(size));
+                drop(self.roll(least));
             }
             return Ok(());
         }
+
         if let Some((reason, when)) = &self.full
+            && !may_borrow
             && when.elapsed() < self.parts.options.retry_full
         {
             return Err(reason.clone());
         }
-        let rolled = self.roll(size);
+        let rolled = self.roll(least);
         if let Err(reason) = &rolled {
             self.full = Some((reason.clone(), Instant::now()));
         }
@@ -330,13 +340,13 @@ impl Writer {
     }
 
     /// Switches to a new segment. It gets its name only after all earlier frames are durable, so
-    /// that a missing frame in any segment but the last is damage.
-    fn roll(&mut self, size: u64) -> Result<(), JournalError> {
+    /// that a missing frame in any segment but the last is damage. It has at least `least` bytes.
+    fn roll(&mut self, least: u64) -> Result<(), JournalError> {
         self.flush();
         if self.failure.is_some() {
             return Ok(());
         }
-        let spare = self.parts.spares.take(size)?;
+        let spare = self.parts.spares.take(self.parts.options.segment_bytes.max(least), least)?;
         let size = spare.size;
         let header = Header { log: self.parts.log, first: self.next, size };
         match activate(&*self.parts.disk, &self.parts.dir, spare, &header) {
@@ -350,6 +360,8 @@ impl Writer {
                 // An empty segment had the same name, so its file was just replaced. A trim must not remove that name.
                 segments.pop_back_if(|last| last.path == segment.path);
                 segments.push_back(segment);
+                layout::close_older(segments, &self.parts.disk);
+                self.parts.options.reserve.segment_begun(header.first, size);
                 Ok(())
             }
             Err(ActivateSegmentError::Refused(error)) => Err(error),

@@ -1,13 +1,12 @@
-//! Tests on the real file system: locking, etcd's data directory, and aborting the process.
+//! Tests on the real file system: locking, etcd's data directory, and the default options.
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::executor::block_on;
-use journal::{FileJournal, FileOptions, Journal, JournalError, Nonce, Slot};
+use journal::{Append, FileJournal, FileOptions, Journal, JournalError, Nonce, Slot};
 
 use crate::disk::Recorder;
 
@@ -54,26 +53,17 @@ fn open_creates_missing_directories() {
     assert!(deep.join("LOCK").exists());
 }
 
-const CHILD: &str = "JOURNAL_TEST_FAULT_CHILD";
-
-/// With the default options a failed sync ends the process. Runs itself as a child to see that.
 #[test]
-fn by_default_a_failed_sync_ends_the_process() {
-    if std::env::var_os(CHILD).is_some() {
-        let disk = Recorder::default();
-        let opened = FileJournal::open_on(Arc::new(disk.clone()), Path::new("/j"), small());
-        let (journal, _) = opened.expect("open");
-        disk.faults.sync_fails.store(true, Ordering::SeqCst);
-        drop(block_on(journal.append(Slot(1), Nonce(1), Bytes::new())));
-        std::process::exit(0);
+fn by_default_a_failed_sync_is_returned_with_its_reason() {
+    let disk = Recorder::default();
+    let opened = FileJournal::open_on(Arc::new(disk.clone()), Path::new("/j"), small());
+    let (journal, _) = opened.expect("open");
+    disk.faults.sync_fails.store(true, Ordering::SeqCst);
+
+    match block_on(journal.append(Slot(1), Nonce(1), Bytes::new())) {
+        Append::Unknown(JournalError::Failed(reason)) => {
+            assert!(reason.contains("injected") && reason.contains(".journal"), "{reason}");
+        }
+        other => panic!("{other:?}"),
     }
-    let own = std::env::current_exe().expect("own name");
-    let test = "real::by_default_a_failed_sync_ends_the_process";
-    let mut child = Command::new(own);
-    child.args(["--exact", test, "--nocapture"]).env(CHILD, "1");
-    let output = child.output().expect("run");
-    assert!(!output.status.success(), "the process did not abort");
-    let message = String::from_utf8_lossy(&output.stderr);
-    let line = message.lines().find(|line| line.contains("injected")).unwrap_or_default();
-    assert!(line.contains("the journal's disk failed") && line.contains(".journal"), "{message}");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::{Clock, Status, SystemClock};
+use engine::{Clock, Status, SystemClock, WritesRefused};
 use serde_json::{Value, json};
 use state::AlarmType;
 
@@ -67,6 +67,8 @@ fn writes(status: &Status) -> Value {
     } else if has(AlarmType::NoSpace) {
         let remedy = format!("{FREE_SPACE} Then run etcdctl alarm disarm.");
         critical("Writes are refused: alarm NOSPACE", &remedy)
+    } else if let Some(refused) = WritesRefused::of(status) {
+        critical(&format!("Writes are refused: {}", refused.cause()), refused.remedy())
     } else if status.leader.0 == 0 {
         critical("No leader is known", "Run meridian doctor if no election ends this.")
     } else {

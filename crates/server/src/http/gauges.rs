@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use engine::Status;
 use engine::replication::Role;
+use engine::{Status, WritesRefused};
 
 use crate::observe::exposition::Type::{Counter, Gauge};
 use crate::observe::exposition::{Exposition, Labels};
@@ -16,6 +16,7 @@ pub(super) fn metrics(services: &Services) -> String {
     let mut out = Exposition::default();
     identity(services, &mut out);
     server_status(services, &mut out);
+    refusals(&services.engine.status(), &mut out);
     store(services, &mut out);
     watches(services, &mut out);
     always_zero(&mut out);
@@ -269,6 +270,16 @@ fn cluster(services: &Services, status: &Status, out: &mut Exposition) {
     let help = "Number of cluster members.";
     out.single("meridian_members", Gauge, help, status.cluster.members().len());
     journal.expose(out);
+}
+
+fn refusals(status: &Status, out: &mut Exposition) {
+    let name = "meridian_writes_refused";
+    out.head(name, Gauge, "1 while writes that add data are refused for this reason.");
+    for reason in WritesRefused::ALL {
+        out.value(name, &[("reason", reason.name())], u8::from(reason.holds(status)));
+    }
+    let help = "Disk space that is held back for deletes and compaction.";
+    out.single("meridian_disk_reserve_bytes", Gauge, help, status.reserved_bytes);
 }
 
 fn alarms(status: &Status, out: &mut Exposition) {

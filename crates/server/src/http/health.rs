@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
+use engine::WritesRefused;
 use http::{HeaderValue, Response, StatusCode, header};
 use state::AlarmType;
 
@@ -98,6 +99,10 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
         return error(StatusCode::SERVICE_UNAVAILABLE, &report);
     }
     if checks.kind == "readyz" && !checks.single {
+        // No check fails for this: the deletes that end it need a member that is ready, and not restarted.
+        if let Some(refused) = WritesRefused::of(&services.engine.status()) {
+            report.push_str(&format!("[i]{}\n", refused.describe()));
+        }
         report.push_str(&cluster_info(services));
         report.push_str(&services.metrics.encryption.lines());
     }
@@ -168,6 +173,12 @@ async fn reason(services: &Services, query: &Query<'_>) -> Option<String> {
         if !query.contains("exclude", name) {
             return Some(format!("ALARM {name}"));
         }
+    }
+    // Clients get the error of the NOSPACE alarm, so a probe that excludes the alarm excludes this too.
+    if let Some(refused) = WritesRefused::of(&status)
+        && !query.contains("exclude", "NOSPACE")
+    {
+        return Some(format!("NOSPACE: {}", refused.describe()));
     }
     let serializable = query.is("serializable", "true");
     if !serializable && status.leader.0 == 0 {

@@ -26,6 +26,8 @@ pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
         errors.push("etcdserver: no leader".to_owned());
     }
     errors.extend(status.alarms.iter().map(alarm_text));
+    let refused = engine::WritesRefused::of(&status);
+    errors.extend(refused.filter(|it| *it != engine::WritesRefused::Quota).map(|it| it.describe()));
     pb::StatusResponse {
         header: Some(server.current_header()),
         version: ETCD_VERSION.to_owned(),

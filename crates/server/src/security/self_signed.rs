@@ -3,10 +3,11 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use journal::file::{Disk, RealDisk};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P521_SHA512, SanType, date_time_ymd, string::Ia5String,
@@ -30,8 +31,7 @@ pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), Strin
         format!("{flag} cannot write {}: {error}; see --data-dir", path.display())
     };
     if let Some(folder) = tls.cert_file.parent() {
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        created.map_err(|error| failed(folder, error))?;
+        RealDisk.create_dir(folder).map_err(|error| failed(folder, error))?;
     }
     // Remove the certificate first and write it last, so that both files exist only if they match.
     if tls.cert_file.exists() {
@@ -52,7 +52,8 @@ fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let mut file = options.open(&temporary)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&temporary, path)
+    fs::rename(&temporary, path)?;
+    path.parent().map_or(Ok(()), |folder| RealDisk.sync_dir(folder))
 }
 
 /// Returns the certificate and key in PEM.

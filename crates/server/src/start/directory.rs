@@ -4,7 +4,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::Path;
 
-use journal::file::{RealDisk, refuse_etcd};
+use journal::file::{Disk, RealDisk, refuse_etcd};
 
 use super::StartError;
 use crate::config::{Config, Identity as Ids, InitialClusterState};
@@ -92,7 +92,12 @@ pub(super) fn open_shared(config: &Config) -> Result<SharedDirectory, StartError
 /// Stores the ids of a member of a shared journal for the next start.
 pub(super) fn save_ids(config: &Config, ids: Ids) -> Result<(), StartError> {
     let file = config.data_dir.join(IDENTITY);
-    write(&file, &text(ids, true)).map_err(|error| failed(&file, &error))
+    let text = text(ids, true);
+    // A restart must not need a free block.
+    if fs::read_to_string(&file).is_ok_and(|stored| stored == text) {
+        return Ok(());
+    }
+    write(&file, &text).map_err(|error| failed(&file, &error))
 }
 
 pub(crate) fn is_shared(identity: &str) -> bool {
@@ -134,7 +139,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
 }
 
 fn create(dir: &Path) -> Result<(), StartError> {
-    fs::create_dir_all(dir).map_err(|error| failed(dir, &error))?;
+    RealDisk.create_dir(dir).map_err(|error| failed(dir, &error))?;
     restrict(dir).map_err(|error| failed(dir, &error))
 }
 

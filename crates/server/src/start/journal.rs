@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use journal::file::{Disk, RealDisk};
+use journal::file::{Disk, RealDisk, Reserve};
 use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
 use tokio::runtime::Handle;
 
@@ -28,6 +28,7 @@ pub(super) struct Context {
     pub(super) failure: FailureSignal,
     /// The file system of a file journal.
     pub(super) disk: Arc<dyn Disk>,
+    pub(super) reserve: Reserve,
 }
 
 impl Context {
@@ -38,15 +39,16 @@ impl Context {
             commit_runtime: Handle::current(),
             failure: FailureSignal::default(),
             disk: Arc::new(RealDisk),
+            reserve: Reserve::default(),
         }
     }
 }
 
 pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartError> {
-    let Context { store, failure, disk, .. } = context;
+    let Context { store, failure, disk, reserve, .. } = context;
     let options = FileOptions {
         failure,
-        on_fault: Arc::new(|_| {}),
+        reserve,
         on_flush: Arc::new(move |flush| store.flushed(flush)),
         ..FileOptions::default()
     };

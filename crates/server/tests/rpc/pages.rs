@@ -1,5 +1,10 @@
 //! The HTTP endpoints on the client port.
 
+use std::io;
+use std::sync::Arc;
+
+use journal::MemoryJournal;
+use journal::file::{Needs, RealDisk, Reserve};
 use meridian::wire::etcdserverpb as pb;
 
 use super::support::Server;
@@ -61,6 +66,30 @@ async fn alarms_make_it_unhealthy() {
     assert_eq!(status, "HTTP/1.1 200 OK");
     let (status, _) = get(&server, "/livez").await;
     assert_eq!(status, "HTTP/1.1 200 OK");
+}
+
+#[tokio::test]
+async fn a_full_disk_is_reported_but_leaves_the_member_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let reserve = Reserve::new(Arc::new(RealDisk), dir.path());
+    let options = engine::Options { reserve: reserve.clone(), ..engine::Options::default() };
+    let server = Server::over(Arc::new(MemoryJournal::default()), options).await;
+    reserve.note(&io::ErrorKind::StorageFull.into());
+
+    let cause = "writes that add data are refused, because the disk of --data-dir is full";
+    for (path, code, expected) in [
+        ("/health", "503", cause),
+        ("/health?exclude=NOSPACE", "200", "\"true\""),
+        ("/livez", "200", "ok"),
+        ("/readyz?verbose", "200", cause),
+        ("/metrics", "200", "meridian_writes_refused{reason=\"disk\"} 1"),
+    ] {
+        let (status, body) = get(&server, path).await;
+        assert!(status.contains(code) && body.contains(expected), "{path}: {status} {body}");
+    }
+
+    reserve.keep(Needs::default()).unwrap();
+    assert_eq!(get(&server, "/health").await.0, "HTTP/1.1 200 OK");
 }
 
 #[tokio::test]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use engine::Pressure;
 use engine::replication::Role;
+use engine::{Pressure, WritesRefused};
 use state::AlarmType;
 
 use super::format::{bytes, period};
@@ -21,6 +21,12 @@ pub(super) fn check_member(runtime: &Runtime, journal: &Journal, out: &mut Findi
     let gauges = &runtime.gauges;
     check_appends(gauges, journal, out);
     check_archive(gauges, out);
+    for refused in [WritesRefused::Disk, WritesRefused::Descriptors] {
+        if refused.holds(&runtime.status) {
+            let problem = format!("Writes that add data are refused, because {}.", refused.cause());
+            out.add(Critical, "writes", problem, refused.remedy());
+        }
+    }
     let (open, max) = (gauges.open_files, gauges.max_files);
     if max > 0.0 && open > 0.8 * max {
         let remedy = "Find the client with `ss -tn`, or raise LimitNOFILE in the systemd unit.";

@@ -63,6 +63,8 @@ fn each_fault_of_a_running_member_has_one_finding() {
     let alarm = |alarm| running(|it| it.status.alarms.push(Alarm { member: MemberId(1), alarm }));
     assert_eq!(alarm(AlarmType::NoSpace), "Critical quota");
     assert_eq!(alarm(AlarmType::Corrupt), "Critical corruption");
+    let full = Some(journal::file::Shortage::Space);
+    assert_eq!(running(|it| it.status.shortage = full), "Critical writes");
     let pressure = |pressure| running(|it| it.status.values.pressure = pressure);
     assert_eq!(pressure(engine::Pressure::SlowDisk), "Warning memory");
     assert_eq!(pressure(engine::Pressure::TooManyKeys), "Critical memory");

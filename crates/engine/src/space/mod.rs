@@ -1,0 +1,17 @@
+//! Keeps a member able to free disk space when the disk is full, and within its file descriptors.
+//!
+//! The journal crate's [`Reserve`](journal::file::Reserve) holds the space. `plan` decides how much, and in which order
+//! space is freed; `keeper` maintains it beside the commit loop; `file` writes into it and `removal` gives back to it.
+//! `descriptors` bounds the open value files.
+
+mod descriptors;
+mod file;
+mod keeper;
+pub(crate) mod plan;
+mod removal;
+
+pub(crate) use descriptors::Descriptor;
+pub use descriptors::limit_open_value_files;
+pub(crate) use file::ReservedFile;
+pub(crate) use keeper::Keeper;
+pub(crate) use removal::{Retired, remove};

@@ -1,0 +1,63 @@
+//! Removes checkpoints and value files. On a full disk their space goes to the reserve first.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use journal::file::Reserve;
+use parking_lot::Mutex;
+
+use super::descriptors::TABLE;
+
+/// Removes a file that nobody reads. It need not exist.
+pub(crate) fn remove(reserve: &Reserve, path: &Path) -> io::Result<()> {
+    if reserve.recycle(path) { Ok(()) } else { unlink(path) }
+}
+
+fn unlink(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+/// The value files that no checkpoint names any more, but that a pinned view may still have to open. If the member stops
+/// first, its next start removes them.
+#[derive(Clone)]
+pub(crate) struct Retired {
+    reserve: Reserve,
+    waiting: Arc<Mutex<Vec<PathBuf>>>,
+}
+
+impl Retired {
+    pub(super) fn new(reserve: Reserve) -> Self {
+        Self { reserve, waiting: Arc::default() }
+    }
+
+    /// Removes a value file now, or after its last reader if that needs its name.
+    pub(crate) fn remove(&self, path: &Path) -> io::Result<()> {
+        if !TABLE.has_readers(path) {
+            return remove(&self.reserve, path);
+        }
+        // A file without a name cannot become part of the reserve.
+        if !self.reserve.is_disk_full() && TABLE.keep_open(path) {
+            return unlink(path);
+        }
+        self.waiting.lock().push(path.to_owned());
+        Ok(())
+    }
+
+    pub(super) fn has_unread(&self) -> bool {
+        self.waiting.lock().iter().any(|path| !TABLE.has_readers(path))
+    }
+
+    pub(super) fn remove_unread(&self) {
+        let unread: Vec<_> =
+            self.waiting.lock().extract_if(.., |path| !TABLE.has_readers(path)).collect();
+        for path in unread {
+            if let Err(error) = remove(&self.reserve, &path) {
+                tracing::warn!(file = %path.display(), %error, "cannot remove an unused value file");
+            }
+        }
+    }
+}

@@ -1,0 +1,360 @@
+//! A full disk and a lack of descriptors: deletes and compaction go on and free space, and writes return by themselves.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+use std::{fs, io};
+
+use engine::{EngineError, Options, ValueOptions, WritesRefused};
+use futures::future::join_all;
+use journal::file::{Disk, DiskFile, Lock, Reserve, UnsyncedDisk};
+use journal::{FileJournal, FileOptions, JournalError};
+use rustix::io::Errno;
+use state::Command;
+use tempfile::TempDir;
+
+use crate::support::{Node, delete, put, put_on, until};
+
+const MIB: u64 = 1 << 20;
+const SEGMENT: u64 = 4 * MIB;
+const VALUE: usize = 100_000;
+
+/// The limits of a [`SmallDisk`].
+struct Limits {
+    dir: PathBuf,
+    /// The bytes that the directory may hold. With 0, another program takes whatever becomes free.
+    capacity: AtomicU64,
+    lacks_descriptors: AtomicBool,
+    sync_fails: AtomicBool,
+}
+
+impl Limits {
+    fn available(&self) -> u64 {
+        self.capacity.load(SeqCst).saturating_sub(bytes_in(&self.dir))
+    }
+
+    fn descriptor(&self) -> io::Result<()> {
+        if self.lacks_descriptors.load(SeqCst) { Err(Errno::MFILE.into()) } else { Ok(()) }
+    }
+}
+
+/// Real files within [`Limits`]. Checkpoints and value files get their room through it, from the reserve.
+struct SmallDisk(Arc<Limits>);
+
+struct SmallFile(Arc<Limits>, Arc<dyn DiskFile>);
+
+impl Disk for SmallDisk {
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        UnsyncedDisk.create_dir(dir)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.0.descriptor().and_then(|()| UnsyncedDisk.list(dir))
+    }
+
+    fn exists(&self, path: &Path) -> bool {
+        path.exists()
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Lock> {
+        UnsyncedDisk.lock(path)
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.0.descriptor()?;
+        Ok(Arc::new(SmallFile(Arc::clone(&self.0), UnsyncedDisk.create(path)?)))
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.0.descriptor()?;
+        Ok(Arc::new(SmallFile(Arc::clone(&self.0), UnsyncedDisk.open(path)?)))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        fs::remove_file(path)
+    }
+
+    fn sync_dir(&self, _: &Path) -> io::Result<()> {
+        self.0.descriptor()
+    }
+
+    fn prepare_sync_dir<'a>(&'a self, _: &'a Path) -> io::Result<journal::file::SyncDir<'a>> {
+        self.0.descriptor()?;
+        Ok(Box::new(|| Ok(())))
+    }
+
+    fn available(&self, _: &Path) -> Option<u64> {
+        Some(self.0.available())
+    }
+}
+
+impl SmallFile {
+    fn check_room(&self, end: u64) -> io::Result<()> {
+        let more = end.saturating_sub(self.size()?);
+        if more > 0 && more > self.0.available() { Err(Errno::NOSPC.into()) } else { Ok(()) }
+    }
+}
+
+impl DiskFile for SmallFile {
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.check_room(offset + bytes.len() as u64)?;
+        self.1.write_at(offset, bytes)
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
+        self.1.read_at(offset, into)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        if self.0.sync_fails.load(SeqCst) { Err(Errno::IO.into()) } else { Ok(()) }
+    }
+
+    fn size(&self) -> io::Result<u64> {
+        self.1.size()
+    }
+
+    fn allocate(&self, size: u64) -> io::Result<()> {
+        self.check_room(size)?;
+        self.1.truncate(size.max(self.size()?))
+    }
+
+    fn truncate(&self, size: u64) -> io::Result<()> {
+        self.1.truncate(size)
+    }
+}
+
+fn bytes_in(dir: &Path) -> u64 {
+    let size = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path()),
+        Ok(metadata) => metadata.len(),
+        Err(_) => 0,
+    };
+    fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
+}
+
+/// A single server with a file journal on a [`SmallDisk`].
+struct Store {
+    dir: TempDir,
+    limits: Arc<Limits>,
+    values: ValueOptions,
+}
+
+impl Store {
+    fn new(values: ValueOptions) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let limits = Arc::new(Limits {
+            dir: dir.path().to_owned(),
+            capacity: AtomicU64::new(u64::MAX),
+            lacks_descriptors: AtomicBool::new(false),
+            sync_fails: AtomicBool::new(false),
+        });
+        Self { dir, limits, values }
+    }
+
+    fn with_value_files() -> Self {
+        Self::new(ValueOptions { recent_bytes: Some(2 * MIB), ..ValueOptions::default() })
+    }
+
+    async fn start(&self) -> Node {
+        let disk: Arc<dyn Disk> = Arc::new(SmallDisk(Arc::clone(&self.limits)));
+        let reserve = Reserve::new(Arc::clone(&disk), self.dir.path());
+        let file = FileOptions {
+            segment_bytes: SEGMENT,
+            retry_full: Duration::ZERO,
+            reserve: reserve.clone(),
+            ..FileOptions::default()
+        };
+        let mut journal = None;
+        until("the last run has released the directory", || {
+            match FileJournal::open_on(Arc::clone(&disk), self.dir.path(), file.clone()) {
+                Err(JournalError::Occupied(_)) => {}
+                opened => journal = Some(opened.unwrap().0),
+            }
+            journal.is_some()
+        })
+        .await;
+
+        let options = Options { reserve, values: self.values, ..Options::default() };
+        let folder = Some(self.dir.path().join("checkpoints"));
+        Node::try_start(Arc::new(journal.unwrap()), folder, options).await.unwrap()
+    }
+
+    /// Starts with `keys` values, and waits for the reserve that goes with them.
+    async fn start_filled(&self, keys: usize) -> Node {
+        let node = self.start().await;
+        for key in 0..keys {
+            node.put(&key.to_string(), &value(key)).await.unwrap();
+        }
+        eventually(&node, "the reserve is complete", || {
+            let status = node.engine.status();
+            status.values.to_move == 0 && status.reserved_bytes > status.values.in_memory + 3 * MIB
+        })
+        .await;
+        node
+    }
+
+    async fn fill_disk(&self, node: &Node, capacity: u64) {
+        self.limits.capacity.store(capacity, SeqCst);
+        eventually(node, "the disk is full", || refused(node) == Some(WritesRefused::Disk)).await;
+    }
+
+    fn bytes(&self) -> u64 {
+        bytes_in(self.dir.path())
+    }
+
+    /// The bytes of the journal, the checkpoints and the value files.
+    fn stored_bytes(&self) -> u64 {
+        self.bytes().saturating_sub(bytes_in(&self.dir.path().join(Reserve::FOLDER)))
+    }
+}
+
+fn value(key: usize) -> String {
+    format!("value {key:04}").repeat(VALUE / 10)
+}
+
+fn refused(node: &Node) -> Option<WritesRefused> {
+    WritesRefused::of(&node.engine.status())
+}
+
+/// Lets the member's time pass until `condition` holds.
+async fn eventually(node: &Node, what: &str, mut condition: impl FnMut() -> bool) {
+    until(what, || {
+        node.clock.advance(Duration::from_millis(20));
+        condition()
+    })
+    .await;
+}
+
+async fn delete_and_compact(node: &Node, keys: impl Iterator<Item = usize>) {
+    for outcome in join_all(keys.map(|key| node.engine.commit(delete(&key.to_string())))).await {
+        outcome.unwrap().result.unwrap();
+    }
+    let revision = node.engine.view().revision();
+    node.engine.commit(Command::Compact { revision }).await.unwrap().result.unwrap();
+}
+
+fn assert_has_only(node: &Node, keys: impl Iterator<Item = usize>) {
+    let mut count = 0;
+    for key in keys {
+        assert!(node.get(&key.to_string()).unwrap().value == value(key), "key {key}");
+        count += 1;
+    }
+    assert_eq!(node.engine.view().len(), count);
+}
+
+#[tokio::test]
+async fn deleting_and_compacting_brings_writes_back_on_a_full_disk() {
+    let in_memory = ValueOptions { on_disk: false, ..ValueOptions::default() };
+    for store in [Store::with_value_files(), Store::new(in_memory)] {
+        let node = store.start_filled(100).await;
+        store.fill_disk(&node, store.bytes()).await;
+        assert_eq!(node.engine.check_quota(1).await, Err(EngineError::NoSpace));
+        assert_eq!(node.put("admitted", "before").await, Err(EngineError::NoSpace));
+
+        delete_and_compact(&node, 10..100).await;
+        eventually(&node, "the space is back", || store.stored_bytes() < SEGMENT + 3 * MIB).await;
+        eventually(&node, "writes are back", || refused(&node).is_none()).await;
+        node.put("10", &value(10)).await.unwrap();
+        node.stop().await;
+
+        let node = store.start().await;
+        assert_has_only(&node, 0..11);
+        node.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn value_files_shrink_while_another_program_takes_every_free_byte() {
+    let store = Store::with_value_files();
+    let node = store.start_filled(80).await;
+    store.fill_disk(&node, 0).await;
+
+    // No file dies, so each one has to be rewritten.
+    let before = node.engine.view();
+    delete_and_compact(&node, (0..80).filter(|key| key % 4 != 0)).await;
+    eventually(&node, "files are rewritten", || node.engine.status().values.on_disk < 2 * MIB)
+        .await;
+    assert!(before.get(b"1").unwrap().value == &value(1), "a file with a reader was overwritten");
+    drop(before);
+    eventually(&node, "the space is back", || store.stored_bytes() < SEGMENT + 3 * MIB).await;
+    node.stop().await;
+
+    let node = store.start().await;
+    assert_has_only(&node, (0..80).step_by(4));
+    delete_and_compact(&node, (4..80).step_by(4)).await;
+    eventually(&node, "the rest is back", || store.stored_bytes() < SEGMENT + MIB).await;
+    node.stop().await;
+    for piece in fs::read_dir(store.dir.path().join(Reserve::FOLDER)).unwrap() {
+        let bytes = fs::read(piece.unwrap().path()).unwrap();
+        assert!(bytes == vec![0; bytes.len()], "deleted data is left in the reserve");
+    }
+}
+
+#[tokio::test]
+async fn the_journal_takes_more_deletes_than_the_reserve_holds() {
+    let store = Store::new(ValueOptions::default());
+    let node = store.start_filled(3).await;
+    node.grant(7, 1000).await;
+    node.engine.commit(put_on("leased", 7)).await.unwrap();
+    store.fill_disk(&node, 0).await;
+    let held = store.bytes();
+
+    let absent = "k".repeat(VALUE);
+    for _ in 0..2 * held / VALUE as u64 {
+        // A delete can be refused until the checkpoint that trims the journal is durable.
+        let mut tries = 0;
+        while node.engine.commit(delete(&absent)).await.is_err() {
+            tries += 1;
+            assert!(tries < 10_000, "the journal stays full");
+            node.clock.advance(Duration::from_millis(20));
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+    node.clock.advance(Duration::from_secs(1000));
+    eventually(&node, "the lease expires", || node.get("leased").is_none()).await;
+    node.stop().await;
+
+    let node = store.start().await;
+    assert_has_only(&node, 0..3);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn writes_return_once_there_are_descriptors_again() {
+    let store = Store::new(ValueOptions::default());
+    let node = store.start_filled(1).await;
+    store.limits.lacks_descriptors.store(true, SeqCst);
+
+    let mut keys = 1;
+    while node.engine.commit(put(&keys.to_string(), &value(keys))).await.is_ok() {
+        keys += 1;
+    }
+    assert_eq!(refused(&node), Some(WritesRefused::Descriptors));
+    assert!(!node.engine.stopping());
+
+    store.limits.lacks_descriptors.store(false, SeqCst);
+    eventually(&node, "writes are back", || refused(&node).is_none()).await;
+    for key in keys..50 {
+        node.put(&key.to_string(), &value(key)).await.unwrap();
+    }
+    assert_has_only(&node, 0..50);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_failed_sync_stops_the_store_with_its_reason() {
+    let store = Store::new(ValueOptions::default());
+    let node = store.start_filled(1).await;
+    store.limits.sync_fails.store(true, SeqCst);
+
+    let error = node.put("a", "1").await.unwrap_err().to_string();
+    assert!(error.contains("disk failed") && error.contains(".journal"), "{error}");
+    assert!(node.engine.stopping());
+    node.stop().await;
+}
