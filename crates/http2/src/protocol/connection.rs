@@ -5,8 +5,9 @@ use std::time::Instant;
 use bytes::{Buf, BufMut};
 
 use super::frame::{
-    self, ACK, BlockStart, Frame, HEADER_LENGTH, MAX_PAYLOAD, MAX_U31, PING, PREFACE,
-    SETTING_LENGTH, SETTINGS, StreamId, WINDOW_UPDATE,
+    self, ACK, BlockStart, ENABLE_PUSH, Frame, HEADER_LENGTH, HEADER_TABLE_SIZE,
+    INITIAL_WINDOW_SIZE, MAX_CONCURRENT_STREAMS, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE, MAX_PAYLOAD,
+    MAX_U31, PING, PREFACE, SETTING_LENGTH, SETTINGS, StreamId, WINDOW_UPDATE,
 };
 use super::pings::Strikes;
 use super::probes::{BULK_BYTES, PROBE, Probes};
@@ -19,13 +20,6 @@ use crate::error::Violation;
 use crate::head::{HeadBuilder, MAX_HEADER_LIST};
 use crate::hpack::Decoder;
 use crate::settings::Settings;
-
-const HEADER_TABLE_SIZE: u16 = 1;
-const ENABLE_PUSH: u16 = 2;
-const MAX_CONCURRENT_STREAMS: u16 = 3;
-const INITIAL_WINDOW_SIZE: u16 = 4;
-const MAX_FRAME_SIZE: u16 = 5;
-const MAX_HEADER_LIST_SIZE: u16 = 6;
 
 /// Maximum size of the frames of a header block. Their headers count, so empty frames do too.
 const MAX_BLOCK: usize = 2 * MAX_HEADER_LIST as usize;
@@ -127,7 +121,7 @@ impl Connection {
 
     fn frame<'a>(&mut self, frame: Frame<'a>, now: Instant) -> Outcome<'a> {
         match frame {
-            Frame::Data(data) => self.streams.receive_data(&data),
+            Frame::Data(data) => Ok(self.streams.receive_data(&data)),
             Frame::Headers { start, fragment, is_last: true } => self.block(start, fragment),
             Frame::Headers { start, fragment, is_last: false } => {
                 self.expected =
@@ -253,7 +247,11 @@ impl Connection {
         self.streams.output.frame(PING, 0, StreamId::CONNECTION, SHUTDOWN_PING);
     }
 
-    fn refuse_new_streams(&mut self) {
+    /// Completes the announcement of a shutdown, unless that has been done.
+    pub(crate) fn refuse_new_streams(&mut self) {
+        if matches!(self.shutdown, Shutdown::Final(_)) {
+            return;
+        }
         self.shutdown = Shutdown::Final(self.last_id);
         self.streams.output.go_away(self.last_id, NoError, "");
     }

@@ -5,10 +5,14 @@ use std::collections::{BTreeMap, VecDeque};
 use http::StatusCode;
 use slab::Slab;
 
-use super::frame::{BlockStart, Data, END_STREAM, MAX_U31, RST_STREAM, StreamId};
+use super::frame::{
+    BlockStart, Data, END_STREAM, INITIAL_WINDOW_SIZE, MAX_U31, RST_STREAM, SETTINGS, StreamId,
+};
 use super::output::Output;
-use super::window::{CONNECTION_WINDOW, DEFAULT_WINDOW, ReceiveWindow, STREAM_WINDOW};
-use crate::error::ErrorCode::{self, FlowControl, NoError, Protocol, RefusedStream, StreamClosed};
+use super::window::{DEFAULT_WINDOW, Intake, MAX_UNREAD, ReceiveWindow, UNREAD_AFTER_RESETS};
+use crate::error::ErrorCode::{
+    self, EnhanceYourCalm, FlowControl, NoError, Protocol, RefusedStream, StreamClosed,
+};
 use crate::error::Violation;
 use crate::fields::Headers;
 use crate::head::{Defect, Head, HeadBuilder};
@@ -27,7 +31,7 @@ pub(crate) enum Event<'a> {
         head: Head,
         end: bool,
     },
-    /// The bytes occupy the windows until they are released or the stream closes.
+    /// The bytes occupy the stream's window until they are released or the stream closes.
     Data {
         key: Key,
         bytes: &'a [u8],
@@ -58,7 +62,7 @@ struct Stream {
 }
 
 impl Stream {
-    fn receive(&mut self, data: &Data<'_>) -> Result<(), ErrorCode> {
+    fn receive(&mut self, data: &Data<'_>, intake: &mut Intake) -> Result<(), ErrorCode> {
         if std::mem::replace(&mut self.request_ended, data.end_stream) {
             return Err(StreamClosed);
         }
@@ -66,7 +70,8 @@ impl Stream {
             let rest = expected.checked_sub(data.bytes.len() as u64);
             *expected = rest.filter(|rest| *rest == 0 || !data.end_stream).ok_or(Protocol)?;
         }
-        self.receive_window.take(data.bytes.len() + data.padding).then_some(()).ok_or(FlowControl)
+        let length = data.bytes.len() + data.padding;
+        self.receive_window.take(length, intake).then_some(()).ok_or(FlowControl)
     }
 }
 
@@ -78,7 +83,7 @@ pub(crate) struct Streams {
     keys: BTreeMap<StreamId, Key>,
     max_open: usize,
     recent_resets: VecDeque<StreamId>,
-    receive_window: ReceiveWindow,
+    intake: Intake,
     send_window: i64,
     pub(super) initial_send_window: i64,
 }
@@ -91,7 +96,7 @@ impl Streams {
             keys: BTreeMap::new(),
             max_open: max_open as usize,
             recent_resets: VecDeque::new(),
-            receive_window: ReceiveWindow::new(CONNECTION_WINDOW),
+            intake: Intake::new(),
             send_window: DEFAULT_WINDOW.into(),
             initial_send_window: DEFAULT_WINDOW.into(),
         }
@@ -117,7 +122,7 @@ impl Streams {
         if start.depends_on_itself || (end && expected.is_some_and(|length| length > 0)) {
             return self.reset(id, Protocol);
         }
-        let receive_window = ReceiveWindow::new(STREAM_WINDOW);
+        let receive_window = ReceiveWindow::default();
         let stream = Stream { id, receive_window, credit: 0, expected, request_ended: end };
         let key = Key(self.open.insert(stream));
         self.keys.insert(id, key);
@@ -144,32 +149,24 @@ impl Streams {
             None => Err(Protocol.because("HEADERS on a closed stream")),
             Some(key) if self.open[key.0].request_ended => Ok(self.reset(id, StreamClosed)),
             Some(_) if start.end_stream && fields.is_valid_as_trailers() => {
-                self.receive_data(&Data { id, bytes: &[], padding: 0, end_stream: true })
+                Ok(self.receive_data(&Data { id, bytes: &[], padding: 0, end_stream: true }))
             }
             Some(_) => Ok(self.reset(id, Protocol)),
         }
     }
 
-    pub(super) fn receive_data<'a>(
-        &mut self,
-        data: &Data<'a>,
-    ) -> Result<Option<Event<'a>>, Violation> {
-        let length = data.bytes.len() + data.padding;
-        if !self.receive_window.take(length) {
-            return Err(FlowControl.because("DATA exceeds the connection's window"));
+    pub(super) fn receive_data<'a>(&mut self, data: &Data<'a>) -> Option<Event<'a>> {
+        self.intake.arrived(data.bytes.len() + data.padding, &mut self.output);
+
+        let Some(&key) = self.keys.get(&data.id) else {
+            let is_late = self.recent_resets.contains(&data.id);
+            return if is_late { None } else { self.reset(data.id, StreamClosed) };
+        };
+        if let Err(code) = self.open[key.0].receive(data, &mut self.intake) {
+            return self.reset(data.id, code);
         }
-        let key = self.keys.get(&data.id).copied().ok_or(StreamClosed);
-        match key.and_then(|key| self.open[key.0].receive(data).map(|()| key)) {
-            Ok(key) => {
-                self.release(key, data.id, data.padding);
-                Ok(Some(Event::Data { key, bytes: data.bytes, end: data.end_stream }))
-            }
-            Err(code) => {
-                self.receive_window.release(length, StreamId::CONNECTION, &mut self.output);
-                let is_late = key.is_err() && self.recent_resets.contains(&data.id);
-                Ok(if is_late { None } else { self.reset(data.id, code) })
-            }
-        }
+        self.release(key, data.id, data.padding);
+        Some(Event::Data { key, bytes: data.bytes, end: data.end_stream })
     }
 
     pub(super) fn grow_connection_window(&mut self, increment: u32) -> Result<(), Violation> {
@@ -194,8 +191,39 @@ impl Streams {
         let Some(stream) = self.open.get_mut(key.0).filter(|stream| stream.id == id) else {
             return;
         };
-        stream.receive_window.release(bytes, id, &mut self.output);
-        self.receive_window.release(bytes, StreamId::CONNECTION, &mut self.output);
+        stream.receive_window.release(bytes, &mut self.intake);
+        stream.receive_window.update(id, &self.intake, &mut self.output);
+    }
+
+    /// Keeps the unread request data within its limits. Returns the streams that it has reset.
+    pub(crate) fn limit_unread(&mut self) -> Vec<Key> {
+        if let Some(size) = self.intake.resize() {
+            let setting = [&INITIAL_WINDOW_SIZE.to_be_bytes()[..], &size.to_be_bytes()].concat();
+            self.output.frame(SETTINGS, 0, StreamId::CONNECTION, &setting);
+
+            // The credit that a stream has collected may exceed a narrow window. Its client would then
+            // wait for ever, because the handler has nothing more to read.
+            for (_, stream) in &mut self.open {
+                stream.receive_window.update(stream.id, &self.intake, &mut self.output);
+            }
+        }
+        if self.intake.unread <= MAX_UNREAD {
+            return Vec::new();
+        }
+
+        // The streams that have waited longest go first: a healthy one also has unread data for a moment.
+        let mut waiting: Vec<_> =
+            self.open.iter().filter(|(_, stream)| stream.receive_window.unread > 0).collect();
+        waiting.sort_unstable_by_key(|(_, stream)| stream.receive_window.waiting_since);
+        let mut keys: Vec<_> = waiting.into_iter().map(|(index, _)| Key(index)).collect();
+        keys.retain(|key| {
+            let is_excess = self.intake.unread > UNREAD_AFTER_RESETS;
+            if is_excess {
+                self.reset(self.id(*key), EnhanceYourCalm);
+            }
+            is_excess
+        });
+        keys
     }
 
     pub(crate) fn send_head(&mut self, key: Key, status: StatusCode, headers: &Headers) {
@@ -247,7 +275,7 @@ impl Streams {
         }
     }
 
-    pub(super) fn reset(&mut self, id: StreamId, code: ErrorCode) -> Option<Event<'static>> {
+    pub(crate) fn reset(&mut self, id: StreamId, code: ErrorCode) -> Option<Event<'static>> {
         self.output.frame(RST_STREAM, 0, id, &(code as u32).to_be_bytes());
         self.recent_resets.truncate(REMEMBERED_RESETS - 1);
         self.recent_resets.push_front(id);
@@ -256,8 +284,7 @@ impl Streams {
 
     pub(super) fn close(&mut self, id: StreamId) -> Option<Key> {
         let key = self.keys.remove(&id)?;
-        let unread = self.open.remove(key.0).receive_window.unread;
-        self.receive_window.release(unread, StreamId::CONNECTION, &mut self.output);
+        self.intake.unread -= self.open.remove(key.0).receive_window.unread;
         Some(key)
     }
 }

@@ -8,20 +8,20 @@ use tokio::task::coop::has_budget_remaining;
 use tokio::time::Instant;
 
 use super::mailbox::{Mailbox, Notice};
-use super::queue::Queue;
 use super::request::{BodyWriter, RequestBody};
 use super::response::{Body, Pause, Response, Sender};
+use super::turns::{Lane, Need, Turns, has_room};
 use crate::error::{ErrorCode, Violation};
 use crate::head::Head;
-use crate::protocol::{Blocked, Event, Key, Streams};
+use crate::protocol::{Event, Key, Streams};
 
-/// Responses wait while this many bytes are not written.
-const OUTPUT_TARGET: usize = 128 << 10;
 /// Maximum turns between two writes.
 const TURNS_PER_ROUND: usize = 128;
-/// A round of slow calls ends after this time. The clock is read once in several turns.
+/// A round of slow calls ends after this time.
 const ROUND_TIME: Duration = Duration::from_millis(1);
-const TURNS_PER_CLOCK_READ: usize = 4;
+/// A turn that takes this time or sends this much puts its call into the long lane.
+const LONG_TURN_TIME: Duration = Duration::from_micros(100);
+const LONG_TURN_BYTES: usize = 16 << 10;
 /// Maximum streams of one read that are reset before they start (rapid reset, CVE-2023-44487).
 const MAX_EARLY_RESETS: usize = 256;
 
@@ -43,13 +43,23 @@ struct Slot<F, B> {
     state: State<F, B>,
     writer: Option<BodyWriter>,
     waker: Waker,
+    lane: Lane,
 }
 
 impl<F, B> Slot<F, B> {
     fn close(&mut self) {
         self.state = State::Closed;
         self.writer = None;
+        self.lane = Lane::Short;
     }
+}
+
+/// Why a round of turns ended.
+#[derive(PartialEq, Eq)]
+pub(super) enum Round {
+    Complete,
+    /// Its time is over, and other tasks should run.
+    Overtime,
 }
 
 /// One call for each open stream. A reset drops the call at once, so the limit on streams also
@@ -58,10 +68,7 @@ pub(super) struct Calls<H, F, B> {
     handler: H,
     mailbox: Mailbox,
     slots: Vec<Slot<F, B>>,
-    ready: Queue,
-    awaiting_output: Queue,
-    awaiting_connection_window: Queue,
-    awaiting_stream_window: Queue,
+    turns: Turns,
     unstarted: usize,
     early_resets: usize,
 }
@@ -77,10 +84,7 @@ where
             handler,
             mailbox,
             slots: Vec::new(),
-            ready: Queue::default(),
-            awaiting_output: Queue::default(),
-            awaiting_connection_window: Queue::default(),
-            awaiting_stream_window: Queue::default(),
+            turns: Turns::default(),
             unstarted: 0,
             early_resets: 0,
         }
@@ -100,8 +104,8 @@ where
                 }
             },
             Event::Reset(key) => return self.cancel(key),
-            Event::WindowOpened(key) => self.ready.push(key),
-            Event::WindowsGrew => self.ready.take_from(&mut self.awaiting_stream_window),
+            Event::WindowOpened(key) => self.turns.push(key, self.slots[key.0].lane, Need::Nothing),
+            Event::WindowsGrew => self.turns.windows_grew(),
         }
         Ok(())
     }
@@ -109,11 +113,12 @@ where
     fn open(&mut self, key: Key, head: Head, ended: bool) {
         for index in self.slots.len()..=key.0 {
             let waker = self.mailbox.waker(Notice::Call(Key(index)));
-            self.slots.push(Slot { state: State::Closed, writer: None, waker });
+            self.slots.push(Slot { state: State::Closed, writer: None, waker, lane: Lane::Short });
         }
         self.slots[key.0].state = State::Received { head, body: Vec::new(), ended };
+        self.slots[key.0].lane = Lane::Short;
         self.unstarted += 1;
-        self.ready.push(key);
+        self.turns.push(key, Lane::Short, Need::Nothing);
     }
 
     fn cancel(&mut self, key: Key) -> Result<(), Violation> {
@@ -135,38 +140,60 @@ where
 
     /// Returns true if [`Calls::run`] has work that needs no notice.
     pub(super) fn can_run(&self, streams: &Streams) -> bool {
-        let has_window = streams.has_send_window() && !self.awaiting_connection_window.is_empty();
-        !self.ready.is_empty()
-            || (has_room(streams) && (has_window || !self.awaiting_output.is_empty()))
+        self.turns.can_run(streams)
     }
 
-    /// Runs one round. Responses that had to wait go first.
-    pub(super) fn run(&mut self, streams: &mut Streams) {
+    /// Runs one round.
+    pub(super) fn run(&mut self, streams: &mut Streams) -> Round {
         self.early_resets = 0;
-        self.mailbox.collect(&mut self.ready, streams);
-        let mut deadline = None;
-        for turn in (1..=TURNS_PER_ROUND).take_while(|_| has_budget_remaining()) {
-            let Some(key) = self.next_unblocked(streams).or_else(|| self.ready.pop()) else {
-                break;
-            };
-            self.start(key, streams);
-            self.poll(key, streams);
-            if turn % TURNS_PER_CLOCK_READ == 0 {
-                let now = Instant::now();
-                if now > *deadline.get_or_insert(now + ROUND_TIME) {
-                    break;
-                }
+        let woken = |key: Key| self.turns.push(key, self.slots[key.0].lane, Need::Nothing);
+        self.mailbox.collect(woken, streams);
+        if !self.turns.can_run(streams) {
+            return Round::Complete;
+        }
+
+        let mut now = Instant::now();
+        let deadline = now + ROUND_TIME;
+        for _ in (0..TURNS_PER_ROUND).take_while(|_| has_budget_remaining()) {
+            let Some(key) = self.turns.pop(streams) else { break };
+            now = self.turn(key, streams, now);
+            if now > deadline {
+                return Round::Overtime;
             }
         }
+        Round::Complete
     }
 
-    fn next_unblocked(&mut self, streams: &Streams) -> Option<Key> {
-        if !has_room(streams) {
-            return None;
+    /// Gives a call its turn and queues it for the next. Returns the time at which the turn ended.
+    fn turn(&mut self, key: Key, streams: &mut Streams, began: Instant) -> Instant {
+        let output_before = streams.output.pending().len();
+        self.start(key, streams);
+        let need = self.poll(key, streams, began);
+        let ended = Instant::now();
+
+        let sent = streams.output.pending().len() - output_before;
+        let slot = &mut self.slots[key.0];
+        slot.lane = match need {
+            _ if sent >= LONG_TURN_BYTES || ended - began >= LONG_TURN_TIME => Lane::Long,
+            Some(Need::Nothing) => Lane::Long,
+            // A turn that was cut short says nothing about the next.
+            Some(Need::Output | Need::Window(_)) => slot.lane,
+            None => Lane::Short,
+        };
+        if let Some(need) = need {
+            self.turns.push(key, slot.lane, need);
         }
-        let waiting = &mut self.awaiting_connection_window;
-        let key = if streams.has_send_window() { waiting.pop() } else { None };
-        key.or_else(|| self.awaiting_output.pop())
+        ended
+    }
+
+    /// Resets the streams whose responses have no end of their own.
+    pub(super) fn reset_endless(&mut self, streams: &mut Streams) {
+        for (index, slot) in self.slots.iter_mut().enumerate() {
+            if matches!(&slot.state, State::Responding(sender) if sender.is_endless()) {
+                streams.reset(streams.id(Key(index)), ErrorCode::NoError);
+                slot.close();
+            }
+        }
     }
 
     /// Calls the handler, unless that has been done.
@@ -190,8 +217,10 @@ where
         };
     }
 
+    /// Returns what the call needs to go on; `None` if it has ended or will wake itself.
+    ///
     /// A handler is polled even if the client does not read: it may hold a lock that others need.
-    fn poll(&mut self, key: Key, streams: &mut Streams) {
+    fn poll(&mut self, key: Key, streams: &mut Streams, began: Instant) -> Option<Need> {
         let slot = &mut self.slots[key.0];
         let cx = &mut Context::from_waker(&slot.waker);
         if let State::Handling(handler) = &mut slot.state
@@ -199,20 +228,19 @@ where
         {
             slot.state = State::Responding(Sender::new(response));
         }
-        let State::Responding(sender) = &mut slot.state else { return };
+
+        let State::Responding(sender) = &mut slot.state else { return None };
         if !has_room(streams) {
-            return self.awaiting_output.push(key);
+            return Some(Need::Output);
         }
-        match sender.send(key, streams, cx) {
-            Pause::Finished => slot.close(),
-            Pause::Pending => {}
-            Pause::TurnOver => self.ready.push(key),
-            Pause::Blocked(Blocked::Stream) => self.awaiting_stream_window.push(key),
-            Pause::Blocked(Blocked::Connection) => self.awaiting_connection_window.push(key),
+        match sender.send(key, streams, cx, began) {
+            Pause::Finished => {
+                slot.close();
+                None
+            }
+            Pause::Pending => None,
+            Pause::TurnOver => Some(Need::Nothing),
+            Pause::Blocked(window) => Some(Need::Window(window)),
         }
     }
-}
-
-fn has_room(streams: &Streams) -> bool {
-    streams.output.pending().len() < OUTPUT_TARGET
 }

@@ -7,18 +7,18 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::task::{coop, yield_now};
-use tokio::time::{Instant, Sleep, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep, sleep_until, timeout};
 
-use super::calls::Calls;
+use super::calls::{Calls, Round};
 use super::keepalive::Keepalive;
 use super::mailbox::{Mailbox, Notice};
 use super::request::RequestBody;
 use super::response::{Body, Response};
 use crate::error::{Error, Violation};
 use crate::head::Head;
-use crate::protocol::Connection;
+use crate::protocol::{Connection, Event};
 use crate::settings::Settings;
 
 /// The buffer is on the stack, so an idle connection has none.
@@ -30,9 +30,12 @@ const MAX_OUTPUT: usize = 384 << 10;
 const ROUNDS_PER_POLL: usize = 4;
 /// Time for the client to read the last frames, which an earlier close could discard.
 const LINGER: Duration = Duration::from_secs(1);
+/// Time in a shutdown for the client to confirm GOAWAY, and for endless bodies to end by themselves.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// Serves a connection, starting with its preface, until it closes. When `shutdown` completes,
-/// sends GOAWAY and finishes the requests in progress.
+/// sends GOAWAY and finishes the requests in progress, except for [endless](Body::is_endless) ones.
+/// The caller limits the time for that by dropping the future.
 ///
 /// The futures of `handler` run within this one and must not block. Each is dropped when its
 /// stream is reset or the connection ends.
@@ -55,6 +58,7 @@ pub async fn serve<F: Future<Output = Response<B>>, B: Body>(
         keepalive: Keepalive::new(settings),
         probe_timer: None,
         shutdown: Some(shutdown),
+        grace_timer: None,
         control: mailbox.waker(Notice::Control),
         mailbox,
         partial_frame: Vec::new(),
@@ -73,10 +77,26 @@ pub async fn serve<F: Future<Output = Response<B>>, B: Body>(
         }
     };
     drop(driver.calls);
+
+    // The client may be gone already, so errors mean nothing from here on.
     let last_frames = driver.connection.streams.output.pending();
-    // The client may be gone already.
-    drop(timeout(LINGER, close(&mut driver.io, last_frames)).await);
+    if result.is_ok() && driver.connection.is_drained() && last_frames.is_empty() {
+        drop(close_after_responses(&mut driver.io).await);
+    } else {
+        drop(timeout(LINGER, close(&mut driver.io, last_frames)).await);
+    }
     result
+}
+
+/// Ends a graceful shutdown. Megabytes of a response may still be in the system's buffer, and input
+/// on a closed socket would discard them. A client that reads them sends window updates, so this
+/// waits until it has closed or is silent.
+async fn close_after_responses(io: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
+    timeout(LINGER, io.shutdown()).await??;
+
+    let mut discarded = vec![0; 1 << 10];
+    while timeout(LINGER, io.read(&mut discarded)).await?? > 0 {}
+    Ok(())
 }
 
 async fn close(
@@ -103,6 +123,8 @@ struct Driver<IO, C, S> {
     probe_timer: Option<Pin<Box<Sleep>>>,
     /// `None` once it has completed.
     shutdown: Option<S>,
+    /// Present from then on, for [`SHUTDOWN_GRACE`].
+    grace_timer: Option<Pin<Box<Sleep>>>,
     /// The waker of the timers and of `shutdown`.
     control: Waker,
     mailbox: Mailbox,
@@ -129,14 +151,17 @@ where
             if control_is_due {
                 self.poll_control()?;
             }
-            self.calls.run(&mut self.connection.streams);
+            let round = self.calls.run(&mut self.connection.streams);
+            for key in self.connection.streams.limit_unread() {
+                self.calls.apply(Event::Reset(key))?;
+            }
             self.poll_probe();
             // The calls may have used up the task's budget, which must not hold back their output.
             let written = pin!(coop::unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?;
             if written.is_ready() && self.connection.is_drained() {
                 return Poll::Ready(Ok(Progress::Closed));
             }
-            if self.calls.can_run(&self.connection.streams) {
+            if round == Round::Overtime || self.calls.can_run(&self.connection.streams) {
                 break;
             }
             if (read.is_pending() || !self.wants_input()) && self.mailbox.park(cx.waker()) {
@@ -155,6 +180,11 @@ where
         let cx = &mut Context::from_waker(&self.control);
         if self.shutdown.take_if(|shutdown| Pin::new(shutdown).poll(cx).is_ready()).is_some() {
             self.connection.shut_down();
+            self.grace_timer = Some(Box::pin(sleep(SHUTDOWN_GRACE)));
+        }
+        if self.grace_timer.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_some() {
+            self.connection.refuse_new_streams();
+            self.calls.reset_endless(&mut self.connection.streams);
         }
         self.keepalive.poll(&mut self.connection, cx)
     }

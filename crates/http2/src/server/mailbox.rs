@@ -67,10 +67,10 @@ impl Mailbox {
         std::mem::take(&mut notices.control)
     }
 
-    /// Moves woken calls to `ready`, and releases the data that was read.
-    pub(super) fn collect(&self, ready: &mut Queue, streams: &mut Streams) {
+    /// Passes the woken calls to `woken`, and releases the data that was read.
+    pub(super) fn collect(&self, woken: impl FnMut(Key), streams: &mut Streams) {
         let mut notices = self.0.lock();
-        ready.take_from(&mut notices.calls);
+        std::iter::from_fn(|| notices.calls.pop()).for_each(woken);
         notices.reads.drain(..).for_each(|read| streams.release(read.key, read.id, read.bytes));
     }
 

@@ -7,6 +7,7 @@ mod mailbox;
 mod queue;
 mod request;
 mod response;
+mod turns;
 
 pub use driver::serve;
 pub use request::{Canceled, RequestBody};

@@ -1,9 +1,11 @@
 //! Responses, and the sending of one under flow control.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use http::StatusCode;
+use tokio::time::Instant;
 
 use crate::fields::Headers;
 use crate::protocol::{Blocked, Key, Streams};
@@ -11,6 +13,8 @@ use crate::protocol::{Blocked, Key, Streams};
 /// The bytes and parts that a response sends before other streams get their turn.
 const TURN_BYTES: usize = 64 << 10;
 const TURN_PARTS: usize = 256;
+/// After this time a body that computes its parts is not asked for another in the same turn.
+const TURN_TIME: Duration = Duration::from_micros(250);
 
 /// A handler's response.
 pub struct Response<B> {
@@ -35,7 +39,16 @@ pub enum Part {
 /// The body of a response. It is dropped at its end, or when the stream or connection closes.
 pub trait Body {
     /// Produces the next part. Called only after the previous part has passed flow control.
+    ///
+    /// A call should take well under a millisecond, because the connection does nothing else meanwhile.
+    /// After a slice of work without a result, return empty data, or wake the waker and return
+    /// `Pending`. Trailers may follow any data.
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Part>;
+
+    /// Returns true if the body goes on for as long as the client likes. A shutdown does not wait for it.
+    fn is_endless(&self) -> bool {
+        false
+    }
 }
 
 /// The reason a response stopped sending.
@@ -60,8 +73,18 @@ impl<B: Body> Sender<B> {
         Self { response, head_sent: false, unsent: Bytes::new() }
     }
 
-    /// Sends for one turn.
-    pub(super) fn send(&mut self, key: Key, streams: &mut Streams, cx: &mut Context<'_>) -> Pause {
+    pub(super) fn is_endless(&self) -> bool {
+        self.response.body.as_ref().is_some_and(Body::is_endless)
+    }
+
+    /// Sends for the rest of the turn that started at `began`.
+    pub(super) fn send(
+        &mut self,
+        key: Key,
+        streams: &mut Streams,
+        cx: &mut Context<'_>,
+        began: Instant,
+    ) -> Pause {
         let Response { status, headers, body } = &mut self.response;
         let Some(body) = body else {
             streams.end_with_headers(key, Some(*status), headers);
@@ -71,7 +94,7 @@ impl<B: Body> Sender<B> {
             streams.send_head(key, *status, headers);
         }
         let mut allowance = TURN_BYTES;
-        for _ in 0..TURN_PARTS {
+        for parts in 0..TURN_PARTS {
             while !self.unsent.is_empty() {
                 match streams.send_data(key, &self.unsent[..self.unsent.len().min(allowance)]) {
                     Ok(0) => return Pause::TurnOver,
@@ -84,6 +107,11 @@ impl<B: Body> Sender<B> {
             }
             // An idle stream must not keep the buffer of its last part.
             self.unsent = Bytes::new();
+
+            // The second part is exempt: it is the end of a small response, which must not wait.
+            if parts > 1 && began.elapsed() >= TURN_TIME {
+                break;
+            }
             match body.poll_part(cx) {
                 Poll::Pending => return Pause::Pending,
                 Poll::Ready(Part::Data(bytes)) => {

@@ -110,13 +110,22 @@ async fn priorities_and_empty_frames_cause_no_work() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unread_requests_are_bounded_by_the_windows() {
+async fn an_unread_request_is_bounded_by_its_window() {
     let (_server, mut client) = connect(LIMITS).await;
-    let fill = |id| [open(id, "/hang"), frame(DATA, 0, id, &[0; MAX_PAYLOAD]).repeat(64)].concat();
-    assert!(client.exchange(&fill(1)).await.0.is_empty());
+    let fill = [open(1, "/hang"), frame(DATA, 0, 1, &[0; MAX_PAYLOAD]).repeat(64)].concat();
+    assert!(client.exchange(&fill).await.0.iter().all(|frame| frame.id == 0));
     assert!(client.exchange(&frame(DATA, 0, 1, b"a")).await.resets(1, FlowControl));
-    // The reset has returned that stream's share of the connection's window.
-    assert!(client.exchange(&[3, 5, 7, 9].map(fill).concat()).await.0.is_empty());
-    let more = [open(11, "/hang"), frame(DATA, 0, 11, b"a")].concat();
-    assert!(client.exchange(&more).await.goes_away(FlowControl));
+}
+
+#[tokio::test(start_paused = true)]
+async fn headers_are_limited_to_64_kib() {
+    // Each of these fields counts 128 bytes, and the method, scheme and path about as much together.
+    let field = [vec![0x40, 1, b'a', 95], vec![b'x'; 95]].concat();
+    for (count, is_accepted) in [(510, true), (512, false)] {
+        let (server, mut client) = connect(LIMITS).await;
+        let headers = [block("/hang"), field.clone(), vec![0xbe; count - 1]].concat();
+        let frames = client.exchange(&frame(HEADERS, END_HEADERS, 1, &headers)).await;
+        assert_eq!(frames.payload(HEADERS, 1).ends_with(b"431"), !is_accepted);
+        assert_eq!(server.calls(), usize::from(is_accepted));
+    }
 }

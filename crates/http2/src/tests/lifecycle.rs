@@ -66,3 +66,23 @@ async fn shutdown_during_the_handshake_reports_that_no_request_was_taken() {
     server.shutdown.notify_one();
     assert_eq!(Client(io).exchange(PREFACE).await.payload(GOAWAY, 0), [0; 8]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_waits_neither_for_endless_bodies_nor_for_a_silent_client() {
+    let (server, mut client) = connect(LIMITS).await;
+    client.exchange(&[initial_window(10), open(1, "/endless"), open(3, "/echo")].concat()).await;
+    server.shutdown.notify_one();
+    sleep(5 * SECOND).await;
+
+    let frames = client.exchange(&frame(DATA, END_STREAM, 3, b"a")).await;
+    assert!(frames.resets(1, crate::ErrorCode::NoError));
+    assert_eq!(frames.payload(DATA, 3), b"a");
+
+    // The connection stays open while the client still takes the response from the system's buffer.
+    for _ in 0..10 {
+        sleep(SECOND / 2).await;
+        assert!(client.send(&credit(0, 1)).await);
+    }
+    sleep(2 * SECOND).await;
+    assert!(server.task.is_finished());
+}

@@ -75,19 +75,29 @@ async fn streams_share_a_scarce_connection_window() {
     client
         .exchange(&[initial_window(MAX_U31), for_streams(3, |id| open(id, "/endless"))].concat())
         .await;
-    for id in [1, 3, 5, 1, 3, 5] {
-        assert_eq!(client.exchange(&credit(0, 100)).await.payload(DATA, id).len(), 100);
+    let mut received = [0; 3];
+    for _ in 0..30 {
+        let frames = client.exchange(&credit(0, 20_000)).await;
+        for (bytes, id) in received.iter_mut().zip([1, 3, 5]) {
+            *bytes += frames.payload(DATA, id).len();
+        }
     }
+    assert!(received.iter().all(|bytes| *bytes >= 180_000), "{received:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_small_response_overtakes_large_ones() {
     let (_server, mut client) = connect(LIMITS).await;
     client.send(&[initial_window(MAX_U31), credit(0, 1 << 30)].concat()).await;
-    client.send(&for_streams(3, |id| open(id, "/endless"))).await;
-    client.send(&open(7, "/")).await;
+    client.send(&for_streams(50, |id| open(id, "/endless"))).await;
+    // Each large response gets a turn, which shows that it is one.
+    for _ in 0..500 {
+        client.next().await.unwrap();
+    }
+
+    client.send(&open(101, "/")).await;
     let mut before = 0;
-    while let Received { id: ..7, payload, .. } = client.next().await.unwrap() {
+    while let Received { id: ..101, payload, .. } = client.next().await.unwrap() {
         before += payload.len();
         assert!(before < 512 << 10);
     }

@@ -31,6 +31,15 @@ pub(super) const PART: usize = 10_000;
 enum TestBody {
     Echo(RequestBody),
     Endless(Arc<AtomicUsize>),
+    /// Works for two milliseconds in each poll, and counts the polls.
+    Working(Arc<AtomicUsize>, Slice),
+}
+
+/// How a body reports a slice of work without a result.
+#[derive(Clone, Copy)]
+enum Slice {
+    Empty,
+    Pending,
 }
 
 impl Body for TestBody {
@@ -44,7 +53,22 @@ impl Body for TestBody {
                 produced.fetch_add(PART, Relaxed);
                 Poll::Ready(Part::Data(Bytes::from_static(&[0; PART])))
             }
+            Self::Working(slices, slice) => {
+                std::thread::sleep(Duration::from_millis(2));
+                slices.fetch_add(1, Relaxed);
+                match slice {
+                    Slice::Empty => Poll::Ready(Part::Data(Bytes::new())),
+                    Slice::Pending => {
+                        cx.waker().wake_by_ref();
+                        Poll::Pending
+                    }
+                }
+            }
         }
+    }
+
+    fn is_endless(&self) -> bool {
+        matches!(self, Self::Endless(_))
     }
 }
 
@@ -52,6 +76,8 @@ async fn handle(head: Head, body: RequestBody, produced: Arc<AtomicUsize>) -> Re
     let body = match head.path() {
         "/echo" => Some(TestBody::Echo(body)),
         "/endless" => Some(TestBody::Endless(produced)),
+        "/work" => Some(TestBody::Working(produced, Slice::Empty)),
+        "/yield" => Some(TestBody::Working(produced, Slice::Pending)),
         "/hang" => pending().await,
         "/sleep" => {
             sleep(SECOND).await;
@@ -85,7 +111,7 @@ impl Server {
         Arc::strong_count(&self.produced) - 1
     }
 
-    /// The bytes taken from endless bodies.
+    /// The bytes taken from endless bodies, or the slices of working ones.
     pub(super) fn produced(&self) -> usize {
         self.produced.load(Relaxed)
     }
