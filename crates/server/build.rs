@@ -28,6 +28,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(Path::new(&out).join("descriptors.bin"), descriptors.encode_to_vec())?;
     prost_build::Config::new()
         .bytes(["."])
+        // These are in `wire/nested.rs`, because prost's own decoder stops at 50 levels of them.
+        .extern_path(".etcdserverpb.TxnRequest", "crate::wire::nested::TxnRequest")
+        .extern_path(".etcdserverpb.TxnResponse", "crate::wire::nested::TxnResponse")
         .skip_debug(SECRET.map(|message| format!(".etcdserverpb.{message}")))
         .compile_fds(descriptors)?;
     // These are not part of etcd's API, so the gateway needs no descriptors for them.

@@ -2,7 +2,10 @@
 //! build time. The journal and checkpoints never store these types.
 
 pub mod grpc;
+mod nested;
 mod secret;
+
+pub(crate) use nested::MAX_MESSAGE_DEPTH;
 
 /// Traces, for an OpenTelemetry collector.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
@@ -43,6 +46,8 @@ pub mod mvccpb {
 /// etcd's requests and responses.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod etcdserverpb {
+    pub use super::nested::{TxnRequest, TxnResponse};
+
     include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
 }
 

@@ -35,7 +35,7 @@ async fn oversized_bodies_are_rejected() {
 #[tokio::test]
 async fn deep_nesting_is_refused() {
     let server = Server::start().await;
-    for depth in [99, 101, 5_000, 200_000] {
+    for depth in [129, 256, 5_000, 200_000] {
         let lists = format!(r#"{{"x":{}"#, "[".repeat(depth));
         let response = post(&server, "/v3/kv/range", &lists).await;
         let expected = if depth < 10_000 { "unexpected EOF" } else { "nested too deeply" };

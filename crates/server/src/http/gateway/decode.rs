@@ -19,9 +19,8 @@ use serde_json::value::RawValue;
 
 use super::number::integer;
 use super::schema::{Field, Kind, Message, Schema};
-
-/// The nesting limit of prost, which decodes the result.
-const MAX_DEPTH: usize = 100;
+use super::wire::Wire;
+use crate::wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 /// Transcodes one JSON object as the message with schema index `message`.
 pub(super) fn decode(schema: &Schema, message: usize, json: &[u8]) -> serde_json::Result<Vec<u8>> {
@@ -29,29 +28,31 @@ pub(super) fn decode(schema: &Schema, message: usize, json: &[u8]) -> serde_json
     let mut parser = serde_json::Deserializer::from_str(json);
     // MAX_DEPTH bounds the recursion instead. serde_json skips unknown values without recursing.
     parser.disable_recursion_limit();
-    parser.deserialize_map(MessageVisitor { schema, message: &schema.messages[message], depth: 1 })
+    let mut wire = Wire::default();
+    let message = &schema.messages[message];
+    parser.deserialize_map(MessageVisitor { schema, message, depth: 1, wire: &mut wire })?;
+    Ok(wire.finish())
 }
 
-/// Turns a JSON object into the wire bytes of a message.
-#[derive(Clone, Copy)]
+/// Appends the fields of a JSON object to `wire`.
 struct MessageVisitor<'a> {
     schema: &'a Schema,
     message: &'a Message,
     depth: usize,
+    wire: &'a mut Wire,
 }
 
 impl<'de> Visitor<'de> for MessageVisitor<'_> {
-    type Value = Vec<u8>;
+    type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "an object for {}", self.message.name)
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Vec<u8>, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         if self.depth > MAX_DEPTH {
             return Err(Error::custom(format!("messages are nested more than {MAX_DEPTH} deep")));
         }
-        let mut wire = Vec::new();
         let (mut seen_fields, mut seen_oneofs) = (BTreeSet::new(), BTreeSet::new());
         while let Some(key) = map.next_key::<String>()? {
             let matches = |field: &&Field| field.json_name == key || field.name == key;
@@ -62,7 +63,8 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
             if !seen_fields.insert(field.number) {
                 return Err(Error::custom(format!("duplicate field {key}")));
             }
-            let value = ValueSeed { parent: self, field, wire: &mut wire };
+            let value =
+                ValueSeed { schema: self.schema, depth: self.depth, field, wire: self.wire };
             if map.next_value_seed(FieldSeed(value))?
                 && let Some(oneof) = field.oneof
                 && !seen_oneofs.insert(oneof)
@@ -71,7 +73,7 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
                 return Err(Error::custom(format!("{name}: oneof {oneof} is already set")));
             }
         }
-        Ok(wire)
+        Ok(())
     }
 }
 
@@ -105,33 +107,36 @@ impl<'de> Visitor<'de> for FieldSeed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<bool, A::Error> {
-        let ValueSeed { parent, field, wire } = self.0;
-        while array.next_element_seed(ValueSeed { parent, field, wire })?.is_some() {}
+        let ValueSeed { schema, depth, field, wire } = self.0;
+        while array.next_element_seed(ValueSeed { schema, depth, field, wire })?.is_some() {}
         Ok(true)
     }
 }
 
 /// Appends one value of `field` to `wire`.
 struct ValueSeed<'a> {
-    parent: MessageVisitor<'a>,
+    schema: &'a Schema,
+    /// That of the message which has the field.
+    depth: usize,
     field: &'a Field,
-    wire: &'a mut Vec<u8>,
+    wire: &'a mut Wire,
 }
 
 impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
-        let Self { parent: MessageVisitor { schema, depth, .. }, field, wire } = self;
+        let Self { schema, depth, field, wire } = self;
         if let Kind::Message(index) = field.kind {
-            let visitor =
-                MessageVisitor { schema, message: &schema.messages[index], depth: depth + 1 };
-            put_bytes(field, &parser.deserialize_map(visitor)?, wire);
-            return Ok(());
+            let message = &schema.messages[index];
+            return wire.nested(field.number, |wire| {
+                parser.deserialize_map(MessageVisitor { schema, message, depth: depth + 1, wire })
+            });
         }
-        put_scalar(schema, field, <&RawValue>::deserialize(parser)?.get(), wire).ok_or_else(|| {
-            Error::custom(format!("invalid {} in field {}", field.kind.name(), field.name))
-        })
+        put_scalar(schema, field, <&RawValue>::deserialize(parser)?.get(), &mut wire.bytes)
+            .ok_or_else(|| {
+                Error::custom(format!("invalid {} in field {}", field.kind.name(), field.name))
+            })
     }
 }
 

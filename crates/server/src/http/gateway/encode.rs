@@ -11,9 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::schema::{Field, Kind, Schema};
-
-/// The nesting limit of prost.
-const MAX_DEPTH: usize = 100;
+use crate::wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 /// The wire bytes do not match the message's descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

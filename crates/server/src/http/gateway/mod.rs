@@ -12,6 +12,7 @@ mod routes;
 mod schema;
 mod values;
 mod websocket;
+mod wire;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

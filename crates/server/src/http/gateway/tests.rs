@@ -141,9 +141,9 @@ fn nesting_is_limited() {
         let (open, close) = (r#"{"success":[{"request_txn":"#.repeat(depth), "}]}".repeat(depth));
         format!("{open}{{}}{close}")
     };
-    assert!(read::<pb::TxnRequest>("TxnRequest", &deep(49)).is_ok());
+    assert!(read::<pb::TxnRequest>("TxnRequest", &deep(255)).is_ok());
     let error = read::<pb::TxnRequest>("TxnRequest", &deep(3_000)).unwrap_err();
-    assert!(error.starts_with("messages are nested more than 100 deep"), "{error}");
+    assert!(error.starts_with("messages are nested more than 514 deep"), "{error}");
     let unknown = format!(r#"{{"unknown":{}{}}}"#, "[".repeat(9_000), "]".repeat(9_000));
     assert_eq!(range(&unknown), Ok(pb::RangeRequest::default()));
 }
