@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Append, Journal, JournalError, Nonce, Record, Slot};
 use rand::Rng;
@@ -45,7 +46,7 @@ pub(crate) fn append_until_known(
     body: Bytes,
     own: Level,
 ) -> BoxFuture<'static, AppendOutcome> {
-    Box::pin(async move {
+    let appending = async move {
         let mut backoff = MIN_BACKOFF;
         let mut unknown = false;
         loop {
@@ -74,7 +75,13 @@ pub(crate) fn append_until_known(
                 }
             }
         }
-    })
+    };
+    Box::pin(appending.inspect(move |outcome| {
+        // The caller puts the commands of a lost append into another slot, where they would take effect again.
+        if let AppendOutcome::Lost(_, winner) = outcome {
+            assert!(winner.nonce != nonce, "a batch that has lost its slot is not in that slot");
+        }
+    }))
 }
 
 async fn read_winner(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOutcome {

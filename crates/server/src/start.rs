@@ -139,6 +139,7 @@ async fn assemble(
         gateway: config.enable_grpc_gateway,
     })
     .await?;
+    member.serving.peers = member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
 
     let encryption = storage.encrypted.encryption.clone();
     storage.hand_over(config, &mut member, &metrics).await?;

@@ -239,6 +239,8 @@ pub(super) fn peers() -> Vec<Vec<u8>> {
         request(follow_request::Says::Hello(Hello {
             cluster: 1,
             member: 2,
+            proof: Bytes::from_static(&[7; 16]),
+            heartbeat_ms: 100,
             session: 3,
             epoch: 4,
             applied: 5,

@@ -4,23 +4,24 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use state::Entry;
+use state::{Command, Entry, MemberId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Semaphore, broadcast, mpsc};
 
+use super::admission::is_removed;
 use super::handle::{DriverHandle, Input, Outgoing};
 use super::message::{FollowerMessage, Hello, LeaderMessage, LeaseResponse};
 use super::protocol::{Event, Forwarded};
 use crate::error::EngineError;
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The lease requests of one follower that may wait at a time.
 const MAX_LEASE_REQUESTS: usize = 1_024;
 
-/// Serves one follower until a channel closes or the epoch ends.
+/// Serves one follower until a channel closes, the epoch ends or the follower is removed.
 pub(super) async fn serve(
     driver: &Arc<DriverHandle>,
     hello: Hello,
+    heartbeat: Duration,
     from_follower: mpsc::Receiver<FollowerMessage>,
     to_follower: mpsc::Sender<LeaderMessage>,
 ) -> Result<(), EngineError> {
@@ -32,7 +33,7 @@ pub(super) async fn serve(
     driver.send(Input::Event(Event::FollowerConnected { connection, member })).await?;
     tokio::select! {
         () = receive(driver, hello, from_follower, &to_follower) => {}
-        () = send(hello, outgoing, &to_follower) => {}
+        () = send(driver, hello, heartbeat, outgoing, &to_follower) => {}
     }
     drop(driver.send(Input::Event(Event::FollowerDisconnected { connection })).await);
     Ok(())
@@ -47,6 +48,9 @@ async fn receive(
     let Hello { member, session, .. } = hello;
     let lease_requests = Arc::new(Semaphore::new(MAX_LEASE_REQUESTS));
     while let Some(message) = from_follower.recv().await {
+        if is_removed(driver, member) {
+            return;
+        }
         let event = match message {
             FollowerMessage::Commands { epoch, first, body } => match Entry::decode(&body) {
                 Ok(Entry { commands, .. }) => {
@@ -76,12 +80,14 @@ async fn receive(
 }
 
 async fn send(
+    driver: &DriverHandle,
     hello: Hello,
+    heartbeat: Duration,
     mut outgoing: broadcast::Receiver<Outgoing>,
     to_follower: &mpsc::Sender<LeaderMessage>,
 ) {
     loop {
-        let message = match tokio::time::timeout(HEARTBEAT_INTERVAL, outgoing.recv()).await {
+        let message = match tokio::time::timeout(heartbeat, outgoing.recv()).await {
             Err(_) => LeaderMessage::Heartbeat,
             Ok(Ok(Outgoing::All(message))) => message,
             Ok(Ok(Outgoing::One { member, session, message }))
@@ -93,8 +99,22 @@ async fn send(
             Ok(Ok(Outgoing::One { .. }) | Err(RecvError::Lagged(_))) => continue,
             Ok(Err(RecvError::Closed)) => return,
         };
+
+        // A removed follower still gets the entry that tells it so. One that lags finds it in the journal.
+        if is_removed(driver, hello.member) {
+            if removes(&message, hello.member) {
+                drop(to_follower.send(message).await);
+            }
+            return;
+        }
         if to_follower.send(message).await.is_err() {
             return;
         }
     }
+}
+
+fn removes(message: &LeaderMessage, follower: MemberId) -> bool {
+    let LeaderMessage::Entry { body, .. } = message else { return false };
+    let is_removal = |command: &Command| matches!(command.bare(), Command::MemberRemove { member } if *member == follower);
+    Entry::decode(body).is_ok_and(|entry| entry.commands.iter().any(is_removal))
 }

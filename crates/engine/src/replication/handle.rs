@@ -60,6 +60,8 @@ pub(crate) struct DriverHandle {
     pub(super) followers: Mutex<Option<broadcast::Sender<Outgoing>>>,
     /// Numbers the connections of followers.
     pub(super) next_connection: AtomicU64,
+    /// Held while the proof of an unknown caller is read, so that strangers cause one read at a time.
+    pub(super) checking_proof: tokio::sync::Mutex<()>,
     barrier: Barrier,
     /// The newest published entry.
     pub(super) applied: watch::Sender<Position>,
@@ -80,6 +82,7 @@ impl DriverHandle {
             inputs,
             followers: Mutex::new(None),
             next_connection: AtomicU64::new(0),
+            checking_proof: tokio::sync::Mutex::default(),
             barrier: Barrier::default(),
             applied: watch::Sender::new(applied),
             applied_own: watch::Sender::new(Position::default()),
@@ -115,19 +118,23 @@ impl DriverHandle {
             tokio::select! {
                 biased;
                 // An append that started after this call and was committed has proved the end of the journal.
-                result = wait_for(&self.applied_own, next_append) => result,
+                result = wait_for(&self.applied_own, next_append) => result.map(|()| next_append),
                 end = self.end_of_journal() => {
                     let end = end?;
                     let behind = *self.applied.borrow() < end;
                     if behind {
                         self.send(Input::Event(Event::ReadWaiting(end))).await?;
                     }
-                    wait_for(&self.applied, end).await
+                    wait_for(&self.applied, end).await.map(|()| end)
                 }
             }
         };
         let timeout = self.shared.options.request_timeout;
-        tokio::time::timeout(timeout, caught_up).await.map_err(|_| EngineError::Timeout)??;
+        let end =
+            tokio::time::timeout(timeout, caught_up).await.map_err(|_| EngineError::Timeout)??;
+
+        let applied = self.shared.status.lock().applied;
+        assert!(applied >= end, "a linearizable read sees the journal up to its end");
         self.shared.check_not_diverged()
     }
 

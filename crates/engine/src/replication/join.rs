@@ -7,6 +7,7 @@ use journal::{Journal, JournalError, Slot};
 use state::{Cluster, Command, Level, Member, MemberId, Origin, Outcome, Position, Refusal, State};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::admission::nonce_at;
 use super::message::{FollowerMessage, Hello, LeaderMessage};
 use super::options::{ClusterOptions, LocalMember, PeerConnection};
 use crate::append::append_and_apply;
@@ -93,7 +94,10 @@ impl Joiner<'_> {
     /// Sends commands to the leader. True if they were found in the journal in time.
     async fn forward(&mut self, member: MemberId, commands: &[Command]) -> Result<bool, OpenError> {
         let (session, epoch) = (rand::random(), self.state.epoch());
-        let hello = Hello { member, session, epoch, applied: self.state.position() };
+        let applied = self.state.position();
+        let is_listed = self.state.cluster().members().contains_key(&member);
+        let proof = if is_listed { None } else { nonce_at(self.journal, applied).await };
+        let hello = Hello { member, session, epoch, applied, proof };
         let Some(mut connection) = self.connect(hello).await else { return Ok(false) };
         if connection
             .to_leader

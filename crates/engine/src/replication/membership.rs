@@ -1,13 +1,14 @@
 //! The engine's operations that concern other members.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use state::{Level, MemberId};
 use tokio::sync::{mpsc, oneshot};
 
-use super::followers;
 use super::handle::{DriverHandle, Input};
 use super::message::{FollowerMessage, Hello, LeaderMessage};
+use super::{admission, followers};
 use crate::commit::Shared;
 use crate::error::EngineError;
 use crate::status::Role;
@@ -57,17 +58,25 @@ impl Membership<'_> {
         result.await.unwrap_or(Err(EngineError::Stopped))
     }
 
-    /// Serves the leader's end of a peer connection until a channel closes or the epoch ends.
+    /// True if the sender of `hello` is a member, or proves that it may become one. This may read the journal.
+    pub async fn admits(self, hello: Hello) -> bool {
+        let Some(driver) = self.driver else { return false };
+        admission::admits(driver, hello).await
+    }
+
+    /// Serves the leader's end of a peer connection until a channel closes, the epoch ends or the follower is
+    /// removed. An idle connection gets a message every `heartbeat`. Ask [`Membership::admits`] first.
     ///
     /// # Errors
     /// [`EngineError::Unavailable`] at the first poll if this member does not lead.
     pub async fn serve_follower(
         self,
         hello: Hello,
+        heartbeat: Duration,
         from_follower: mpsc::Receiver<FollowerMessage>,
         to_follower: mpsc::Sender<LeaderMessage>,
     ) -> Result<(), EngineError> {
         let driver = self.driver.ok_or_else(EngineError::not_leader)?;
-        followers::serve(driver, hello, from_follower, to_follower).await
+        followers::serve(driver, hello, heartbeat, from_follower, to_follower).await
     }
 }

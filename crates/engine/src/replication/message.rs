@@ -20,6 +20,9 @@ pub struct Hello {
     pub epoch: Epoch,
     /// The follower's newest applied entry.
     pub applied: Position,
+    /// The nonce of that entry, from a process that wants to join. Only the journal and members know
+    /// nonces, so it proves that the caller could as well add itself through the journal.
+    pub proof: Option<Nonce>,
 }
 
 /// A message from a follower to the leader.

@@ -2,8 +2,9 @@
 //!
 //! `protocol` makes all decisions and does no I/O. `driver` feeds it events inside the commit loop and carries out its
 //! actions. `handle` is the way to the driver from other tasks, `connection` and `followers` are the two ends of a peer
-//! connection, and `join` runs once before all of them. The server provides the network by implementing [`Peers`].
+//! connection, and `join` runs once before all of them. `admission` decides whom the leader serves. The server provides the network by implementing [`Peers`].
 
+mod admission;
 mod barrier;
 mod connection;
 mod driver;

@@ -130,6 +130,8 @@ pub struct Config {
     pub level: Level,
     /// Time without a message from the leader before an election starts.
     pub election_timeout: Duration,
+    /// How often a leader sends a message on an idle peer connection.
+    pub heartbeat_interval: Duration,
     /// Size of the data at which writes are refused; `None` is no limit.
     pub quota_backend_bytes: Option<ByteSize>,
     /// The place of values, and the memory limit.

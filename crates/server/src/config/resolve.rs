@@ -95,6 +95,7 @@ fn build(
         encryption_config: flags.path("encryption-config"),
         digest_every: digest_every(flags),
         level: level(flags)?,
+        heartbeat_interval: Duration::from_millis(flags.uint("heartbeat-interval")),
         election_timeout: Duration::from_millis(flags.uint("election-timeout")),
         quota_backend_bytes: quota(flags),
         values: super::memory::resolve(flags)?,

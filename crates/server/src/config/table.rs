@@ -118,7 +118,12 @@ const MEMBER: &[Flag] = &[
     used("data-dir", Path, "", "Data directory; ${name}.etcd if empty."),
     ignored("wal-dir", Path, "", "the journal and checkpoints are both in --data-dir"),
     ignored("snapshot-count", Uint, "10000", "journal size triggers checkpoints"),
-    used("heartbeat-interval", Uint, "100", "Milliseconds; at most --election-timeout / 5."),
+    used(
+        "heartbeat-interval",
+        Uint,
+        "100",
+        "Milliseconds between heartbeats of an idle leader; at most --election-timeout / 5.",
+    ),
     used(
         "election-timeout",
         Uint,

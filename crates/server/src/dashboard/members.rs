@@ -42,7 +42,8 @@ impl Member {
 pub(super) async fn survey(services: &Services, dialer: &Dialer) -> Vec<Member> {
     let status = services.engine.status();
     let others = status.cluster.members().iter().filter(|(id, _)| **id != status.member);
-    let asked: Vec<_> = others.map(|(id, member)| ask(dialer, id.0, member)).collect();
+    let caller = position::Caller { cluster: services.identity.cluster_id, member: status.member };
+    let asked: Vec<_> = others.map(|(id, member)| ask(dialer, caller, id.0, member)).collect();
     let mut members = join_all(asked).await;
     members.push(Member {
         id: format!("{:x}", services.identity.member_id),
@@ -61,9 +62,9 @@ pub(super) async fn survey(services: &Services, dialer: &Dialer) -> Vec<Member> 
     members
 }
 
-async fn ask(dialer: &Dialer, id: u64, member: &state::Member) -> Member {
+async fn ask(dialer: &Dialer, caller: position::Caller, id: u64, member: &state::Member) -> Member {
     let id = format!("{id:x}");
-    let position = match position::fetch(dialer, &member.peer_urls).await {
+    let position = match position::fetch(dialer, caller, &member.peer_urls).await {
         Ok(position) if !position.is_null() && position["id"] != id => {
             Err("another member listens at its peer URL".to_owned())
         }

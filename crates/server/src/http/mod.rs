@@ -133,12 +133,20 @@ impl Pages {
         }
     }
 
-    /// Serves HTTP on a peer listener: only `/version` and `/position`.
+    /// Serves HTTP on a peer listener: `/position` to members, and `/version` to anyone, as etcd does.
     pub(crate) async fn handle_peers(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
         match request.uri().path() {
             "/version" => self.route(request).await,
             position::PATH => {
-                let position = position::describe(&self.services.engine.status());
+                let status = self.services.engine.status();
+                let is_member = position::Caller::of(request.headers()).is_some_and(|caller| {
+                    caller.cluster == self.services.identity.cluster_id
+                        && status.cluster.members().contains_key(&caller.member)
+                });
+                if !is_member {
+                    return error(StatusCode::FORBIDDEN, "for members only").map(ReplyBody::plain);
+                }
+                let position = position::describe(&status);
                 page(StatusCode::OK, JSON, position.to_string()).map(ReplyBody::plain)
             }
             _ => error(StatusCode::NOT_FOUND, "404 page not found").map(ReplyBody::plain),

@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use engine::replication::{FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers};
@@ -23,11 +23,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::dial::{Dialer, Transport};
+use super::message::{self, Opening};
 use super::queue::Queue;
-use super::{
-    FOLLOW, IDLE_TIMEOUT, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, OPEN_TIMEOUT,
-};
-use super::{PING_INTERVAL, PING_TIMEOUT, message};
+use super::{FOLLOW, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
 use crate::config::Url;
 use crate::grpc::Decoder;
 use crate::observe::peers::{ActiveConnection, Peer, PeerMetrics};
@@ -43,6 +41,7 @@ pub struct PeerClient {
     cluster: u64,
     dialer: Dialer,
     counts: PeerMetrics,
+    timing: Timing,
     /// Runs the connections, because the caller's runtime may lack an I/O driver.
     runtime: Handle,
 }
@@ -51,7 +50,13 @@ impl PeerClient {
     /// A client for the members of `cluster`. `runtime` must drive I/O and time.
     #[must_use]
     pub fn new(cluster: u64, dialer: Dialer, runtime: Handle) -> Self {
-        Self { cluster, dialer, counts: PeerMetrics::default(), runtime }
+        Self { cluster, dialer, counts: PeerMetrics::default(), timing: Timing::default(), runtime }
+    }
+
+    /// Replaces the default times.
+    #[must_use]
+    pub fn timed(self, timing: Timing) -> Self {
+        Self { timing, ..self }
     }
 
     /// Reports traffic to `counts`.
@@ -68,10 +73,10 @@ impl Peers for PeerClient {
         peer_urls: Vec<String>,
         hello: Hello,
     ) -> BoxFuture<'static, Result<PeerConnection, String>> {
-        let Self { cluster, dialer, counts, runtime } = self.clone();
+        let Self { cluster, dialer, counts, timing, runtime } = self.clone();
         let peer = counts.of(member.0);
-        let first = message::encode_hello(cluster, &hello);
-        let opening = runtime.spawn(open_any(dialer, peer_urls, first, Arc::clone(&peer)));
+        let first = message::encode_hello(Opening { cluster, hello, heartbeat: timing.heartbeat });
+        let opening = runtime.spawn(open_any(dialer, peer_urls, first, Arc::clone(&peer), timing));
         let mut opening = AbortOnDrop(opening);
         Box::pin(async move {
             let opened = (&mut opening.0).await;
@@ -98,17 +103,21 @@ async fn open_any(
     urls: Vec<String>,
     hello: Bytes,
     peer: Arc<Peer>,
+    timing: Timing,
 ) -> Result<PeerConnection, String> {
+    let limit = timing.open_timeout();
     let mut failures = Vec::new();
     for url in urls {
         let opened = match Url::parse(&url) {
-            Ok(parsed) => timeout(OPEN_TIMEOUT, open(&dialer, &parsed, hello.clone(), &peer)).await,
+            Ok(parsed) => {
+                timeout(limit, open(&dialer, &parsed, hello.clone(), &peer, timing)).await
+            }
             Err(why) => Ok(Err(why)),
         };
         match opened {
             Ok(Ok(connection)) => return Ok(connection),
             Ok(Err(why)) => failures.push(format!("{url}: {why}")),
-            Err(_) => failures.push(format!("{url}: no answer within {OPEN_TIMEOUT:?}")),
+            Err(_) => failures.push(format!("{url}: no answer within {limit:?}")),
         }
     }
     if failures.is_empty() {
@@ -122,9 +131,10 @@ async fn open(
     url: &Url,
     hello: Bytes,
     peer: &Arc<Peer>,
+    timing: Timing,
 ) -> Result<PeerConnection, String> {
     let transport = dialer.dial(url).await?;
-    let (mut sender, connection) = handshake(transport).await.map_err(|e| e.to_string())?;
+    let (mut sender, connection) = handshake(transport, timing).await.map_err(|e| e.to_string())?;
     tokio::spawn(async move { drop(connection.await) });
     let (to_leader, to_send) = mpsc::channel(MAX_QUEUED_MESSAGES);
     let (keep_open, closed) = oneshot::channel();
@@ -142,7 +152,7 @@ async fn open(
         })
         .map_err(|error| error.to_string())?;
     let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
-    let mut incoming = MessageReader::of(response, peer)?;
+    let mut incoming = MessageReader::of(response, peer, timing.idle_timeout())?;
     match incoming.next().await? {
         Some(first) if message::is_welcome(first.clone()) => {}
         Some(_) => return Err(message::unknown_message("the first response")),
@@ -164,13 +174,14 @@ type Connection = http2::Connection<TokioIo<Box<dyn Transport>>, RequestBody, To
 
 async fn handshake(
     transport: Box<dyn Transport>,
+    timing: Timing,
 ) -> hyper::Result<(http2::SendRequest<RequestBody>, Connection)> {
     http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW)
-        .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_interval(timing.ping_interval())
+        .keep_alive_timeout(timing.ping_timeout())
         .keep_alive_while_idle(true)
         .handshake(TokioIo::new(transport))
         .await
@@ -206,18 +217,23 @@ async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -
 struct MessageReader {
     body: Incoming,
     decoder: Decoder,
+    idle_timeout: Duration,
     peer: Arc<Peer>,
 }
 
 impl MessageReader {
-    fn of(response: Response<Incoming>, peer: &Arc<Peer>) -> Result<Self, String> {
+    fn of(
+        response: Response<Incoming>,
+        peer: &Arc<Peer>,
+        idle_timeout: Duration,
+    ) -> Result<Self, String> {
         let (head, body) = response.into_parts();
         if !head.status.is_success() {
             return Err(format!("it answers {}: is it the peer URL of a member?", head.status));
         }
         check_status(&head.headers)?;
         let peer = Arc::clone(peer);
-        Ok(Self { body, decoder: Decoder::new(MAX_MESSAGE_BYTES, false), peer })
+        Ok(Self { body, decoder: Decoder::new(MAX_MESSAGE_BYTES, false), idle_timeout, peer })
     }
 
     /// The next message; none at the end. Any bytes count as a sign of life: a large entry takes its time.
@@ -228,7 +244,7 @@ impl MessageReader {
                 return Ok(Some(message));
             }
             let frame = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx));
-            let frame = timeout(IDLE_TIMEOUT, frame).await.map_err(|_| "idle time-out")?;
+            let frame = timeout(self.idle_timeout, frame).await.map_err(|_| "idle time-out")?;
             let frame = match frame {
                 Some(frame) => frame.map_err(|error| error.to_string())?,
                 None => return Ok(None),

@@ -1,5 +1,7 @@
 //! Encodes and decodes peer messages. An unknown message is an error, which closes the connection.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use engine::EngineError;
 use engine::replication::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
@@ -15,37 +17,66 @@ use pb::fault::Kind;
 use pb::follow_request::Says as Request;
 use pb::follow_response::Says as Response;
 
+/// What a follower expects that names no interval: earlier versions close a connection after one silent second.
+const UNSTATED_HEARTBEAT: Duration = Duration::from_millis(100);
+
 pub(super) fn unknown_message(what: &str) -> String {
     format!("cannot decode {what}: the members run incompatible versions")
 }
 
-pub(super) fn encode_hello(cluster: u64, hello: &Hello) -> Bytes {
+/// The first request of a peer connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Opening {
+    /// The id of the caller's cluster.
+    pub cluster: u64,
+    /// The caller.
+    pub hello: Hello,
+    /// The caller expects a message at least this often.
+    pub heartbeat: Duration,
+}
+
+pub(super) fn encode_hello(Opening { cluster, hello, heartbeat }: Opening) -> Bytes {
     request(Request::Hello(pb::Hello {
         cluster,
         member: hello.member.0,
         session: hello.session,
         epoch: hello.epoch.0,
         applied: hello.applied.0,
+        proof: encode_nonce(hello.proof),
+        heartbeat_ms: u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX),
     }))
 }
 
-/// Decodes the first request: the follower's cluster id and its hello.
+/// Decodes the first request.
 ///
 /// # Errors
 /// If the message is malformed or unknown.
-pub fn decode_hello(message: Bytes) -> Result<(u64, Hello), String> {
-    match pb::FollowRequest::decode(message).map(|request| request.says) {
-        Ok(Some(Request::Hello(message))) => {
-            let hello = Hello {
-                member: MemberId(message.member),
-                session: message.session,
-                epoch: Epoch(message.epoch),
-                applied: Position(message.applied),
-            };
-            Ok((message.cluster, hello))
-        }
-        _ => Err(unknown_message("the first request")),
-    }
+pub fn decode_hello(message: Bytes) -> Result<Opening, String> {
+    let Ok(Some(Request::Hello(message))) =
+        pb::FollowRequest::decode(message).map(|request| request.says)
+    else {
+        return Err(unknown_message("the first request"));
+    };
+    let hello = Hello {
+        member: MemberId(message.member),
+        session: message.session,
+        epoch: Epoch(message.epoch),
+        applied: Position(message.applied),
+        proof: decode_nonce(&message.proof),
+    };
+    let heartbeat = match message.heartbeat_ms {
+        0 => UNSTATED_HEARTBEAT,
+        millis => Duration::from_millis(millis.into()),
+    };
+    Ok(Opening { cluster: message.cluster, hello, heartbeat })
+}
+
+fn encode_nonce(nonce: Option<Nonce>) -> Bytes {
+    nonce.map(|Nonce(nonce)| Bytes::copy_from_slice(&nonce.to_le_bytes())).unwrap_or_default()
+}
+
+fn decode_nonce(bytes: &[u8]) -> Option<Nonce> {
+    bytes.try_into().map(u128::from_le_bytes).ok().map(Nonce)
 }
 
 pub(super) fn encode_follower_message(message: FollowerMessage) -> Bytes {
@@ -105,8 +136,7 @@ pub(super) fn is_welcome(message: Bytes) -> bool {
 pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
     response(match message {
         LeaderMessage::Entry { slot, nonce, body } => {
-            let nonce = nonce.map(|Nonce(nonce)| Bytes::copy_from_slice(&nonce.to_le_bytes()));
-            Response::Entry(pb::Entry { slot: slot.0, body, nonce: nonce.unwrap_or_default() })
+            Response::Entry(pb::Entry { slot: slot.0, body, nonce: encode_nonce(nonce) })
         }
         LeaderMessage::Refused { first, count, error: fault } => {
             let fault = Some(pb::Fault { kind: Some(kind(fault)) });
@@ -136,7 +166,7 @@ pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, String> {
     let says = pb::FollowResponse::decode(message).ok().and_then(|response| response.says);
     match says {
         Some(Response::Entry(pb::Entry { slot, body, nonce })) => {
-            let nonce = nonce.as_ref().try_into().map(u128::from_le_bytes).ok().map(Nonce);
+            let nonce = decode_nonce(&nonce);
             Ok(LeaderMessage::Entry { slot: Slot(slot), nonce, body })
         }
         Some(Response::Refused(pb::Refused { first, count, fault })) => {
@@ -206,8 +236,12 @@ mod tests {
             session: 1 << 63,
             epoch: Epoch(7),
             applied: Position(9),
+            proof: Some(Nonce(5)),
         };
-        assert_eq!(decode_hello(bare(encode_hello(0xc1, &message))), Ok((0xc1, message)));
+        let opening = Opening { cluster: 0xc1, hello: message, heartbeat: Duration::from_secs(2) };
+        assert_eq!(decode_hello(bare(encode_hello(opening))), Ok(opening));
+        let earlier = decode_hello(bare(request(Request::Hello(pb::Hello::default())))).unwrap();
+        assert_eq!((earlier.hello.proof, earlier.heartbeat), (None, UNSTATED_HEARTBEAT));
         assert!(decode_hello(Bytes::from_static(b"\xff\xff")).is_err());
         assert!(
             decode_hello(bare(encode_leader_message(LeaderMessage::Heartbeat))).is_err(),

@@ -3,23 +3,31 @@
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use engine::replication::{FollowerMessage, LeaderMessage};
 use futures::{StreamExt, poll, stream};
+use parking_lot::Mutex;
+use state::MemberId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use super::message::{self, Opening};
 use super::queue::Queue;
-use super::{Leader, message};
-use super::{
-    MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, OPEN_TIMEOUT, PING_INTERVAL,
-    PING_TIMEOUT,
-};
+use super::{Leader, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
 use crate::grpc::{Code, Context, Kind, Messages, Payload, Requests, Service, Settings, Status};
 use crate::observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
 use crate::observe::peers::{ActiveConnection, Peer, PeerMetrics};
+
+/// The one answer to every stranger. It names no id, and does not tell which of the caller's was wrong.
+const NOT_A_MEMBER: Status = Status::fixed(
+    Code::FailedPrecondition,
+    "the caller is not a member of this cluster: check the peer URLs, --initial-cluster-token and --journal of both",
+);
+/// Refused callers retry many times a second.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Accepts the peer connections of one cluster's followers and passes their messages to the engine.
 #[derive(Clone)]
@@ -29,6 +37,9 @@ pub struct PeerService {
     /// Required by the gRPC layer, and not exported.
     metrics: Arc<Metrics>,
     counts: PeerMetrics,
+    timing: Timing,
+    /// When a refusal was last logged.
+    refusal_logged: Arc<Mutex<Option<Instant>>>,
 }
 
 /// The one method.
@@ -50,7 +61,20 @@ impl PeerService {
     #[must_use]
     pub fn new(cluster: u64, leader: Arc<dyn Leader>) -> Self {
         let metrics = Arc::new(Metrics::new([NAME].into_iter(), MetricsSettings::default()));
-        Self { cluster, leader, metrics, counts: PeerMetrics::default() }
+        Self {
+            cluster,
+            leader,
+            metrics,
+            counts: PeerMetrics::default(),
+            timing: Timing::default(),
+            refusal_logged: Arc::default(),
+        }
+    }
+
+    /// Replaces the default times.
+    #[must_use]
+    pub fn timed(self, timing: Timing) -> Self {
+        Self { timing, ..self }
     }
 
     /// Reports traffic to `counts`.
@@ -61,12 +85,12 @@ impl PeerService {
 
     /// The gRPC settings of the peer port.
     #[must_use]
-    pub fn settings() -> Settings {
+    pub fn settings(&self) -> Settings {
         Settings {
             max_message: MAX_MESSAGE_BYTES,
             max_concurrent_streams: 16,
-            keepalive_interval: Some(PING_INTERVAL),
-            keepalive_timeout: PING_TIMEOUT,
+            keepalive_interval: Some(self.timing.ping_interval()),
+            keepalive_timeout: self.timing.ping_timeout(),
             min_ping_interval: None,
             ..Settings::default()
         }
@@ -81,14 +105,21 @@ impl PeerService {
         dropped: oneshot::Receiver<Infallible>,
         follower: Arc<OnceLock<Arc<Peer>>>,
     ) -> Result<(), Status> {
-        let first = timeout(OPEN_TIMEOUT, requests.next()).await.map_err(|_| hello_timeout())?;
+        let limit = self.timing.open_timeout();
+        let first = timeout(limit, requests.next()).await.map_err(|_| hello_timeout())?;
         let first = first.ok_or_else(hello_timeout)??;
-        let (cluster, hello) = message::decode_hello(first).map_err(malformed)?;
-        if cluster != self.cluster {
-            return Err(self.wrong_cluster(cluster));
+        let Opening { cluster, hello, heartbeat } =
+            message::decode_hello(first).map_err(malformed)?;
+        if cluster != self.cluster || !self.leader.admits(hello).await {
+            self.log_refusal(cluster, hello.member);
+            return Err(NOT_A_MEMBER);
         }
+
+        // The follower judges the leader by its own flags, which may differ while they are being changed.
+        let heartbeat = heartbeat.min(self.timing.heartbeat);
         let (queue, from_follower) = Queue::new(MAX_QUEUED_MESSAGES, MAX_QUEUED_BYTES);
-        let mut following = self.leader.serve_follower(hello, from_follower, to_follower);
+        let mut following =
+            self.leader.serve_follower(hello, heartbeat, from_follower, to_follower);
         // An immediate refusal reaches the follower instead of the welcome.
         if let Poll::Ready(ended) = poll!(&mut following) {
             return ended.map_err(Status::from);
@@ -104,18 +135,28 @@ impl PeerService {
             _ = dropped => Ok(()),
         };
         // The closed channel lets the engine finish in order.
-        drop(timeout(OPEN_TIMEOUT, following).await);
+        drop(timeout(limit, following).await);
         broken
     }
 
-    fn wrong_cluster(&self, cluster: u64) -> Status {
-        let text = format!(
-            "this is a member of cluster {:x}, and the caller belongs to cluster {cluster:x}: \
-             check the peer URLs and --initial-cluster-token of both",
-            self.cluster
-        );
-        tracing::warn!(reason = text, "refused a peer connection");
-        Status::new(Code::FailedPrecondition, text)
+    fn log_refusal(&self, cluster: u64, member: MemberId) {
+        let mut logged = self.refusal_logged.lock();
+        if logged.is_some_and(|at| at.elapsed() < REFUSAL_LOG_INTERVAL) {
+            return;
+        }
+        *logged = Some(Instant::now());
+        drop(logged);
+
+        let reason = if cluster == self.cluster {
+            "the caller is not a member, or was removed".to_owned()
+        } else {
+            format!(
+                "this is a member of cluster {:x}, and the caller belongs to cluster {cluster:x}: \
+                 check the peer URLs and --initial-cluster-token of both",
+                self.cluster
+            )
+        };
+        tracing::warn!(reason, caller = %format_args!("{:x}", member.0), "refused a peer connection");
     }
 }
 

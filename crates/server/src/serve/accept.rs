@@ -68,7 +68,7 @@ impl Acceptor {
         }
         drop(socket);
         let ended = async { while connections.join_next().await.is_some() {} };
-        // Dropping the set aborts the remaining connections; watches never end by themselves.
+        // Dropping the set aborts the remaining connections.
         drop(tokio::time::timeout(drain, ended).await);
     }
 
@@ -181,7 +181,7 @@ impl Acceptor {
         let pages = Pages::new(self.shared.services.clone()).of_peer(peer.clone(), false);
         let pages = ListenerHttp::new(self.traffic, pages);
         let address = peer.address;
-        let settings = PeerService::settings();
+        let settings = service.settings();
         let ended = serve_connection(stream, peer, service, pages, settings, shutdown).await;
         ended.or_else(|error| self.connection_failed(address, &error))
     }

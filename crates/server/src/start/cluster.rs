@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use super::{StartError, texts};
 use crate::config::Config;
 use crate::observe::peers::PeerMetrics;
-use crate::peers::{Dialer, PeerClient};
+use crate::peers::{Dialer, PeerClient, Timing};
 use crate::rpc::VERSION;
 use crate::security::Credentials;
 
@@ -41,11 +41,15 @@ pub(super) fn options(
     let initial_members =
         initial_members.map(|member| (MemberId(member.member_id), texts(&member.peer_urls)));
     ClusterOptions {
-        peers: Arc::new(client.counting(metrics.clone())),
+        peers: Arc::new(client.counting(metrics.clone()).timed(timing(config))),
         objects,
         local,
         digest_every: config.digest_every,
         initial_members: initial_members.collect(),
         election_timeout: config.election_timeout,
     }
+}
+
+pub(super) fn timing(config: &Config) -> Timing {
+    Timing { heartbeat: config.heartbeat_interval, election_timeout: config.election_timeout }
 }

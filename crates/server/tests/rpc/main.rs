@@ -17,6 +17,7 @@ mod metrics;
 mod pages;
 #[path = "../../../engine/tests/promises/replication/pausable_journal.rs"]
 mod pausable_journal;
+mod peer_port;
 mod pings;
 mod pitfalls;
 mod profiles;

@@ -13,7 +13,7 @@ use engine::replication::{
 use futures::future::BoxFuture;
 use journal::Slot;
 use meridian::config::{Side, Tls};
-use meridian::peers::{Dialer, IDLE_TIMEOUT, Leader, PeerClient, PeerService};
+use meridian::peers::{Dialer, Leader, PeerClient, PeerService, Timing};
 use meridian::security::Credentials;
 use meridian::serve::Encryption;
 use state::{Epoch, LeaseId, MemberId, Position};
@@ -27,7 +27,7 @@ use crate::tls::support::{Leaf, TestPki};
 
 const CLUSTER: u64 = 0xc1;
 const HELLO: Hello =
-    Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Position(11) };
+    Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Position(11), proof: None };
 
 type LeaderEnd = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);
 
@@ -43,9 +43,14 @@ struct Guard {
 }
 
 impl Leader for FakeLeader {
+    fn admits(&self, _: Hello) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
+    }
+
     fn serve_follower(
         &self,
         hello: Hello,
+        _: Duration,
         from_follower: mpsc::Receiver<FollowerMessage>,
         to_follower: mpsc::Sender<LeaderMessage>,
     ) -> BoxFuture<'static, Result<(), EngineError>> {
@@ -222,8 +227,8 @@ async fn a_member_of_another_cluster_is_refused() {
     let port = Port::open(Encryption::Plaintext, None).await;
     let stranger = PeerClient::new(0xbad, Dialer::default(), Handle::current());
     let why = connect(&stranger, &[port.url()]).await.err().expect("a refusal");
-    let words = "this is a member of cluster c1, and the caller belongs to cluster bad";
-    assert!(why.contains(words) && why.contains("--initial-cluster-token"), "{why}");
+    assert!(why.contains("not a member") && why.contains("--initial-cluster-token"), "{why}");
+    assert!(!why.contains("c1"), "the right id is revealed: {why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -278,9 +283,45 @@ async fn an_idle_connection_times_out() {
     }
     assert_eq!(within(connection.from_leader.recv()).await, None);
     let silent = began.elapsed();
-    assert!(silent >= IDLE_TIMEOUT, "{silent:?}");
+    assert!(silent >= Timing::default().idle_timeout(), "{silent:?}");
     within(guard.end.closed()).await;
     within(connection.to_leader.closed()).await;
+}
+
+/// Reports the interval that it is to send heartbeats at.
+struct IntervalReporter(mpsc::UnboundedSender<Duration>);
+
+impl Leader for IntervalReporter {
+    fn admits(&self, _: Hello) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
+    }
+
+    fn serve_follower(
+        &self,
+        _: Hello,
+        heartbeat: Duration,
+        _: mpsc::Receiver<FollowerMessage>,
+        _: mpsc::Sender<LeaderMessage>,
+    ) -> BoxFuture<'static, Result<(), EngineError>> {
+        self.0.send(heartbeat).expect("a test");
+        Box::pin(async { Err(EngineError::Stopped) })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heartbeats_follow_the_shorter_interval_of_both_ends() {
+    let timing = |millis| Timing {
+        heartbeat: Duration::from_millis(millis),
+        election_timeout: Duration::from_secs(50),
+    };
+    let (sender, mut intervals) = mpsc::unbounded_channel();
+    let service = PeerService::new(CLUSTER, Arc::new(IntervalReporter(sender))).timed(timing(500));
+    let served = Served::peers(service, Encryption::Plaintext).await;
+    for (asked, expected) in [(20, 20), (2_000, 500)] {
+        let url = format!("http://{}", served.address());
+        drop(connect(&client(None).timed(timing(asked)), &[url]).await);
+        assert_eq!(within(intervals.recv()).await, Some(Duration::from_millis(expected)));
+    }
 }
 
 /// Carries bytes to `to` until it is told to hold them.
@@ -371,6 +412,7 @@ async fn the_peer_port_serves_only_peers_and_the_version() {
     let port = Port::open(Encryption::Plaintext, None).await;
     for (path, begins, holds) in [
         ("/version", "HTTP/1.1 200", "\"etcdserver\":\"3.7.1\""),
+        ("/position", "HTTP/1.1 403", "for members only"),
         ("/health", "HTTP/1.1 404", "404 page not found"),
         ("/v3/kv/range", "HTTP/1.1 404", "404 page not found"),
     ] {
@@ -384,4 +426,24 @@ async fn the_peer_port_serves_only_peers_and_the_version() {
     let mut client = crate::support::Client::of(port.served.address()).await;
     let refused = client.range(crate::support::everything()).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::Unimplemented);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_election_timeout_keeps_a_silent_connection_open() {
+    let timing = Timing { election_timeout: Duration::from_secs(50), ..Timing::default() };
+    let (sender, mut connections) = mpsc::unbounded_channel();
+    let fake = Arc::new(FakeLeader { connections: sender, refuses: None });
+    let served =
+        Served::peers(PeerService::new(CLUSTER, fake).timed(timing), Encryption::Plaintext).await;
+    let frozen = Arc::new(AtomicBool::new(false));
+    let proxy = frozen_proxy(served.address(), Arc::clone(&frozen)).await;
+    let mut connection = connect(&client(None).timed(timing), &[format!("http://{proxy}")])
+        .await
+        .expect("a connection");
+    let ((_, from_follower, _to_follower), _guard) = within(connections.recv()).await.unwrap();
+
+    frozen.store(true, Relaxed);
+    let silence = 3 * Timing::default().idle_timeout();
+    tokio::time::timeout(silence, connection.from_leader.recv()).await.expect_err("still open");
+    assert!(!from_follower.is_closed());
 }

@@ -175,7 +175,8 @@ impl Follower {
         let Some(leader) = step.cluster().leader().filter(|_| due) else { return };
         let urls = step.cluster().peer_urls(leader).unwrap_or_default().to_vec();
         let Config { member, session, .. } = step.config;
-        let hello = Hello { member, session, epoch: step.epoch(), applied: step.applied() };
+        let hello =
+            Hello { member, session, epoch: step.epoch(), applied: step.applied(), proof: None };
         self.connection = Connection::Connecting;
         step.push(Action::Connect { leader, urls, hello });
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use state::{Entry, Outcome};
+use state::{Entry, Epoch, Outcome};
 
 use super::event::{Action, Numbered, Step};
 use crate::entries::is_void;
@@ -18,25 +18,30 @@ const MAX_OUTSTANDING: usize = 4_096;
 
 /// The outstanding commands of one epoch, by number.
 #[derive(Default)]
-pub(super) struct Outstanding(BTreeMap<u64, Numbered>);
+pub(super) struct Outstanding {
+    commands: BTreeMap<u64, Numbered>,
+    /// The epoch in which commands were last forwarded.
+    epoch: Option<Epoch>,
+}
 
 impl Outstanding {
     pub(super) fn room(&self) -> usize {
-        MAX_OUTSTANDING.saturating_sub(self.0.len())
+        MAX_OUTSTANDING.saturating_sub(self.commands.len())
     }
 
     /// How long the oldest command has waited.
     pub(super) fn longest_wait(&self, step: &Step<'_>) -> Duration {
-        self.0.values().next().map_or(Duration::ZERO, |oldest| step.since(oldest.since))
+        self.commands.values().next().map_or(Duration::ZERO, |oldest| step.since(oldest.since))
     }
 
     pub(super) fn forward(&mut self, step: &mut Step<'_>, commands: Vec<Numbered>) {
+        self.epoch = Some(step.epoch());
         send(step, commands.iter());
-        self.0.extend(commands.into_iter().map(|command| (command.number, command)));
+        self.commands.extend(commands.into_iter().map(|command| (command.number, command)));
     }
 
     pub(super) fn resend(&self, step: &mut Step<'_>) {
-        send(step, self.0.values());
+        send(step, self.commands.values());
     }
 
     /// Responds to the commands of this process that an applied entry holds.
@@ -48,14 +53,14 @@ impl Outstanding {
         for origin in entry.origins.iter().filter(|origin| (origin.member, origin.session) == own) {
             let numbers = origin.first..origin.first + origin.count;
             for (number, outcome) in numbers.zip(&outcomes[origin.at..]) {
-                if self.0.remove(&number).is_some() {
+                if self.commands.remove(&number).is_some() {
                     step.push(Action::Respond { number, result: Ok(outcome.clone()) });
                 }
             }
         }
         // The journal advances, so a command that has timed out is no sign of a stalled leader: its refusal was lost.
         while self.longest_wait(step) > step.config.request_timeout {
-            self.0.pop_first();
+            self.commands.pop_first();
         }
     }
 
@@ -66,14 +71,19 @@ impl Outstanding {
         count: u64,
         error: &EngineError,
     ) {
-        for (number, _) in self.0.extract_if(first..first.saturating_add(count), |_, _| true) {
+        for (number, _) in self.commands.extract_if(first..first.saturating_add(count), |_, _| true)
+        {
             step.push(Action::Respond { number, result: Err(error.clone()) });
         }
     }
 
     /// Returns all commands to the backlog. An entry of the old epoch that holds them is void from now on.
     pub(super) fn end_epoch(self, step: &mut Step<'_>) {
-        for Numbered { number, command, .. } in self.0.into_values() {
+        assert!(
+            self.epoch < Some(step.epoch()),
+            "a forwarded command is retried only in a later epoch"
+        );
+        for Numbered { number, command, .. } in self.commands.into_values() {
             step.push(Action::Retry { number, command });
         }
     }

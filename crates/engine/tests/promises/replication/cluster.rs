@@ -16,6 +16,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+const HEARTBEAT: Duration = Duration::from_millis(100);
+
 /// Follows Tokio's clock, so it is virtual in tests with paused time.
 struct TestClock(Instant);
 
@@ -77,6 +79,9 @@ impl Peers for PeerClient {
             if network.is_cut(me, member) {
                 return Err("cut".to_owned());
             }
+            if !engine.cluster().admits(hello).await {
+                return Err("not a member".to_owned());
+            }
             if engine.cluster().role() != Role::Leader {
                 return Err("not the leader".to_owned());
             }
@@ -88,7 +93,7 @@ impl Peers for PeerClient {
                     while !network.is_cut(me, member) && changed.changed().await.is_ok() {}
                 };
                 tokio::select! {
-                    _ = engine.cluster().serve_follower(hello, from_follower, to_follower) => {}
+                    _ = engine.cluster().serve_follower(hello, HEARTBEAT, from_follower, to_follower) => {}
                     () = until_cut => {}
                 }
             });

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::StopReason;
-use engine::replication::Role;
+use engine::replication::{Hello, LeaderMessage, Role};
 use journal::{MemoryJournal, Objects};
 use state::{Command, Epoch, Level, MemberId, Refusal};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use super::cluster::{Cluster, assert_agree};
@@ -200,4 +201,50 @@ async fn a_learner_follows_and_never_takes_over() {
         cluster.start(1).await
     };
     first.engine.commit(put("key", "again")).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_added_itself_through_the_journal_is_admitted_at_once() {
+    let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
+    let [first, _second, _third] = cluster.three().await;
+    cluster.network.cut(first.member, MemberId(4), true);
+    let fourth = cluster.start(4).await;
+
+    let status = fourth.engine.status();
+    assert!(first.engine.status().applied < status.applied, "the leader has not seen it yet");
+    let hello = Hello {
+        member: fourth.member,
+        session: 1,
+        epoch: status.epoch,
+        applied: status.applied,
+        proof: None,
+    };
+    assert!(first.engine.cluster().admits(hello).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_leader_sends_heartbeats_at_the_given_interval() {
+    let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
+    let [first, second, _third] = cluster.three().await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+
+    let status = second.engine.status();
+    let hello = Hello {
+        member: second.member,
+        session: 1,
+        epoch: status.epoch,
+        applied: status.applied,
+        proof: None,
+    };
+    for (millis, expected) in [(20, 50), (500, 2)] {
+        let (_to_leader, from_follower) = mpsc::channel(1);
+        let (to_follower, mut from_leader) = mpsc::channel(100);
+        let heartbeat = Duration::from_millis(millis);
+        let serving =
+            first.engine.cluster().serve_follower(hello, heartbeat, from_follower, to_follower);
+        timeout(Duration::from_millis(1_010), serving).await.unwrap_err();
+
+        let messages: Vec<_> = std::iter::from_fn(|| from_leader.try_recv().ok()).collect();
+        assert_eq!(messages, vec![LeaderMessage::Heartbeat; expected]);
+    }
 }

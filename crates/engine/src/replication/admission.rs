@@ -1,0 +1,49 @@
+//! Decides whether the caller of a peer connection belongs to the cluster.
+
+use journal::{Journal, Nonce, Slot};
+use state::{MemberId, Position};
+
+use super::handle::DriverHandle;
+use super::message::Hello;
+
+/// Returns true for a listed member, and for a process that proves that it reads the journal and has
+/// not been removed. A caller that cannot be checked because the journal is away is refused.
+pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
+    if is_listed(driver, hello.member) {
+        return true;
+    }
+
+    // The caller may have added itself in an entry that this member has not applied yet. If it were
+    // refused, it would take the leader for dead and claim the next epoch.
+    let is_ahead = || hello.applied > *driver.applied.borrow();
+    if is_ahead() && driver.catch_up().await.is_err() {
+        return false;
+    }
+    if is_listed(driver, hello.member) {
+        return true;
+    }
+
+    let Some(proof) = hello.proof else { return false };
+    if is_ahead() || is_removed(driver, hello.member) {
+        return false;
+    }
+    let _alone = driver.checking_proof.lock().await;
+    nonce_at(&*driver.journal, hello.applied).await == Some(proof)
+}
+
+fn is_listed(driver: &DriverHandle, member: MemberId) -> bool {
+    driver.shared.status.lock().cluster.members().contains_key(&member)
+}
+
+pub(super) fn is_removed(driver: &DriverHandle, member: MemberId) -> bool {
+    driver.shared.status.lock().cluster.is_removed(member)
+}
+
+/// The nonce of an entry; `None` if it cannot be read.
+pub(super) async fn nonce_at(journal: &dyn Journal, position: Position) -> Option<Nonce> {
+    if position == Position::default() {
+        return None;
+    }
+    let records = journal.read(Slot(position.0), 1).await.ok()?;
+    records.first().map(|record| record.nonce)
+}
