@@ -56,6 +56,12 @@ impl Leases<'_> {
             .map_err(|_| EngineError::Timeout)
     }
 
+    /// Lets no lease expire on this member any more, because it is about to stop and takes no renewals.
+    /// Whoever leads next gives every lease its full time.
+    pub fn stop_expiry(self) {
+        self.shared.leases.stop();
+    }
+
     fn try_renew(self, id: LeaseId) -> Option<i64> {
         match self.shared.leases.renew(id, self.shared.clock.monotonic()) {
             Renewal::Renewed(ttl) => Some(ttl),

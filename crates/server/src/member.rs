@@ -28,10 +28,8 @@ use crate::observe::metrics::Metrics;
 use crate::observe::spans::Exporter;
 use crate::peers::PeerService;
 use crate::rpc::{Authentication, Identity, Limits, ServerState, Services};
-use crate::serve::{self, Listener};
+use crate::serve::{self, DRAIN, Listener};
 
-/// Time that in-flight calls get to finish once the member stops.
-const DRAIN: Duration = Duration::from_millis(500);
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a stopping leader waits for another member to take over.

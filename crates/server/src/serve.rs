@@ -27,6 +27,12 @@ use crate::security::Credentials;
 use accept::{Acceptor, Shared};
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
 
+/// The time for lists, snapshots and other calls in progress to finish after a shutdown has begun. It is
+/// what etcd gives them with default flags: 5 s and two election time-outs (`ReqTimeout`).
+pub const DRAIN: Duration = Duration::from_secs(7);
+/// The same for listeners that carry no client requests.
+const SHORT_DRAIN: Duration = Duration::from_millis(500);
+
 /// The services and settings for [`serve`].
 pub struct Parts {
     /// The services of one member.
@@ -41,7 +47,7 @@ pub struct Parts {
     pub access: Access,
     /// Serve the JSON gateway.
     pub gateway: bool,
-    /// Time for requests to finish after shutdown begins. Streams are closed when it elapses.
+    /// Time for requests to finish after shutdown begins. Watches and other endless calls end at once.
     pub drain: Duration,
 }
 
@@ -116,11 +122,18 @@ pub async fn serve(
     for listener in listeners {
         let Listener { socket, traffic, encryption } = listener;
         let acceptor = Arc::new(Acceptor { shared: Arc::clone(&shared), traffic, encryption });
+        let drain = match traffic {
+            Traffic::All | Traffic::Grpc | Traffic::Http => drain,
+            Traffic::Metrics | Traffic::Dashboard | Traffic::Peers => drain.min(SHORT_DRAIN),
+        };
         acceptors.spawn(failure.guard_task("a listener", acceptor.accept(socket, drain)));
     }
     drop(shared);
     shutdown.await;
+
+    // GOAWAY goes first, so that the clients of interrupted calls do not repeat them on this server.
     stop.send_replace(true);
+    parts.services.begin_shutdown();
     while acceptors.join_next().await.is_some() {}
     periodic.shutdown().await;
     parts.services.flush_audit_log().await;

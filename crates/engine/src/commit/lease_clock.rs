@@ -35,13 +35,15 @@ struct Deadlines {
     queue: BinaryHeap<Reverse<(Duration, LeaseId)>>,
     /// The number of revocations in flight.
     proposed: usize,
+    /// The member shuts down, and no lease is due any more.
+    stopped: bool,
 }
 
 impl Deadlines {
     /// The expired lease with the earliest deadline. Drops or requeues outdated entries until it heads the queue.
     fn first_due(&mut self, now: Duration) -> Option<LeaseId> {
         while let Some(&Reverse((at, id))) = self.queue.peek() {
-            if at > now {
+            if at > now || self.stopped {
                 return None;
             }
             let lease = self.leases.get(&id).filter(|lease| !lease.proposed);
@@ -104,6 +106,11 @@ impl LeaseClock {
             due.expired = false;
             due.at = now.saturating_add(due.ttl);
         }
+    }
+
+    /// Reports no lease as due from now on.
+    pub(crate) fn stop(&self) {
+        self.deadlines.lock().stopped = true;
     }
 
     /// Forgets a revoked lease. Call [`LeaseClock::notify_removed`] once after a batch of these.

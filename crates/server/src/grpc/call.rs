@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body::Body;
 use http2::{Fields, Head, Headers};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::body::RequestBody;
 use super::compression::{GRPC_ENCODING, compressed_messages, compressed_payload, is_gzip};
@@ -15,7 +15,7 @@ use super::deadline::{self, with_deadline};
 use super::decoder::Decoder;
 use super::handler::HttpHandler;
 use super::receive::Receiver;
-use super::send::ResponseBody;
+use super::send::{ResponseBody, Streaming};
 use super::settings::Settings;
 use super::{Context, Kind, Messages, Payload, Peer, Service};
 use crate::observe::metrics::Meter;
@@ -67,10 +67,12 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
         }
     } else {
         match with_deadline(deadline, Box::pin(call.stream(kind, context, receiver))).await {
-            Ok(messages) if gzip => {
-                ResponseBody::stream(compressed_messages(messages), deadline, meter)
+            Ok(messages) => {
+                let messages = if gzip { compressed_messages(messages) } else { messages };
+                let deadline = deadline.map(|at| Box::pin(sleep_until(at)));
+                let is_endless = shared.service.is_endless(method);
+                ResponseBody::Stream(Box::new(Streaming { messages, deadline, is_endless, meter }))
             }
-            Ok(messages) => ResponseBody::stream(messages, deadline, meter),
             Err(status) => return failed(meter, &status),
         }
     };

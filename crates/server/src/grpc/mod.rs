@@ -97,6 +97,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Counts the start of a call. Dropping the meter records its result.
     fn meter(&self, method: Self::Method) -> Meter;
 
+    /// Returns true if the method's responses go on for as long as the client likes. A shutdown does
+    /// not wait for a client that has stopped reading them.
+    fn is_endless(&self, _: Self::Method) -> bool {
+        false
+    }
+
     /// Starts a trace span if the call is sampled.
     fn start_span(&self, _: Self::Method, _: &Fields) -> Option<Arc<CallSpan>> {
         None

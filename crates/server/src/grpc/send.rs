@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http2::{Headers, Part};
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::Sleep;
 
 use super::body::ReplyBody;
 use super::deadline::DEADLINE_EXCEEDED;
@@ -27,10 +27,12 @@ pub(super) enum ResponseBody {
     Stream(Box<Streaming>),
 }
 
+/// A response stream that ends at its deadline at the latest.
 pub(super) struct Streaming {
-    messages: Messages,
-    deadline: Option<Pin<Box<Sleep>>>,
-    meter: Meter,
+    pub(super) messages: Messages,
+    pub(super) deadline: Option<Pin<Box<Sleep>>>,
+    pub(super) is_endless: bool,
+    pub(super) meter: Meter,
 }
 
 impl ResponseBody {
@@ -44,12 +46,6 @@ impl ResponseBody {
             }
             Payload::Pieces(pieces) => Self::Pieces(pieces, Box::new(meter)),
         }
-    }
-
-    /// A response stream that ends at `deadline` at the latest.
-    pub(super) fn stream(messages: Messages, deadline: Option<Instant>, meter: Meter) -> Self {
-        let deadline = deadline.map(|at| Box::pin(sleep_until(at)));
-        Self::Stream(Box::new(Streaming { messages, deadline, meter }))
     }
 }
 
@@ -80,6 +76,10 @@ impl http2::Body for ResponseBody {
                 }
             },
         })
+    }
+
+    fn is_endless(&self) -> bool {
+        matches!(self, Self::Stream(streaming) if streaming.is_endless)
     }
 }
 

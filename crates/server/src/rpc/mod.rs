@@ -20,6 +20,7 @@ mod methods;
 mod range;
 mod server;
 mod services;
+mod shutdown;
 mod size;
 mod slow;
 mod snapshot;

@@ -10,6 +10,7 @@ use http2::Fields;
 
 use super::audit::Auditor;
 use super::server::{Authentication, Identity, Limits, ServerState};
+use super::shutdown::Shutdown;
 use super::snapshot::SnapshotLimit;
 use super::{
     Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, kv, leader,
@@ -28,6 +29,7 @@ use crate::wire::etcdserverpb as pb;
 pub struct Services {
     server: Arc<ServerState>,
     snapshots: SnapshotLimit,
+    shutdown: Shutdown,
     auditor: Option<Arc<Auditor>>,
     config: Option<Arc<tokio::sync::Mutex<Config>>>,
 }
@@ -48,6 +50,7 @@ impl Services {
         Self {
             server: Arc::new(server),
             snapshots: SnapshotLimit::default(),
+            shutdown: Shutdown::default(),
             auditor: None,
             config: None,
         }
@@ -67,6 +70,13 @@ impl Services {
 
     pub(crate) fn audit_log(&self) -> Option<&AuditLog> {
         self.auditor.as_ref().map(|auditor| &*auditor.log)
+    }
+
+    /// Ends the calls that would never finish, now and from now on.
+    pub(crate) fn begin_shutdown(&self) {
+        // Clients cannot renew their leases here any more, so none may expire while other calls finish.
+        self.engine.leases().stop_expiry();
+        self.shutdown.begin();
     }
 
     /// Writes the remaining audit records, within a time limit. Call it after connections have closed.
@@ -131,10 +141,13 @@ impl Services {
         match method {
             Method::RangeStream => range::range_stream(self, context, decode(message)?).await,
             Method::Observe => {
-                Ok(election::observe(&self.server, context.clone(), &decode(message)?))
+                let leaders = election::observe(&self.server, context.clone(), &decode(message)?);
+                Ok(self.shutdown.interrupt_stream(leaders))
             }
             Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
-            Method::HealthWatch => Ok(health::watch(&decode(message)?)),
+            Method::HealthWatch => {
+                Ok(self.shutdown.interrupt_stream(health::watch(&decode(message)?)))
+            }
             other => Err(other.misrouted()),
         }
     }
@@ -148,19 +161,12 @@ impl Services {
         self.check_learner(method, &Bytes::new())?;
         self.intercept(method, context)?;
         usage::count(self, method, context, 0);
-        match method {
-            Method::Watch => Ok(leader::require_for_stream(
-                self,
-                context,
-                watch::watch(&self.server, context, requests),
-            )),
-            Method::LeaseKeepAlive => Ok(leader::require_for_stream(
-                self,
-                context,
-                lease::keep_alive(&self.server, context, requests),
-            )),
-            other => Err(other.misrouted()),
-        }
+        let responses = match method {
+            Method::Watch => watch::watch(&self.server, context, requests),
+            Method::LeaseKeepAlive => lease::keep_alive(&self.server, context, requests),
+            other => return Err(other.misrouted()),
+        };
+        Ok(self.shutdown.interrupt_stream(leader::require_for_stream(self, context, responses)))
     }
 
     /// As in etcd, a learner serves only serializable ranges, status and snapshots.
@@ -262,10 +268,14 @@ impl Services {
         message: Bytes,
     ) -> Result<Payload, Status> {
         match method {
-            Method::Lock => reply(&lock::lock(&self.server, context, decode(message)?).await?),
+            Method::Lock => {
+                let waiting = lock::lock(&self.server, context, decode(message)?);
+                reply(&self.shutdown.interrupt(waiting).await?)
+            }
             Method::Unlock => reply(&lock::unlock(&self.server, context, decode(message)?).await?),
             Method::Campaign => {
-                reply(&election::campaign(&self.server, context, decode(message)?).await?)
+                let waiting = election::campaign(&self.server, context, decode(message)?);
+                reply(&self.shutdown.interrupt(waiting).await?)
             }
             Method::Proclaim => {
                 reply(&election::proclaim(&self.server, context, decode(message)?).await?)
@@ -299,6 +309,13 @@ impl Service for Services {
 
     fn meter(&self, method: Method) -> Meter {
         Meter::start(&self.metrics, method as usize)
+    }
+
+    fn is_endless(&self, method: Method) -> bool {
+        matches!(
+            method,
+            Method::Watch | Method::LeaseKeepAlive | Method::Observe | Method::HealthWatch
+        )
     }
 
     fn start_span(&self, method: Method, headers: &Fields) -> Option<Arc<CallSpan>> {

@@ -326,7 +326,8 @@ async fn request_canceled_by_shutdown_is_logged() {
     tokio::spawn(lock(client.clone()));
     soon(async { while range(&mut client, "l/", "l0").await.unwrap() < 2 {} }).await;
     server.process.signal("TERM");
-    eventually("the canceled lock", || server.text().contains(r#""result":"Canceled""#)).await;
+    eventually("the interrupted lock", || server.text().contains(r#""result":"Unavailable""#))
+        .await;
 }
 
 #[tokio::test]
