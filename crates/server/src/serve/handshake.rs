@@ -244,3 +244,26 @@ async fn linger(raw: Option<RawStream>) {
     };
     drop(tokio::time::timeout(LINGER, read).await);
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    #[test]
+    fn the_oldest_handshake_gives_way_after_a_second() {
+        let limit = Arc::new(HandshakeLimit::default());
+        let began = Instant::now();
+        let mut permits: Vec<_> = (0..1023).map(|_| limit.begin()).collect();
+        assert_eq!(limit.make_room(began), None);
+
+        permits.push(limit.begin());
+        assert_eq!(limit.make_room(began), Some(Duration::from_secs(1)));
+        assert_eq!(permits[0].aborted.try_recv(), Err(TryRecvError::Empty));
+
+        assert_eq!(limit.make_room(Instant::now() + Duration::from_secs(1)), None);
+        assert_eq!(permits[0].aborted.try_recv(), Err(TryRecvError::Closed));
+        assert_eq!(permits[1].aborted.try_recv(), Err(TryRecvError::Empty));
+    }
+}

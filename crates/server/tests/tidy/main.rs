@@ -2,6 +2,7 @@
 
 mod cycles;
 mod dependencies;
+mod limits;
 mod pages;
 mod sizes;
 mod types;
