@@ -99,7 +99,7 @@ func (r *run) turnOn() {
 func (r *run) rotate() (provider string) {
 	r.kms.rotate("v1")
 	r.kms.start()
-	provider = fmt.Sprintf("kms: {apiVersion: v2, name: vault, endpoint: 'unix://%s', timeout: 1m}", r.kms.socket)
+	provider = fmt.Sprintf("kms: {apiVersion: v2, name: vault, endpoint: 'unix://%s', timeout: 10s}", r.kms.socket)
 	configure(r.dir, provider, fileKey)
 	r.awaitStatus(`aescbc:key1#\w+ may be destroyed`, r.leader())
 	configure(r.dir, provider)

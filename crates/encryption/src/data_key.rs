@@ -18,6 +18,9 @@ const SLOTS_PER_KEY: u64 = 1 << 16;
 /// A GCM initialization vector. It must never be used twice with one key.
 pub(crate) type Iv = [u8; NONCE_LEN];
 
+/// Identifies a data key: the first bytes of the SHA-256 of its envelope.
+pub(crate) type KeyId = [u8; 16];
+
 /// An AES-256-GCM key for one purpose.
 pub(crate) struct Cipher(LessSafeKey);
 
@@ -92,6 +95,9 @@ impl<'a> Envelope<'a> {
 pub(crate) struct DataKey {
     pub(crate) key_name: String,
     pub(crate) envelope: Vec<u8>,
+    pub(crate) id: KeyId,
+    /// What an entry stores in place of a large envelope: one with `id` as the wrapped key.
+    pub(crate) reference: Vec<u8>,
     secret: Prk,
     /// The cipher of the range of slots that was used last.
     entry_cipher: Mutex<Option<(u64, Arc<Cipher>)>>,
@@ -99,8 +105,12 @@ pub(crate) struct DataKey {
 
 impl DataKey {
     pub(crate) fn new(envelope: Envelope<'_>, secret: &[u8]) -> Self {
-        let salt = Salt::new(HKDF_SHA256, digest(&SHA256, envelope.encoded).as_ref());
+        let hash = digest(&SHA256, envelope.encoded);
+        let salt = Salt::new(HKDF_SHA256, hash.as_ref());
+        let id: KeyId = *hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
         Self {
+            id,
+            reference: Envelope::encode(envelope.key_name, &id).expect("the name was encoded"),
             key_name: envelope.key_name.to_owned(),
             envelope: envelope.encoded.to_vec(),
             secret: salt.extract(secret),

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
 use crate::data_key::{DataKey, Envelope};
 use crate::error::Error;
 use crate::provider::{IDENTITY, Provider};
+use crate::settling::Settling;
 use crate::write_key::WriteKey;
 
 /// The data keys that are kept unwrapped. A member generates one per start and per rotation.
@@ -26,6 +28,7 @@ struct Keys {
     /// Most recently used first.
     cache: VecDeque<Arc<DataKey>>,
     proposal: Option<Arc<DataKey>>,
+    settling: Settling,
     write_key: Arc<WriteKey>,
     earlier_write_keys: Vec<Weak<WriteKey>>,
 }
@@ -53,9 +56,26 @@ impl Keyring {
     pub(crate) fn propose(&self) -> Result<(), Error> {
         let Some(first) = self.providers().into_iter().next() else { return Ok(()) };
         let wanted = first.current_key()?;
-        if wanted == self.proposal().name() {
+        let previous = self.proposal();
+        if wanted == previous.name() {
+            self.0.lock().settling.note_unchanged();
             return Ok(());
         }
+
+        // A change of the configuration is the operator's decision, and is followed at once.
+        let changed_in_kms = first.provides(previous.name());
+        if changed_in_kms {
+            let remaining = self.0.lock().settling.remaining(&wanted, Instant::now());
+            if !remaining.is_zero() {
+                return Err(Error::Key(format!(
+                    "the key id of {} has changed repeatedly, so the rotation waits until it has \
+                     settled; check that all replicas behind the plugin use the same key, or \
+                     restart the member to rotate at once",
+                    first.name()
+                )));
+            }
+        }
+
         let proposal = first.generate()?;
         if let Some(DataKey { key_name, .. }) = &proposal
             && *key_name != wanted
@@ -64,8 +84,19 @@ impl Keyring {
             return Err(Error::Key(why));
         }
         let proposal = proposal.map(|key| self.insert(key));
-        self.0.lock().proposal = proposal;
+
+        let mut keys = self.0.lock();
+        keys.proposal = proposal;
+        if changed_in_kms {
+            keys.settling.note_left(previous.name(), Instant::now());
+        }
         Ok(())
+    }
+
+    /// True if a provider is a KMS. No other has envelopes that are large enough for anchors.
+    pub(crate) fn has_kms(&self) -> bool {
+        let keys = self.0.lock();
+        keys.providers.iter().chain(&keys.removed).any(|it| matches!(it, Provider::Kms(_)))
     }
 
     /// The key that this process wants to write with.
@@ -74,8 +105,17 @@ impl Keyring {
     }
 
     fn cached(&self, envelope: Envelope<'_>) -> Option<Arc<DataKey>> {
+        self.find_cached(|key| key.envelope == envelope.encoded)
+    }
+
+    /// The data key that the envelope of a reference stands for, if it is unwrapped already.
+    pub(crate) fn referred_to(&self, reference: Envelope<'_>) -> Option<Arc<DataKey>> {
+        self.find_cached(|key| key.reference == reference.encoded)
+    }
+
+    fn find_cached(&self, matches: impl Fn(&DataKey) -> bool) -> Option<Arc<DataKey>> {
         let cache = &mut self.0.lock().cache;
-        let index = cache.iter().position(|key| key.envelope == envelope.encoded)?;
+        let index = cache.iter().position(|key| matches(key))?;
         let key = cache.remove(index)?;
         cache.push_front(Arc::clone(&key));
         Some(key)

@@ -3,8 +3,10 @@
 //! A [`Provider`] (a key from the configuration file, or a KMS) wraps a random *data key*. Entries,
 //! checkpoints, value files and archive objects are encrypted with AES-256-GCM under keys derived from it, and
 //! each carries the wrapped data key, its *envelope*. So each can be read with the provider alone,
-//! and the provider is called once per data key, never for a request.
+//! and the provider is called once per data key, never for a request. Only entries share an envelope,
+//! if it is large (`anchor.rs`).
 
+mod anchor;
 mod blocking;
 mod blocks;
 mod data_key;
@@ -15,10 +17,12 @@ mod history;
 mod keyring;
 mod provider;
 pub mod rotation;
+mod settling;
 mod values;
 mod wrapper;
 mod write_key;
 
+pub use anchor::ANCHOR_REACH;
 pub use blocking::unblock;
 pub use blocks::{BlockCipher, key_of_header};
 pub use error::Error;

@@ -8,12 +8,36 @@ use futures::future::{BoxFuture, FutureExt, ready};
 use journal::{Append, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 use parking_lot::Mutex;
 
-use crate::{Encryption, Error, Provider};
+use crate::{Encryption, Error, Kms, Provider};
 
 const VALUE: Bytes = Bytes::from_static(b"a known value");
 
 fn key(secret: u8) -> Provider {
     Provider::file("aesgcm", "k", &[secret; 32])
+}
+
+/// The annotations of [`annotating_kms`]: large enough for anchors.
+pub(crate) const ANNOTATION_BYTES: usize = 2 << 10;
+
+pub(crate) fn annotating_kms() -> Provider {
+    Provider::Kms(Arc::new(AnnotatingKms))
+}
+
+struct AnnotatingKms;
+
+impl Kms for AnnotatingKms {
+    fn name(&self) -> &'static str {
+        "annotating"
+    }
+    fn key_id(&self) -> Result<String, String> {
+        Ok("1".to_owned())
+    }
+    fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String> {
+        Ok((self.key_id()?, [&[0; ANNOTATION_BYTES], secret].concat()))
+    }
+    fn decrypt(&self, _: &str, wrapped: &[u8]) -> Result<Vec<u8>, String> {
+        Ok(wrapped[ANNOTATION_BYTES..].to_vec())
+    }
 }
 
 fn with(providers: &[Provider]) -> Encryption {

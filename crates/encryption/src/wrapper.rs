@@ -10,8 +10,9 @@ use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 use parking_lot::Mutex;
 
+use crate::anchor::{self, Anchors};
 use crate::data_key::DataKey;
-use crate::entry::{self, Sealed};
+use crate::entry::{self, Form, Sealed};
 use crate::error::Error;
 use crate::history::{History, link_of};
 use crate::keyring::Keyring;
@@ -26,6 +27,7 @@ pub(crate) struct StoreKeys {
     pub(crate) enabled: bool,
     pub(crate) keyring: Arc<Keyring>,
     pub(crate) history: Mutex<History>,
+    pub(crate) anchors: Mutex<Anchors>,
     /// Set while a member of a cluster recovers: the key of the newest data becomes the write key.
     pub(crate) adopting: AtomicBool,
     /// Set once the member serves. A missing key is then retried, because it may still arrive.
@@ -45,6 +47,7 @@ impl StoreKeys {
 /// has changed: a backend may assemble a long entry from the chunks of several attempts.
 struct Pending {
     stored: Record,
+    form: Form,
     /// Held while the append can still take its slot.
     key: Option<Arc<WriteKey>>,
 }
@@ -71,41 +74,81 @@ impl EncryptedJournal {
 
     fn encrypt(&self, mut record: Record) -> Body {
         let key = self.keys.keyring.write_key();
+        let mut form = Form::Plain;
         if let Some(key) = &key.0 {
+            form = self.keys.anchors.lock().choose(key, record.slot, record.body.len());
             let links = self.keys.history.lock().links_before(record.slot);
-            record.body = entry::seal(key, &record, &links);
+            record.body = entry::seal(key, &record, &links, form);
         }
         let (body, mut pending) = (record.body.clone(), self.pending.lock());
         pending.truncate(MAX_PENDING - 1);
-        pending.push_front(Pending { stored: record, key: Some(key) });
+        pending.push_front(Pending { stored: record, form, key: Some(key) });
         body
     }
 
     fn note_committed(&self, slot: Slot, nonce: Nonce) {
         self.keys.history.lock().insert(slot, link_of(nonce));
         self.pending.lock().retain_mut(|append| {
+            if append.form != Form::Plain
+                && (append.stored.slot, append.stored.nonce) == (slot, nonce)
+                && let Some(key) = append.key.as_ref().and_then(|key| key.0.as_ref())
+            {
+                self.keys.anchors.lock().note_committed(key.id, slot, append.form);
+            }
             append.key.take_if(|_| append.stored.slot <= slot);
             slot.0.saturating_sub(append.stored.slot.0) < MAX_PENDING as u64
         });
     }
 
-    async fn decrypt(&self, record: &mut Record) -> Result<(), Error> {
-        let Some(sealed) = Sealed::parse(record)? else {
-            self.keys.keyring.check_clear_text()?;
+    async fn decrypt(&self, record: &mut Record) -> Result<(), JournalError> {
+        let slot = record.slot;
+        let failed = |error| self.read_error(slot, &error);
+        let Some(sealed) = Sealed::parse(record).map_err(failed)? else {
+            self.keys.keyring.check_clear_text().map_err(failed)?;
             self.keys.note_read(None);
             return Ok(());
         };
-        let key = self.keys.keyring.load(sealed.envelope).await?;
-        let body = sealed.open(&key)?;
-        if let Some(earlier) = self.keys.history.lock().conflict(record.slot, sealed.links) {
-            return Err(Error::Damaged(format!(
+
+        let key = match sealed.form {
+            Form::Reference(anchor) => match self.keys.keyring.referred_to(sealed.envelope) {
+                Some(key) => key,
+                None => self.key_of_anchor(anchor, slot).await?,
+            },
+            Form::Plain | Form::Anchor => {
+                self.keys.keyring.load(sealed.envelope).await.map_err(failed)?
+            }
+        };
+        let body = sealed.open(&key).map_err(failed)?;
+
+        if let Some(earlier) = self.keys.history.lock().conflict(slot, sealed.links) {
+            return Err(failed(Error::Damaged(format!(
                 "it does not follow the entry or checkpoint at slot {earlier}: one of the two was \
                  rolled back or comes from another store"
-            )));
+            ))));
         }
         self.keys.note_read(Some(key));
         record.body = body;
         Ok(())
+    }
+
+    /// The data key for the entry at `slot`. Without its anchor, that entry counts as trimmed.
+    async fn key_of_anchor(&self, anchor: Slot, slot: Slot) -> Result<Arc<DataKey>, JournalError> {
+        let records = match self.inner.read(anchor, 1).await {
+            Err(JournalError::Trimmed { first }) => {
+                let first = anchor::first_readable(&*self.inner, slot, first).await?;
+                return Err(JournalError::Trimmed { first });
+            }
+            records => records?,
+        };
+        let record = records.first().ok_or_else(|| anchor::not_readable_yet(anchor))?;
+
+        let failed = |error| self.read_error(slot, &error);
+        match Sealed::parse(record) {
+            Ok(Some(sealed)) if sealed.form == Form::Anchor => {
+                self.keys.keyring.load(sealed.envelope).await.map_err(failed)
+            }
+            _ => Err(failed(Error::Damaged(format!("slot {anchor} does not hold its data key")))),
+        }
     }
 
     fn read_error(&self, slot: Slot, error: &Error) -> JournalError {
@@ -147,7 +190,7 @@ impl Journal for EncryptedJournal {
             for mut record in stored.await? {
                 match self.decrypt(&mut record).await {
                     Ok(()) => self.note_committed(record.slot, record.nonce),
-                    Err(error) if records.is_empty() => return Err(self.read_error(from, &error)),
+                    Err(error) if records.is_empty() => return Err(error),
                     Err(_) => break,
                 }
                 records.push(record);
@@ -168,11 +211,17 @@ impl Journal for EncryptedJournal {
         self.inner.tail()
     }
 
+    /// Keeps the anchors of the entries that stay, whichever member has appended them.
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
-        self.inner.trim(before)
+        if !self.keys.keyring.has_kms() {
+            return self.inner.trim(before);
+        }
+        async move { self.inner.trim(anchor::first_needed(&*self.inner, before).await?).await }
+            .boxed()
     }
 
     fn start_segment(&self) {
+        self.keys.anchors.lock().start_anew();
         self.inner.start_segment();
     }
 

@@ -150,7 +150,9 @@ impl Repair {
         let newest = self.member.revision().max(self.database.revision());
         let last = self.member.position().0.max(known) + MARGIN;
         let free = tail(&*self.journal).await?;
-        let last = last.max(free.0);
+        // The trim below must remove every earlier entry, or a member could replay them instead of
+        // loading the repaired state. It would keep those with an anchor that is this near.
+        let last = last.max(free.0 + encryption::ANCHOR_REACH);
         let mut state = match keep {
             Keep::Database => self.database,
             Keep::Member => self.member,

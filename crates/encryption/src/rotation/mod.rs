@@ -24,6 +24,7 @@ use self::scan::JournalScan;
 use self::status::Needs;
 pub use self::status::{KeyState, Phase, Place, Status};
 pub use self::store::{ArchiveKeys, Membership, Store};
+use crate::anchor::ANCHOR_REACH;
 use crate::blocking::unblock;
 use crate::data_key::Envelope;
 use crate::handle::Encryption;
@@ -58,6 +59,7 @@ pub struct Rotation {
     archived: Option<(Instant, BTreeMap<String, Option<SystemTime>>)>,
     rewrites: u32,
     next_rewrite: Instant,
+    accepts_anchors: bool,
     status: Status,
 }
 
@@ -73,10 +75,17 @@ impl Rotation {
             archived: None,
             rewrites: 0,
             next_rewrite: Instant::now(),
+            accepts_anchors: true,
             status: Status::default(),
             encryption,
             storage,
         }
+    }
+
+    /// Keeps all members from writing entries that the previous version cannot read, to allow a
+    /// rollback. Call it before [`Rotation::announce`].
+    pub const fn hold_format(&mut self) {
+        self.accepts_anchors = false;
     }
 
     /// Replaces the providers. A removed one still reads until no data needs it.
@@ -147,6 +156,7 @@ impl Rotation {
         self.status.write_key = write_key;
         let mut peers = self.exchange.read(membership).await?;
         let mut own = Report::new(&proposal, &keyring.write_key());
+        own.accepts_anchors = self.accepts_anchors;
         for encoded in peers.iter().flat_map(|peer| &peer.report).flat_map(|r| &r.data_keys) {
             let Ok((envelope, _)) = Envelope::split(encoded) else { continue };
             match keyring.load(envelope).await {
@@ -159,6 +169,9 @@ impl Rotation {
         }
         let name = membership.name_of(membership.local);
         peers.push(Peer { name: name.clone(), report: Some(own.clone()) });
+        let accepts = |peer: &Peer| peer.report.as_ref().is_some_and(|it| it.accepts_anchors);
+        let all_accept = !membership.has_unstarted && peers.iter().all(accepts);
+        self.encryption.keys.anchors.lock().allowed = all_accept;
         if report::obstacle(proposal.name(), &peers).is_none() {
             proposal.name().clone_into(&mut self.status.write_key);
             keyring.set_write_key(proposal.0);
@@ -192,9 +205,16 @@ impl Rotation {
         if still_written || !stale.iter().any(is_own) || Instant::now() < self.next_rewrite {
             return Ok(Phase::Draining);
         }
+
         self.storage.journal.start_segment();
-        // A checkpoint is named after its slot, so an idle store needs a new one.
-        self.storage.store.append_empty().await?;
+        self.encryption.keys.anchors.lock().start_anew();
+        // A checkpoint is named after its slot, so an idle store needs a new one. And a trim keeps
+        // the anchors of the last entries before it, so none of those may have the old key.
+        let entries = if self.scan.has_seen_anchors { ANCHOR_REACH } else { 1 };
+        for _ in 0..entries {
+            self.storage.store.append_empty().await?;
+        }
+
         progress.requested.store(true, Relaxed);
         self.rewrites += 1;
         if let Some(late) = self.rewrites.checked_sub(PROMPT_REWRITES) {

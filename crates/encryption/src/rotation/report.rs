@@ -24,6 +24,8 @@ pub(super) struct Report {
     pub(super) writing: BTreeSet<String>,
     pub(super) checkpoints: BTreeSet<String>,
     pub(super) preserved: BTreeSet<String>,
+    /// It agrees to entries with anchors. The reports of versions that cannot read them lack this.
+    pub(super) accepts_anchors: bool,
 }
 
 /// A member. It has no report if it never ran with `--encryption-config`.
@@ -58,6 +60,7 @@ impl Report {
             "writing": self.writing,
             "checkpoints": self.checkpoints,
             "preserved": self.preserved,
+            "accepts_anchors": self.accepts_anchors,
         });
         report.to_string()
     }
@@ -77,6 +80,7 @@ impl Report {
             writing: set("writing")?,
             checkpoints: set("checkpoints")?,
             preserved: set("preserved")?,
+            accepts_anchors: report["accepts_anchors"] == true,
         })
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use journal::{Journal, JournalError, Slot};
 
 use crate::blocking::yield_now;
-use crate::entry::Sealed;
+use crate::entry::{Form, Sealed};
 use crate::provider::IDENTITY;
 
 const READ_BYTES: usize = 1 << 20;
@@ -24,6 +24,8 @@ pub(super) struct JournalScan {
     writing: Option<BTreeSet<String>>,
     /// The newest slot with each key.
     newest: BTreeMap<String, Slot>,
+    /// Some entry had an anchor.
+    pub(super) has_seen_anchors: bool,
 }
 
 impl JournalScan {
@@ -35,6 +37,7 @@ impl JournalScan {
             end: Slot(1),
             writing: None,
             newest: BTreeMap::new(),
+            has_seen_anchors: false,
         }
     }
 
@@ -90,6 +93,7 @@ impl JournalScan {
             for record in &records {
                 let damaged = |why| JournalError::Damaged(format!("slot {}: {why}", record.slot));
                 let sealed = Sealed::parse(record).map_err(damaged)?;
+                self.has_seen_anchors |= sealed.as_ref().is_some_and(|it| it.form != Form::Plain);
                 let key = sealed.map_or(IDENTITY, |sealed| sealed.envelope.key_name);
                 self.newest.insert(key.to_owned(), record.slot);
                 self.next = record.slot.next();

@@ -12,6 +12,8 @@ pub struct Membership {
     pub local: u64,
     /// The names of the members that have ever started, by id.
     pub started: BTreeMap<u64, String>,
+    /// Some member was added and has not started yet, so its version is unknown.
+    pub has_unstarted: bool,
     /// The ids of the members that were removed.
     pub removed: BTreeSet<u64>,
     /// True if this member shares checkpoints and trims the journal.

@@ -172,3 +172,30 @@ fn a_member_whose_kms_is_down_reads_the_entries_of_a_restarted_one() {
     let journal = a.encryption.journal(cluster.journal.clone());
     assert_eq!(block_on(journal.read(Slot(1), usize::MAX)).map(|read| read.len()), Ok(5));
 }
+
+#[test]
+fn anchors_are_written_only_while_every_member_accepts_them() {
+    let cluster = Arc::<Cluster>::default();
+    let providers = [crate::tests::annotating_kms()];
+    let mut a = start(&cluster, 0, &providers);
+    let mut next_format = || {
+        block_on(a.step());
+        block_on(a.storage.store.append_empty()).expect("appended");
+        let entries = block_on(cluster.journal.read(Slot(1), usize::MAX)).expect("in memory");
+        entries.last().expect("an entry").body[1]
+    };
+    assert_eq!(next_format(), 2, "b has no report");
+
+    let earlier_version = r#"{"wants":"kms:annotating:1","proposal":null,"data_keys":[],
+        "unwrapped":[],"writing":[],"checkpoints":[],"preserved":[]}"#;
+    let report = futures::stream::iter([Ok(earlier_version.into())]);
+    block_on(cluster.objects.put("keys.0000000000000001.1", Box::pin(report))).expect("stored");
+    assert_eq!(next_format(), 2, "b runs an earlier version");
+
+    let mut b = start(&cluster, 1, &providers);
+    assert_eq!(next_format(), 3);
+
+    b.hold_format();
+    block_on(b.step());
+    assert_eq!(next_format(), 2, "b holds the format");
+}

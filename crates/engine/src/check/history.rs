@@ -39,7 +39,7 @@ pub(super) async fn verify(
         decode(survey, &*journal, first, next.min(begin), report).await?;
     }
     let Some(journal) = entries_from(dir, survey, begin, report) else { return Ok(()) };
-    let journal = encryption.journal(Arc::new(journal));
+    let journal = encryption.journal(Arc::new(with_earlier_segments(survey, begin, journal).await));
     let from = base.position();
     let tail = log::tail(survey).0;
     let mut replay = ReplayCheck::new(&base);
@@ -114,6 +114,15 @@ fn entries_from(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -
     survey.readable(begin)
 }
 
+/// Adds the intact segments before `begin`: an entry's data key may be in an earlier entry.
+async fn with_earlier_segments(survey: &Survey, begin: Slot, journal: Readable) -> Readable {
+    let stretch = survey.stretches().into_iter().rfind(|(first, _)| *first <= begin);
+    let Some(longer) = stretch.and_then(|(first, _)| survey.readable(first)) else {
+        return journal;
+    };
+    if longer.tail().await == journal.tail().await { longer } else { journal }
+}
+
 /// Decodes the entries that a checkpoint covers, which recovery would skip.
 async fn decode(
     survey: &Survey,
@@ -127,6 +136,11 @@ async fn decode(
         let records = match journal.read(next, READ_BYTES).await {
             Ok(records) if !records.is_empty() => records,
             Ok(_) => return Ok(()),
+            // The entry with their data key was trimmed, and nothing needs these entries.
+            Err(JournalError::Trimmed { first }) if first > next => {
+                next = first;
+                continue;
+            }
             Err(JournalError::Damaged(what)) => {
                 report.findings.push(altered(survey, next, Severity::Harmless, &what));
                 return Ok(());

@@ -128,6 +128,8 @@ pub struct Config {
     pub encryption_config: Option<PathBuf>,
     /// The highest journal feature level that this member announces. `--hold-level` lowers it.
     pub level: Level,
+    /// `--hold-level` is set, so the operator wants to be able to go back to the previous version.
+    pub holds_level: bool,
     /// Time without a message from the leader before an election starts.
     pub election_timeout: Duration,
     /// How often a leader sends a message on an idle peer connection.

@@ -96,6 +96,7 @@ fn build(
         digest_every: digest_every(flags),
         level: level(flags)?,
         heartbeat_interval: Duration::from_millis(flags.uint("heartbeat-interval")),
+        holds_level: flags.uint("hold-level") != 0,
         election_timeout: Duration::from_millis(flags.uint("election-timeout")),
         quota_backend_bytes: quota(flags),
         values: super::memory::resolve(flags)?,

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use encryption::{Encryption, Provider};
 
-use super::kms::Plugin;
+use super::kms::{IfAbsent, Plugin};
 use crate::config::encryption::{ProviderConfig, parse};
 
-/// Reads the file and generates a data key. Blocks while a KMS plugin answers. Without a file,
-/// nothing is encrypted.
+/// Reads the file and generates a data key. Blocks until a KMS plugin has appeared and answered.
+/// Without a file, nothing is encrypted.
 ///
 /// # Errors
 /// A message that names the file, and the line or the plugin.
 pub fn load(path: Option<&Path>) -> Result<Encryption, String> {
     let Some(path) = path else { return Ok(Encryption::default()) };
-    Encryption::new(providers(&read(path)?))
+    Encryption::new(providers(&read(path)?, IfAbsent::Wait))
         .map_err(|why| format!("--encryption-config {}: {why}", path.display()))
 }
 
@@ -24,11 +24,13 @@ pub(super) fn read(path: &Path) -> Result<Vec<ProviderConfig>, String> {
     parse(&text).map_err(|why| format!("--encryption-config {}: {why}", path.display()))
 }
 
-pub(super) fn providers(configs: &[ProviderConfig]) -> Vec<Provider> {
+pub(super) fn providers(configs: &[ProviderConfig], if_absent: IfAbsent) -> Vec<Provider> {
     let provider = |config: &ProviderConfig| match config {
         ProviderConfig::Identity => Provider::Identity,
         ProviderConfig::Key { kind, name, secret } => Provider::file(kind, name, secret),
-        ProviderConfig::Kms(kms) => Provider::Kms(Arc::new(Plugin(kms.clone()))),
+        ProviderConfig::Kms(kms) => {
+            Provider::Kms(Arc::new(Plugin { config: kms.clone(), if_absent }))
+        }
     };
     configs.iter().map(provider).collect()
 }

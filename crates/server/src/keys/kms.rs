@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::thread;
+use std::time::Duration;
 
 use bytes::Bytes;
 use encryption::Kms;
@@ -14,6 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use percent_encoding::percent_decode;
 use prost::Message;
 use tokio::net::UnixStream;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::encryption::KmsConfig;
 
@@ -21,6 +23,8 @@ use crate::config::encryption::KmsConfig;
 const MAX_RESPONSE: usize = 64 << 10;
 /// The compression flag and the length before a gRPC message.
 const PREFIX: usize = 5;
+/// The pause between attempts to connect to a plugin that is not there yet.
+const CONNECT_INTERVAL: Duration = Duration::from_millis(50);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -72,15 +76,30 @@ struct DecryptResponse {
 
 /// A KMS plugin. Calls are rare, so each has its own connection. Each also has its own thread and
 /// runtime, because a caller may itself run on one.
-pub(super) struct Plugin(pub(super) KmsConfig);
+pub(super) struct Plugin {
+    pub(super) config: KmsConfig,
+    /// For `Status`. The other calls always wait.
+    pub(super) if_absent: IfAbsent,
+}
+
+/// What a call does while nothing listens on the plugin's socket.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfAbsent {
+    /// Tries again until the plugin's `timeout`, as kube-apiserver does with gRPC's `WaitForReady`.
+    /// A plugin is often a static pod that starts at the same time as the member.
+    Wait,
+    /// Fails at once. For a call that is repeated anyway, and whose failure should be reported.
+    Fail,
+}
 
 impl Kms for Plugin {
     fn name(&self) -> &str {
-        &self.0.name
+        &self.config.name
     }
 
     fn key_id(&self) -> Result<String, String> {
-        let StatusResponse { version, healthz, key_id } = self.call("Status", &())?;
+        let StatusResponse { version, healthz, key_id } =
+            self.call("Status", &(), self.if_absent)?;
         let problem = if !matches!(version.as_str(), "v2" | "v2beta1") {
             format!("version {version:?} instead of v2")
         } else if healthz != "ok" {
@@ -90,12 +109,12 @@ impl Kms for Plugin {
         } else {
             return Ok(key_id);
         };
-        Err(format!("the KMS plugin at {} reports {problem}", self.0.socket))
+        Err(format!("the KMS plugin at {} reports {problem}", self.config.socket))
     }
 
     fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String> {
         let request = EncryptRequest { plaintext: secret.to_vec(), uid: request_id() };
-        let mut response: EncryptResponse = self.call("Encrypt", &request)?;
+        let mut response: EncryptResponse = self.call("Encrypt", &request, IfAbsent::Wait)?;
         Ok((std::mem::take(&mut response.key_id), response.encode_to_vec()))
     }
 
@@ -104,7 +123,8 @@ impl Kms for Plugin {
             .map_err(|error| format!("the stored data key is damaged: {error}"))?;
         let (key_id, uid) = (key_id.to_owned(), request_id());
         let request = DecryptRequest { ciphertext, uid, key_id, annotations };
-        self.call("Decrypt", &request).map(|DecryptResponse { plaintext }| plaintext)
+        self.call("Decrypt", &request, IfAbsent::Wait)
+            .map(|DecryptResponse { plaintext }| plaintext)
     }
 }
 
@@ -113,11 +133,14 @@ impl Plugin {
         &self,
         method: &str,
         request: &impl Message,
+        if_absent: IfAbsent,
     ) -> Result<R, String> {
-        let KmsConfig { socket, timeout, .. } = &self.0;
+        let KmsConfig { socket, timeout, .. } = &self.config;
         let request = request.encode_to_vec();
         let call = async {
-            let response = tokio::time::timeout(*timeout, send(socket, method, &request)).await;
+            let deadline = Instant::now() + *timeout;
+            let connection = connect(socket, if_absent, deadline).await?;
+            let response = timeout_at(deadline, send(connection, method, &request)).await;
             response.map_err(|_| format!("no response within {timeout:?}"))?
         };
         let run = || -> Result<Bytes, Failure> {
@@ -131,9 +154,35 @@ impl Plugin {
     }
 }
 
-async fn send(socket: &str, method: &str, message: &[u8]) -> Result<Bytes, Failure> {
+async fn connect(
+    socket: &str,
+    if_absent: IfAbsent,
+    deadline: Instant,
+) -> Result<UnixStream, Failure> {
     let address = socket.strip_prefix('@').map_or_else(|| socket.to_owned(), |s| format!("\0{s}"));
-    let io = TokioIo::new(UnixStream::connect(address).await?);
+    let mut is_first_attempt = true;
+    loop {
+        // Any error can pass: the socket may be missing, be left from the last run, or not have its
+        // permissions yet.
+        let error = match timeout_at(deadline, UnixStream::connect(&address)).await? {
+            Ok(connection) => return Ok(connection),
+            Err(error) => error,
+        };
+        if if_absent == IfAbsent::Fail {
+            return Err(error.into());
+        }
+        if Instant::now() + CONNECT_INTERVAL >= deadline {
+            return Err(format!("{error}, until its `timeout` had passed").into());
+        }
+        if std::mem::take(&mut is_first_attempt) {
+            tracing::info!(socket, %error, "waiting for the KMS plugin");
+        }
+        sleep(CONNECT_INTERVAL).await;
+    }
+}
+
+async fn send(connection: UnixStream, method: &str, message: &[u8]) -> Result<Bytes, Failure> {
+    let io = TokioIo::new(connection);
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
     // A broken connection also fails the request.
     tokio::spawn(async move { drop(connection.await) });

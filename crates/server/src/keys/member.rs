@@ -22,6 +22,7 @@ impl Store for EngineStore {
         Membership {
             local: status.member.0,
             started: started.map(|(id, member)| (id.0, member.name.clone())).collect(),
+            has_unstarted: members.values().any(|member| member.version.is_none()),
             removed: status.cluster.removed().iter().map(|id| id.0).collect(),
             is_leader: members.is_empty() || status.leader == status.member,
             state_bytes: status.in_use_bytes,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use encryption::rotation::{Phase, Rotation};
 
 use super::file;
+use super::kms::IfAbsent;
 use crate::config::encryption::ProviderConfig;
 use crate::observe::encryption::EncryptionStatus;
 
@@ -66,7 +67,7 @@ impl RotationTask {
             return false;
         }
         if let Ok(providers) = &config {
-            self.rotation.set_providers(file::providers(providers));
+            self.rotation.set_providers(file::providers(providers, IfAbsent::Fail));
         }
         self.config = config;
         true

@@ -44,7 +44,10 @@ impl Encrypted {
         let checkpoints = CheckpointKeys::new(config.data_dir.join("checkpoints"), objects.clone());
         let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
         let archive = archive.map(BoundArchive::keys);
-        let rotation = Rotation::new(encryption, Storage { store, journal, objects, archive });
+        let mut rotation = Rotation::new(encryption, Storage { store, journal, objects, archive });
+        if config.holds_level {
+            rotation.hold_format();
+        }
         Some(RotationTask::start(path, rotation, Arc::clone(&metrics.encryption)).await)
     }
 }

@@ -1,4 +1,4 @@
-//! `--encryption-config` on a file journal. `conformance/judge encryption` covers clusters and KMS.
+//! `--encryption-config` on a file journal. `conformance/judge encryption` covers clusters.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,29 +17,29 @@ const OLD: &str = "aescbc: {keys: [{name: old, secret: c2VjcmV0IGlzIHNlY3VyZQ==}
 const NEW: &str = "aesgcm: {keys: [{name: new, secret: dGhpcyBpcyBwYXNzd29yZA==}]}";
 const IDENTITY: &str = "identity: {}";
 const VALUE: &str = "a-known-value";
-const FLAG: &str = "--encryption-config=keys.yaml";
+pub(super) const FLAG: &str = "--encryption-config=keys.yaml";
 
 /// A working directory with `keys.yaml` and the data directory `data`.
-struct Store(TempDir);
+pub(super) struct Store(TempDir);
 
 impl Store {
-    fn new(providers: &[&str]) -> Self {
+    pub(super) fn new(providers: &[&str]) -> Self {
         let store = Self(tempfile::tempdir().expect("a directory"));
         store.configure(providers);
         store
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    fn configure(&self, providers: &[&str]) {
+    pub(super) fn configure(&self, providers: &[&str]) {
         let providers = providers.join(", ");
         let text = format!("kind: EncryptionConfiguration\nresources: [providers: [{providers}]]");
         fs::write(self.path("keys.yaml"), text).expect("written");
     }
 
-    fn spawn(&self, flags: &[&str]) -> Process {
+    pub(super) fn spawn(&self, flags: &[&str]) -> Process {
         let address = free_address();
         let mut command = meridian(Path::new("data"), address);
         command.current_dir(&self.0).args(flags);
@@ -47,7 +47,7 @@ impl Store {
     }
 
     /// Starts the server, expects `keys` keys, and adds one.
-    async fn start(&self, flags: &[&str], keys: usize) -> Process {
+    pub(super) async fn start(&self, flags: &[&str], keys: usize) -> Process {
         let process = self.spawn(flags);
         process.says(&["ready to serve client requests"]);
         let mut client = process.client().await;
@@ -56,7 +56,7 @@ impl Store {
         process
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    pub(super) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
         command.current_dir(&self.0).args(arguments);
         command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::piped());
@@ -64,20 +64,20 @@ impl Store {
     }
 
     /// The journal segments and checkpoints of a data directory.
-    fn files(&self, data: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+    pub(super) fn files(&self, data: &str) -> BTreeMap<PathBuf, Vec<u8>> {
         let folders = [self.path(data), self.path(data).join("checkpoints")];
         let paths = folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|e| e.path());
         let paths = paths.filter(|path| path.extension().is_some());
         paths.map(|path| (path.clone(), fs::read(path).expect("readable"))).collect()
     }
 
-    fn contains(&self, data: &str, text: &str) -> bool {
+    pub(super) fn contains(&self, data: &str, text: &str) -> bool {
         let mut grep = Command::new("grep");
         grep.arg("-rqF").arg(text).arg(self.path(data)).status().expect("grep").success()
     }
 }
 
-fn await_status(process: &Process, words: &[&str]) {
+pub(super) fn await_status(process: &Process, words: &[&str]) {
     let started = Instant::now();
     loop {
         let status = meridian::ctl::status::status(&format!("http://{}", process.address));
@@ -162,7 +162,7 @@ async fn a_wrong_or_missing_key_is_named_and_nothing_is_written() {
     run(store.command(&["check", "data"])).said(2, &["aescbc:old"]);
     store.configure(&[&OLD.replace("c2Vj", "AAAA")]);
     store.spawn(&[FLAG]).ended().said(1, &["aescbc:old", "another secret"]);
-    store.configure(&["kms: {apiVersion: v2, name: k, endpoint: 'unix://SOCKET'}"
+    store.configure(&["kms: {apiVersion: v2, name: k, endpoint: 'unix://SOCKET', timeout: 200ms}"
         .replace("SOCKET", &store.path("absent.sock").to_string_lossy())
         .as_str()]);
     store.spawn(&[FLAG]).ended().said(1, &["kms:k", "absent.sock"]);

@@ -13,6 +13,8 @@ mod files;
 mod flags;
 mod frames;
 mod limits;
+mod kms;
+mod kms_plugin;
 mod memory;
 mod misbehaving;
 mod nesting;
