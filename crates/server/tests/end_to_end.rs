@@ -1,6 +1,7 @@
 //! Tests of whole servers. They share one program, so that those that wait for a time-out overlap with the others.
 
 mod auth;
+mod flags;
 mod gateway;
 mod neighbours;
 mod process;

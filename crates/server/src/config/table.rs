@@ -1,5 +1,7 @@
 //! The table of all flags, etcd 3.7.1's and Meridian's. It drives parsing, `--help`, environment
 //! variable names, configuration file keys and `docs/flags.md`.
+//!
+//! A flag that is `used` or `shared` needs a test of its effect, named in `tests/flags.txt`.
 
 mod search;
 
@@ -45,6 +47,7 @@ const V2_STAGES: &[&str] = &["write-only", "write-only-skip-check", "write-only-
 const NO_RAFT: &str = "there is no Raft to tune";
 const NO_BOLT: &str = "the state is not stored in bbolt";
 const NO_DISCOVERY: &str = "members are recorded in the journal, not discovered";
+const NO_GATEWAY_CONNECTION: &str = "the JSON gateway makes no connection of its own";
 const ROTATION_DEFAULT: &str =
     r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#;
 
@@ -238,8 +241,8 @@ const SECURITY: &[Flag] = &[
     used("cert-file", Path, "", "Server certificate chain (PEM); reloaded on change."),
     used("key-file", Path, "", "Unencrypted key (PEM) of --cert-file."),
     used("client-cert-auth", Bool, "false", "Require client certificates."),
-    used("client-cert-file", Path, "", "Validated but unused; only etcd's gateway needs it."),
-    used("client-key-file", Path, "", "Key of --client-cert-file."),
+    ignored("client-cert-file", Path, "", NO_GATEWAY_CONNECTION),
+    ignored("client-key-file", Path, "", NO_GATEWAY_CONNECTION),
     used("client-crl-file", Path, "", "Revocation list (DER) for clients."),
     used("client-cert-allowed-hostname", List, "", "Allowed host names of client certificates."),
     used("trusted-ca-file", Path, "", "Client CAs (PEM); makes client certificates required."),
@@ -296,7 +299,7 @@ const MONITORING: &[Flag] = &[
 ];
 
 const LOGGING: &[Flag] = &[
-    used("logger", Text, "zap", "Only 'zap' is supported."),
+    ignored("logger", Text, "zap", "'zap' is the only logger"),
     used(
         "log-outputs",
         Set,

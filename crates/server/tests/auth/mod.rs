@@ -5,7 +5,7 @@ mod certificates;
 mod permissions;
 mod pitfalls;
 mod secrets;
-mod support;
+pub(crate) mod support;
 mod tokens;
 mod users;
 mod watches;

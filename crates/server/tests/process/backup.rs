@@ -125,3 +125,18 @@ async fn an_encrypted_archive_has_no_clear_text() {
     site.run(&format!("restore URL --data-dir b {KEYS}")).unwrap();
     site.add_key("b", &[KEYS], 2).await;
 }
+
+/// A new key makes the member archive a checkpoint, which otherwise takes many megabytes.
+#[tokio::test]
+async fn the_retention_removes_older_checkpoints() {
+    let site = Site::new();
+    site.set_keys(OLD);
+    site.add_key("data", &[KEYS], 0).await;
+    site.run(&format!("restore URL --data-dir before --revision 1 {KEYS}")).unwrap();
+
+    site.set_keys(&format!("{NEW}, {OLD}"));
+    let _process = site.spawn("data", &[KEYS, "--archive-retention=1checkpoints"]);
+    let is_expired = || site.run("backup list URL").is_ok_and(|list| !list.contains(" 1 to "));
+    crate::support::eventually("the first checkpoint to expire", is_expired).await;
+    site.refuses(&format!("restore URL --data-dir after --revision 1 {KEYS}"), "revision");
+}

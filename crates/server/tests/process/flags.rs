@@ -96,6 +96,8 @@ async fn spans_are_flushed_at_shutdown() {
     let mut command = meridian(dir.path(), address);
     command.args(["--enable-distributed-tracing", "--distributed-tracing-sampling-rate=1000000"]);
     command.arg(format!("--distributed-tracing-address={collector}"));
+    command.arg("--distributed-tracing-service-name=our-service");
+    command.arg("--distributed-tracing-instance-id=our-instance");
     let process =
         tokio::task::spawn_blocking(move || Process::run(command, address)).await.unwrap();
     let mut client = process.client().await;
@@ -108,6 +110,8 @@ async fn spans_are_flushed_at_shutdown() {
         tokio::time::timeout(Duration::from_secs(60), exports.recv()).await.unwrap().unwrap();
     let spans = &request.resource_spans[0].scope_spans[0].spans;
     assert_eq!(spans[0].name, "etcdserverpb.KV/Put");
+    let resource = format!("{:?}", request.resource_spans[0].resource);
+    assert!(resource.contains("our-service") && resource.contains("our-instance"), "{resource}");
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 mod cycles;
 mod dependencies;
 mod limits;
+mod flags;
 mod pages;
 mod sizes;
 mod types;

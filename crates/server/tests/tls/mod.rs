@@ -10,5 +10,5 @@ mod listeners;
 mod peer_connections;
 mod pings;
 mod refused;
-mod served;
-mod support;
+pub(crate) mod served;
+pub(crate) mod support;

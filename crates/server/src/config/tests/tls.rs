@@ -62,7 +62,8 @@ fn parses_all_tls_flags() {
         versions: TlsVersions::Only12,
     };
     assert_eq!(tls, expected);
-    assert_eq!(notices, []);
+    let ignored: Vec<_> = notices.iter().map(|notice| notice.about.as_str()).collect();
+    assert_eq!(ignored, ["client-cert-file", "client-key-file"]);
 }
 
 #[test]

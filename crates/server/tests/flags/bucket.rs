@@ -1,0 +1,127 @@
+//! The few requests of S3 that a journal needs, in memory. It gives the binary a shared journal
+//! without another program.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{Method, Request, Response, header};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
+use tokio::net::TcpListener;
+
+type Objects = BTreeMap<String, Bytes>;
+
+/// Serves until the test's runtime ends, which must have a worker thread.
+pub(crate) struct Bucket(SocketAddr);
+
+impl Bucket {
+    pub(crate) async fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let objects = Arc::<Mutex<Objects>>::default();
+        tokio::spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                let objects = Arc::clone(&objects);
+                let service = service_fn(move |request| serve(Arc::clone(&objects), request));
+                let http = hyper::server::conn::http1::Builder::new();
+                tokio::spawn(http.serve_connection(TokioIo::new(socket), service));
+            }
+        });
+        Self(address)
+    }
+
+    /// The flags of the member `name`, whose peer URL is `url`. It joins the members so far.
+    pub(crate) fn member_flags(&self, name: &str, url: &str) -> Vec<String> {
+        vec![
+            format!("--journal=s3://bucket/log?auth=none&region=test&endpoint=http://{}", self.0),
+            format!("--name={name}"),
+            format!("--listen-peer-urls={url}"),
+            format!("--initial-advertise-peer-urls={url}"),
+            format!("--initial-cluster={name}={url}"),
+        ]
+    }
+}
+
+async fn serve(
+    objects: Arc<Mutex<Objects>>,
+    request: Request<Incoming>,
+) -> Result<Response<Full<Bytes>>, hyper::Error> {
+    let (head, body) = request.into_parts();
+    let body = body.collect().await?.to_bytes();
+    Ok(answer(&mut objects.lock(), &head, body).map(Full::new))
+}
+
+fn answer(objects: &mut Objects, head: &Parts, body: Bytes) -> Response<Bytes> {
+    let path = percent_decode_str(head.uri.path()).decode_utf8_lossy();
+    let key = path.strip_prefix("/bucket/").unwrap_or_default();
+    let header = |name| head.headers.get(name).map(|value| value.to_str().unwrap());
+    let stored = objects.get(key).cloned();
+
+    match (&head.method, stored) {
+        (&Method::GET, _) if key.is_empty() => Response::new(list(objects, head).into()),
+        (&Method::GET, None) => error(404, "NoSuchKey"),
+        (&Method::GET, Some(stored)) => get(&stored, header(header::RANGE)),
+        (&Method::PUT, Some(_)) if header(header::IF_NONE_MATCH).is_some() => {
+            error(412, "PreconditionFailed")
+        }
+        (&Method::PUT, stored) => {
+            let expected = header(header::IF_MATCH);
+            if expected.is_some() && expected != stored.map(|it| tag(&it)).as_deref() {
+                return error(412, "PreconditionFailed");
+            }
+            let response = Response::builder().header(header::ETAG, tag(&body));
+            objects.insert(key.to_owned(), body);
+            response.body(Bytes::new()).unwrap()
+        }
+        (&Method::DELETE, _) => {
+            objects.remove(key);
+            Response::builder().status(204).body(Bytes::new()).unwrap()
+        }
+        _ => error(501, "NotImplemented"),
+    }
+}
+
+/// Only ranges from the first byte are used.
+fn get(stored: &Bytes, range: Option<&str>) -> Response<Bytes> {
+    let response = Response::builder().header(header::ETAG, tag(stored));
+    let response = response.header(header::LAST_MODIFIED, "Thu, 01 Jan 2026 00:00:00 GMT");
+    let Some(range) = range else { return response.body(stored.clone()).unwrap() };
+
+    let last: usize = range.strip_prefix("bytes=0-").unwrap().parse().unwrap();
+    let last = last.min(stored.len() - 1);
+    let served = format!("bytes 0-{last}/{}", stored.len());
+    response.status(206).header(header::CONTENT_RANGE, served).body(stored.slice(..=last)).unwrap()
+}
+
+fn list(objects: &Objects, head: &Parts) -> String {
+    let mut parameters = head.uri.query().unwrap_or_default().split('&');
+    let prefix = parameters.find_map(|it| it.strip_prefix("prefix=")).unwrap_or_default();
+    let prefix = percent_decode_str(prefix).decode_utf8_lossy();
+
+    let mut page = "<ListBucketResult>".to_owned();
+    for (key, body) in objects.iter().filter(|(key, _)| key.starts_with(&*prefix)) {
+        let size = body.len();
+        let time = "<LastModified>2026-01-01T00:00:00Z</LastModified>";
+        write!(page, "<Contents><Key>{key}</Key><Size>{size}</Size>{time}</Contents>").unwrap();
+    }
+    page + "</ListBucketResult>"
+}
+
+fn tag(body: &[u8]) -> String {
+    let mut hasher = std::hash::DefaultHasher::new();
+    std::hash::Hash::hash(body, &mut hasher);
+    format!("\"{:x}\"", std::hash::Hasher::finish(&hasher))
+}
+
+fn error(status: u16, code: &str) -> Response<Bytes> {
+    let body = format!("<Error><Code>{code}</Code></Error>");
+    Response::builder().status(status).body(body.into()).unwrap()
+}
