@@ -59,6 +59,15 @@ impl CheckpointDir {
         Ok(())
     }
 
+    /// Changes a byte on the device itself, so that a power loss does not take the file for unsynced.
+    pub(crate) fn changed_on_disk(&mut self, path: &Path, offset: u64, byte: u8) {
+        let Ok(found) = fs::metadata(path) else { return };
+        let content = self.contents.get_mut(&found.ino());
+        if let Some(durable) = content.and_then(|content| content.get_mut(offset as usize)) {
+            *durable = byte;
+        }
+    }
+
     fn sync_names(&mut self) -> io::Result<()> {
         self.names = names(&self.folder)?;
         self.contents.retain(|inode, _| self.names.values().any(|kept| kept == inode));

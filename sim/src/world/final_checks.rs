@@ -11,7 +11,9 @@ use parking_lot::Mutex;
 use super::client::Client;
 use super::stream::NodeNetwork;
 use super::truth::{Replayed, differing, pack_digest, replay};
-use super::{CLIENTS, Nanos, Node, SECOND, World, calls, journal, journal_loss, levels, nemesis};
+use super::{
+    CLIENTS, Nanos, Node, SECOND, World, bit_flips, calls, journal, journal_loss, levels, nemesis,
+};
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, Revision};
 use meridian::wire::etcdserverpb as pb;
@@ -22,6 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn run(world: &mut World) {
     nemesis::heal(world);
+    bit_flips::heal(world);
     if !run_until(world, RECOVERY, all_members_serve) {
         let text = describe_members(world);
         return world.findings.push(format!("not all members serve again: {text}"));
@@ -35,11 +38,16 @@ pub(super) fn run(world: &mut World) {
         let text = describe_members(world);
         return world.findings.push(format!("members do not become idle: {text}"));
     }
+    // A member that was down at first has loaded its damaged files since.
+    bit_flips::heal(world);
     if world.findings.is_empty() && !world.is_refused() {
         compare(world);
     }
     if world.findings.is_empty() && !world.kind.is_single() {
         journal_loss::check(world);
+    }
+    if world.findings.is_empty() && world.flips_bits {
+        bit_flips::check_background(world);
     }
 }
 
@@ -54,7 +62,11 @@ fn drain_watchers(world: &mut World, last: i64) {
 }
 
 /// Runs until `check` holds or the run has failed. Returns false on timeout.
-fn run_until(world: &mut World, most: Nanos, mut check: impl FnMut(&mut World) -> bool) -> bool {
+pub(super) fn run_until(
+    world: &mut World,
+    most: Nanos,
+    mut check: impl FnMut(&mut World) -> bool,
+) -> bool {
     let until = world.now() + most;
     while world.now() < until {
         if !world.findings.is_empty() || world.is_refused() {

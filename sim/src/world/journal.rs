@@ -326,6 +326,11 @@ impl SimJournal {
         Self { node, net, database, client, sent: Mutex::default() }
     }
 
+    fn is_reached(&self) -> bool {
+        let net = self.net.0.lock();
+        !self.database.lock().is_down && !net.is_cut(self.node, JOURNAL)
+    }
+
     fn caller(&self) -> Caller {
         Caller { node: self.node, client: Arc::clone(&self.client) }
     }
@@ -358,6 +363,10 @@ impl Journal for SimJournal {
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
+        if IS_BLOCKING.get() {
+            let read = || self.client.read(from, limit);
+            return if self.is_reached() { read() } else { ready(Err(failed())).boxed() };
+        }
         let answered = self.wait(|reply| Operation::Read { from, limit, reply });
         async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
     }
@@ -368,9 +377,11 @@ impl Journal for SimJournal {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         if IS_BLOCKING.get() {
-            let net = self.net.0.lock();
-            let is_reached = !self.database.lock().is_down && !net.is_cut(self.node, JOURNAL);
-            return if is_reached { self.client.tail() } else { ready(Err(failed())).boxed() };
+            return if self.is_reached() {
+                self.client.tail()
+            } else {
+                ready(Err(failed())).boxed()
+            };
         }
         let answered = self.wait(|reply| Operation::Tail { reply });
         async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()

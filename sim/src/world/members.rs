@@ -123,6 +123,12 @@ pub(super) fn step(world: &mut World, at: usize, now: Nanos) {
         running.process.state.lock().journal_thread = Some(journal_thread);
     }
     running.host.step(now, skew);
+    if let Some(steps) = &mut running.process.steps_left {
+        *steps = steps.saturating_sub(1);
+        if *steps == 0 {
+            world.findings.push(format!("{} goes on after one of its tasks panicked", member.node));
+        }
+    }
     let ended = running.process.state.lock().ended.take();
     let is_dead = world.net.0.lock().machine(member.node).is_dead;
     if is_dead {

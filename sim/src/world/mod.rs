@@ -2,6 +2,7 @@
 //! millisecond at a time. All randomness comes from the seed and all time is simulated, so a seed
 //! reproduces its run exactly.
 
+mod bit_flips;
 mod calls;
 mod capture;
 mod checkpoint_dir;
@@ -221,6 +222,9 @@ struct World {
     /// The number of clients that only hold leases.
     lease_holders: u8,
     levels: Levels,
+    /// Bits flip in this run of a single server.
+    flips_bits: bool,
+    flips: Vec<bit_flips::Flip>,
 }
 
 impl World {
@@ -237,13 +241,7 @@ impl World {
         };
         let net = Net(Arc::new(Mutex::new(net::State::new(Rng::new(plan.seed, 2), links, trace))));
         let database = Arc::new(Mutex::new(Database::default()));
-        let shared_memory = std::path::Path::new("/dev/shm");
-        let folder = if shared_memory.is_dir() {
-            tempfile::tempdir_in(shared_memory)
-        } else {
-            tempfile::tempdir()
-        };
-        let folder = folder.expect("a temporary directory");
+        let folder = temporary_folder();
         let server_config = server::ServerConfig {
             election_timeout: Duration::from_secs(1),
             digest_every: Duration::from_millis(rng.between(500, 10_000)),
@@ -277,7 +275,7 @@ impl World {
         let workload = Workload::new(&net, initial_members, scenario.workload);
         let clients = Host::new(0, &mut rng);
         let nemesis = Nemesis::new(Rng::new(plan.seed, 3), scenario.faults, plan.faults);
-        let findings = Vec::new();
+        let flips_bits = kind == Kind::Disk && rng.chance(500);
         Self {
             plan,
             net,
@@ -287,12 +285,14 @@ impl World {
             clients,
             workload,
             nemesis,
-            findings,
+            findings: Vec::new(),
             folder,
             lease_holders: scenario.lease_holders,
             server_config,
             kind,
             levels,
+            flips_bits,
+            flips: Vec::new(),
         }
     }
 
@@ -449,4 +449,15 @@ impl World {
             trace: net.trace.lines(),
         }
     }
+}
+
+/// A folder in memory, if the machine has such a file system.
+fn temporary_folder() -> TempDir {
+    let shared_memory = std::path::Path::new("/dev/shm");
+    let folder = if shared_memory.is_dir() {
+        tempfile::tempdir_in(shared_memory)
+    } else {
+        tempfile::tempdir()
+    };
+    folder.expect("a temporary directory")
 }

@@ -9,7 +9,10 @@ use super::journal::FaultRates;
 use super::members::Member;
 use super::rng::Rng;
 use super::scenario::Fault;
-use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, World};
+use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, TICK, World, bit_flips};
+
+/// The time within which a member must have stopped after a panic.
+const STOP_AFTER_PANIC: Nanos = 10 * SECOND;
 
 /// The action that ends a fault.
 enum Repair {
@@ -122,6 +125,8 @@ pub(super) fn inject(world: &mut World, now: Nanos) {
         Fault::Terminate => terminate(world, at),
         Fault::TransferLeadership => transfer_leadership(world, at),
         Fault::ChangeMembers => change_members(world),
+        Fault::FlipBit => bit_flips::inject(world, at),
+        Fault::Panic => panic(world, at),
     }
 }
 
@@ -304,6 +309,21 @@ pub(super) fn terminate(world: &mut World, at: usize) {
     world.net.0.lock().trace.record(member.node, format_args!("is asked to stop"));
     terminate.send(()).unwrap_or_default();
     member.restart_at = Some(back);
+}
+
+/// Makes a background task of a serving member panic.
+pub(super) fn panic(world: &mut World, at: usize) {
+    let member = &mut world.members[at];
+    if member.engine().is_none() {
+        return;
+    }
+    let Some(running) = &mut member.running else { return };
+    let Some(panic) = running.process.panic.take() else { return };
+
+    world.net.0.lock().counts.panics += 1;
+    world.net.0.lock().trace.record(member.node, format_args!("a task panics"));
+    panic.send(()).unwrap_or_default();
+    running.process.steps_left = Some(STOP_AFTER_PANIC / TICK);
 }
 
 /// Requests a leadership transfer at this member, as an operator would.

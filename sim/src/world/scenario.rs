@@ -183,11 +183,15 @@ pub(crate) enum Fault {
     Terminate,
     TransferLeadership,
     ChangeMembers,
+    /// A bit flips in a value file or a checkpoint.
+    FlipBit,
+    /// A background task panics.
+    Panic,
 }
 
 impl Fault {
     /// Every fault with its default weight.
-    pub(crate) const ALL: [(Self, u64); 12] = [
+    pub(crate) const ALL: [(Self, u64); 14] = [
         (Self::Crash, 22),
         (Self::Pause, 16),
         (Self::CutLinks, 18),
@@ -200,5 +204,7 @@ impl Fault {
         (Self::Terminate, 5),
         (Self::TransferLeadership, 4),
         (Self::ChangeMembers, 3),
+        (Self::FlipBit, 14),
+        (Self::Panic, 3),
     ];
 }

@@ -82,6 +82,10 @@ pub(crate) struct Process {
     pub(crate) spawner: SimSpawner,
     /// The equivalent of SIGTERM.
     pub(crate) terminate: Option<oneshot::Sender<()>>,
+    /// Makes a background task of the member panic.
+    pub(crate) panic: Option<oneshot::Sender<()>>,
+    /// After a panic, the steps that the process may still take.
+    pub(crate) steps_left: Option<u64>,
 }
 
 /// Simulated time, with a wall clock that may be skewed.
@@ -107,13 +111,16 @@ impl Spec {
         let state = Arc::new(Mutex::new(ProcessState::default()));
         let spawner = SimSpawner::new(self.node, &self.net);
         let (terminate, terminated) = oneshot::channel();
+        let (panic, panicked) = oneshot::channel();
         let process = Process {
             state: Arc::clone(&state),
             spawner: spawner.clone(),
             terminate: Some(terminate),
+            panic: Some(panic),
+            steps_left: None,
         };
         let run = async move {
-            let reason = match self.run(&state, spawner, terminated).await {
+            let reason = match self.run(&state, spawner, terminated, panicked).await {
                 Ok(stopped) => format!("{stopped:?}"),
                 Err(reason) => format!("error: {reason}"),
             };
@@ -127,6 +134,7 @@ impl Spec {
         state: &Mutex<ProcessState>,
         spawner: SimSpawner,
         terminated: oneshot::Receiver<()>,
+        panicked: oneshot::Receiver<()>,
     ) -> Result<Stopped, String> {
         let ports = [(CLIENT_PORT, Traffic::All), (PEER_PORT, Traffic::Peers)];
         let ports = if self.single.is_some() { &ports[..1] } else { &ports[..] };
@@ -154,7 +162,7 @@ impl Spec {
             access: Access::default(),
             gateway: false,
         };
-        let member = Member::open(setup).await.map_err(|error| {
+        let mut member = Member::open(setup).await.map_err(|error| {
             self.single.iter().for_each(|single| single.not_opened(&error));
             error.to_string()
         })?;
@@ -164,6 +172,12 @@ impl Spec {
         }
         state.lock().engine = Some(member.engine().clone());
 
+        member.add_task("a simulated task", async {
+            if panicked.await.is_ok() {
+                // Unlike `panic!`, this does not call the hook that makes a finding of every panic.
+                std::panic::resume_unwind(Box::new("a simulated bug"));
+            }
+        });
         let stop = async {
             match terminated.await {
                 Ok(()) => "terminated",

@@ -88,6 +88,11 @@ impl SingleServer {
         }
     }
 
+    /// Notes that a byte of a checkpoint or value file has changed without a write.
+    pub(crate) fn changed_on_disk(&self, path: &Path, offset: u64, byte: u8) {
+        self.checkpoint_dir.lock().changed_on_disk(path, offset, byte);
+    }
+
     /// Takes the violations found since the last call.
     pub(crate) fn findings(&self) -> Vec<String> {
         std::mem::take(&mut self.findings.lock())

@@ -1,18 +1,22 @@
 //! Faults for a single server on the file journal: process and machine crashes at any write or
-//! sync, and a full, slow or failing disk.
+//! sync, a full, slow or failing disk, and bits that flip.
 
 use std::sync::atomic::Ordering;
 
-use super::{MILLISECOND, Nanos, SECOND, World, nemesis};
+use super::{Kind, MILLISECOND, Nanos, SECOND, World, bit_flips, nemesis};
 
 pub(super) fn inject(world: &mut World, now: Nanos) {
+    if world.flips_bits && world.nemesis.rng.chance(400) {
+        return bit_flips::inject(world, 0);
+    }
     match world.nemesis.rng.below(100) {
         0..40 => crash(world, now),
         40..48 => nemesis::pause(world, 0, now),
         48..54 => nemesis::cut_links(world, 0),
         54..60 => nemesis::jump_clock(world, 0),
-        60..68 => nemesis::terminate(world, 0),
-        _ if world.kind == super::Kind::Lies => crash(world, now),
+        60..66 => nemesis::terminate(world, 0),
+        66..68 => nemesis::panic(world, 0),
+        _ if world.kind == Kind::Lies => crash(world, now),
         _ => inject_disk_fault(world),
     }
 }

@@ -95,6 +95,8 @@ pub(crate) struct Worker {
     clients: BTreeMap<Node, Client>,
     /// The last mod revision seen for each key.
     known: BTreeMap<Vec<u8>, i64>,
+    /// The last value seen for each key.
+    known_values: BTreeMap<Vec<u8>, Vec<u8>>,
     values: u64,
     /// The client keeps calling one member for as long as it responds.
     sticky: bool,
@@ -110,6 +112,7 @@ impl Worker {
             rng,
             clients: BTreeMap::new(),
             known: BTreeMap::new(),
+            known_values: BTreeMap::new(),
             values: 0,
             current: None,
         }
@@ -191,7 +194,7 @@ impl Worker {
         let client = self.clients.entry(member).or_insert_with(|| Client::new(&network, member));
         let id = self.workload.next_id();
         let begin = to_time(self.workload.now());
-        self.workload.record(self.node, format_args!("#{id} calls {member} {op:?}"));
+        self.workload.record(self.node, format_args!("#{id} calls {member} {op}"));
         let answered = execute(client, &op, self.workload.config.timeout).await;
         let end = Some(to_time(self.workload.now()));
         let outcome = match answered {
@@ -227,6 +230,7 @@ impl Worker {
             Reply::Range { kvs, .. } => {
                 for kv in kvs {
                     self.known.insert(kv.key.clone(), kv.mod_revision.0);
+                    self.known_values.insert(kv.key.clone(), kv.value.clone());
                 }
             }
             Reply::Grant { id, .. } if !(PRIVATE_LEASES..2 * PRIVATE_LEASES).contains(&id.0) => {
@@ -296,8 +300,10 @@ impl Worker {
         let mut put = self.put();
         let known = self.known.get(&put.key).copied().unwrap_or(0);
         let compare = |target| Compare { key: put.key.clone(), relation: Relation::Equal, target };
-        let compares = match self.rng.below(3) {
-            0 => vec![compare(Target::Version(0))],
+        let known_value = self.known_values.get(&put.key).cloned().unwrap_or_default();
+        let compares = match self.rng.below(6) {
+            0 | 1 => vec![compare(Target::Version(0))],
+            2 => vec![compare(Target::Value(known_value))],
             _ => vec![compare(Target::Mod(Revision(known)))],
         };
         put.prev_kv = false;

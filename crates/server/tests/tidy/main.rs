@@ -4,6 +4,7 @@ mod cycles;
 mod dependencies;
 mod limits;
 mod flags;
+mod exits;
 mod pages;
 mod sizes;
 mod types;
