@@ -22,7 +22,19 @@ impl Keyspace {
         if (put.ignore_value || put.ignore_lease) && self.mvcc.get(&put.key).is_none() {
             return Err(Refusal::KeyNotFound);
         }
-        Ok(())
+        self.check_kept_value(put)
+    }
+
+    /// Checks that the value that a put keeps can be read. The put itself must not fail, because a transaction may have
+    /// changed other keys by then.
+    pub(crate) fn check_kept_value(&self, put: &Put) -> Result<(), Refusal> {
+        if !put.ignore_value {
+            return Ok(());
+        }
+        match self.mvcc.get(&put.key) {
+            Some(old) if old.value.try_read().is_err() => Err(Refusal::Unreadable(old.at())),
+            _ => Ok(()),
+        }
     }
 
     /// Writes a key after [`Keyspace::check_put`]. Returns the previous version if requested.

@@ -12,7 +12,7 @@ use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, Position, Revision, Timestamp};
 use crate::keyspace::Keyspace;
 use crate::lease::Leases;
-use crate::mvcc::{Layout, Sizes, View};
+use crate::mvcc::{Layout, Sizes, StoredValues, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
 use crate::txn;
 use crate::undecided::{Assumption, Undecided};
@@ -41,8 +41,9 @@ impl State {
     /// Applies the next entry, which has the slot `position`. Returns the outcome of each command.
     ///
     /// # Panics
-    /// If an entry is skipped or repeated. The member must not continue then.
+    /// If an entry is skipped or repeated, or the state is [`undecided`]. The member must not continue then.
     pub fn apply(&mut self, position: Position, entry: &Entry) -> Vec<Outcome> {
+        assert_eq!(self.undecided, None, "no entry follows one that was not applied in full");
         assert_eq!(position.0, self.position.0 + 1, "entries are applied in order");
         self.position = position;
         if entry.epoch != self.epoch {
@@ -55,12 +56,30 @@ impl State {
 
     fn apply_command(&mut self, command: &Command) -> Outcome {
         let before = self.revision();
+        if let Some(Undecided { value, .. }) = &self.undecided {
+            return Outcome { revision: before, result: Err(Refusal::Unreadable(value.at)) };
+        }
+
         let (identity, command) = (command.identity(), command.bare());
-        let result = self
+        let mut result = self
             .alarms
             .check(command)
             .and_then(|()| self.auth.authorize(identity, command, &self.keyspace.leases))
             .and_then(|()| self.execute(command));
+
+        // A refused command has changed nothing, so it can run again without the damaged value.
+        let mut assumed = None;
+        while let Err(Refusal::Unreadable(at)) = result {
+            let value = StoredValues::of(&self.view()).describe(at);
+            let Some(assumption) = &mut self.assumption else {
+                self.undecided = Some(Undecided { position: self.position, value });
+                break;
+            };
+            let command = assumed.get_or_insert_with(|| command.clone());
+            assumption.rewrite(command, &value.key);
+            result = self.execute(command);
+        }
+
         let changed = self.keyspace.mvcc.changed();
         assert!(result.is_ok() || !changed, "a rejected command changes no key");
         let revision = if changed { self.keyspace.mvcc.commit() } else { before };
@@ -243,6 +262,7 @@ impl State {
     /// Pins the whole state, to be written to a file while the next entries are applied.
     #[must_use]
     pub fn checkpoint(&self) -> Checkpoint {
+        assert_eq!(self.undecided, None, "a checkpoint holds whole entries");
         Checkpoint {
             position: self.position,
             epoch: self.epoch,

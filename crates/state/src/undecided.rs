@@ -7,6 +7,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use crate::command::{Command, CompareResult, CompareTarget, Op, Put, Txn};
 use crate::ids::Position;
 use crate::mvcc::DamagedValue;
 
@@ -34,4 +35,44 @@ pub struct Assumption {
     pub comparisons_hold: bool,
     /// The keys that a put with `ignore_value` has given an empty value in place of a damaged one.
     pub emptied: Vec<Bytes>,
+}
+
+impl Assumption {
+    /// Changes `command` so that it no longer needs the value of `key`.
+    pub(crate) fn rewrite(&mut self, command: &mut Command, key: &[u8]) {
+        match command {
+            Command::Put(put) => self.rewrite_put(put, key),
+            Command::Txn(txn) => self.rewrite_txn(txn, key),
+            _ => unreachable!("no other command reads a value"),
+        }
+    }
+
+    fn rewrite_put(&mut self, put: &mut Put, key: &[u8]) {
+        if put.ignore_value && put.key == key {
+            put.ignore_value = false;
+            put.value = Bytes::new();
+            self.emptied.push(put.key.clone());
+        }
+    }
+
+    fn rewrite_txn(&mut self, txn: &mut Txn, key: &[u8]) {
+        for compare in &mut txn.compare {
+            if matches!(compare.target, CompareTarget::Value(_)) && compare.range.contains(key) {
+                // No key has a negative version.
+                compare.target = CompareTarget::Version(-1);
+                compare.result = if self.comparisons_hold {
+                    CompareResult::NotEqual
+                } else {
+                    CompareResult::Equal
+                };
+            }
+        }
+        for op in txn.success.iter_mut().chain(&mut txn.failure) {
+            match op {
+                Op::Put(put) => self.rewrite_put(put, key),
+                Op::Txn(txn) => self.rewrite_txn(txn, key),
+                Op::Range(_) | Op::DeleteRange(_) => {}
+            }
+        }
+    }
 }

@@ -132,7 +132,6 @@ async fn whatever_reads_all_values_fails_and_the_store_goes_on() {
 }
 
 #[tokio::test]
-#[ignore = "apply does not stop yet"]
 async fn a_replay_takes_a_value_that_was_damaged_later_from_its_spare_copy() {
     for command in [compare(first_key()), keep_value()] {
         let (store, node, options) = without_further_checkpoints().await;
@@ -154,7 +153,6 @@ async fn a_replay_takes_a_value_that_was_damaged_later_from_its_spare_copy() {
 }
 
 #[tokio::test]
-#[ignore = "apply does not stop yet"]
 async fn a_replay_without_any_copy_stops_and_guesses_nothing() {
     for command in [compare(first_key()), keep_value()] {
         let (store, node, options) = without_further_checkpoints().await;

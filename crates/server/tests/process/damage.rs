@@ -257,7 +257,6 @@ async fn an_encrypted_store_heals_values_and_files_from_its_archive() {
 }
 
 #[tokio::test]
-#[ignore = "apply does not stop yet"]
 async fn a_replay_that_has_stopped_continues_under_an_assumption_at_new_revisions() {
     let site = Site::new(&[]).await;
     let (engine, tasks) = site.open_engine(u64::MAX).await;

@@ -84,7 +84,6 @@ async fn running_members_heal_their_values_from_the_shared_checkpoint() {
 }
 
 #[tokio::test]
-#[ignore = "apply does not stop yet"]
 async fn a_member_that_cannot_decide_an_entry_starts_again_and_agrees_with_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, [leader, follower]) = filled(&dir).await;
