@@ -82,7 +82,14 @@ impl Site {
         let encryption: Encryption = meridian::keys::load(keys.as_deref()).unwrap();
         let small = FileOptions { segment_bytes: 128 << 10, ..FileOptions::default() };
         fs::create_dir_all(self.path("data")).unwrap();
-        let (journal, _) = FileJournal::open(&self.path("data"), small).unwrap();
+        // A child that another test is starting holds a copy of the previous lock until it calls exec.
+        let mut opened = None;
+        until(|| {
+            opened = FileJournal::open(&self.path("data"), small.clone()).ok();
+            opened.is_some()
+        })
+        .await;
+        let (journal, _) = opened.unwrap();
         let values = ValueOptions { recent_bytes: Some(64 << 10), ..ValueOptions::default() };
         let parts = Parts {
             journal: encryption.journal(Arc::new(journal)),
