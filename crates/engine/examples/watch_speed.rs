@@ -120,7 +120,8 @@ async fn read(mut stream: Stream, stats: Arc<Stats>) -> Vec<u64> {
         let revision = usize::try_from(response.revision.0).expect("positive");
         let published = stats.published[revision].load(Ordering::Relaxed);
         latencies.push(stats.now().saturating_sub(published));
-        stats.events.fetch_add(response.events.len() as u64, Ordering::Relaxed);
+        let events = response.copied().expect("no compaction").events;
+        stats.events.fetch_add(events.len() as u64, Ordering::Relaxed);
     }
     latencies
 }
@@ -151,7 +152,7 @@ fn measure(plan: &Plan) {
     let mut mvcc = Mvcc::new();
     (0..plan.before).for_each(|number| write(&mut mvcc, plan, number));
     let (sender, receiver) = watch::channel(Arc::new(mvcc.view()));
-    let (hub, run) = Hub::new(receiver, Options::default());
+    let (hub, run) = Hub::new(receiver, engine::HeldViews::default(), Options::default());
     let total = plan.before + plan.events + 2;
     let stats = Arc::new(Stats {
         begun: Instant::now(),

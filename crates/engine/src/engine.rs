@@ -12,12 +12,13 @@ use tokio::sync::watch;
 
 use crate::checkpoint::{self, Checkpointer, Written};
 use crate::clock::Clock;
-use crate::commit::{self, Applier, Node, Shared, Standalone};
+use crate::commit::{self, Applier, Committed, Node, Shared, Standalone};
 use crate::damage::{self, Admission, Copies, Scrubber};
 use crate::error::{EngineError, OpenError};
 use crate::leases::Leases;
 use crate::observer::{CommitTimes, Observer};
 use crate::options::Options;
+use crate::readers::Readers;
 use crate::replication::{ClusterOptions, Driver, DriverHandle, Membership, join};
 use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
@@ -134,7 +135,7 @@ impl Engine {
         );
         let mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
         let shared = Arc::new(Shared::new(&state, status, admission, clock, options));
-        let (hub, watches) = Hub::new(shared.published.subscribe(), shared.options.watch.clone());
+        let (hub, watches) = start_hub(&shared);
         let applier = Applier::new(
             state,
             Arc::clone(&shared),
@@ -217,7 +218,21 @@ impl Engine {
     /// # Errors
     /// Each [`EngineError`] says whether the command may still take effect.
     pub async fn commit(&self, command: Command) -> Result<Outcome, EngineError> {
+        Ok(self.commit_for_response(command).await?.outcome)
+    }
+
+    /// As [`Engine::commit`], with the view from which the response is made.
+    ///
+    /// # Errors
+    /// As [`Engine::commit`].
+    pub async fn commit_for_response(&self, command: Command) -> Result<Committed, EngineError> {
         self.shared.commit(command, None).await
+    }
+
+    /// The memory that responses share.
+    #[must_use]
+    pub fn readers(&self) -> &Readers {
+        &self.shared.readers
     }
 
     /// Commits a command of the server itself, which needs no permission.
@@ -228,11 +243,11 @@ impl Engine {
         self.shared.commit_internal(command).await
     }
 
-    /// As [`Engine::commit`], with the times of the command's stages if this member appended it.
+    /// As [`Engine::commit_for_response`], with the times of the command's stages if this member appended it.
     pub async fn commit_timed(
         &self,
         command: Command,
-    ) -> (Result<Outcome, EngineError>, Option<CommitTimes>) {
+    ) -> (Result<Committed, EngineError>, Option<CommitTimes>) {
         let times = Arc::new(OnceLock::new());
         let outcome = self.shared.commit(command, Some(Arc::clone(&times))).await;
         (outcome, times.get().copied())
@@ -338,6 +353,13 @@ fn first_status(state: &State, checkpoint: Written, options: &Options) -> Status
         damage: Arc::new(damage::report_at_start(state)),
         ..Status::default()
     }
+}
+
+/// The watch hub and its dispatch loop.
+fn start_hub(shared: &Shared) -> (Hub, impl Future<Output = ()> + Send + use<>) {
+    let mut options = shared.options.watch.clone();
+    options.max_watcher_bytes = options.max_watcher_bytes.or(shared.readers.shares.watchers());
+    Hub::new(shared.published.subscribe(), shared.readers.views.clone(), options)
 }
 
 /// Runs an engine's tasks on the current runtime until it stops. For tests and small programs.

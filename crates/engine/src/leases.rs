@@ -1,21 +1,50 @@
 //! Keep-alive and time-to-live: the lease operations that need no journal entry. Grants and revocations are commands.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use state::{Command, LeaseId, Reply};
+use state::{Command, LeaseId, Reply, State, View};
 
 use crate::commit::{Renewal, Shared};
 use crate::error::EngineError;
 use crate::replication::{DriverHandle, LeaseRequest, LeaseResponse};
 
+/// The commit loop copies the keys of a lease up to this size, in which each counts a little more than its bytes.
+const MAX_COPIED_KEYS: usize = 256 << 10;
+
+/// The keys that are attached to a lease.
+#[derive(Clone, Debug)]
+pub enum LeaseKeys {
+    /// Copies of them, sorted.
+    Copied(Vec<Bytes>),
+    /// They are too many to copy. [`state::Selection::Leased`] finds them in this view.
+    InView(Arc<View>),
+}
+
+impl LeaseKeys {
+    fn of(state: &State, id: LeaseId) -> Self {
+        let mut copies = Vec::new();
+        let mut bytes = 0;
+        for key in state.leases().keys(id) {
+            bytes += size_of::<Bytes>() + key.len();
+            if bytes > MAX_COPIED_KEYS {
+                return Self::InView(Arc::new(state.view()));
+            }
+            copies.push(Bytes::copy_from_slice(key));
+        }
+        Self::Copied(copies)
+    }
+}
+
 /// The result of [`Leases::time_to_live`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct LeaseStatus {
     /// The remaining seconds; 0 once the lease has expired.
     pub ttl: i64,
     /// The granted seconds.
     pub granted_ttl: i64,
     /// The attached keys, if they were asked for.
-    pub keys: Vec<Bytes>,
+    pub keys: LeaseKeys,
 }
 
 /// Access to the deadlines of leases, from [`Engine::leases`](crate::Engine::leases). A standalone member uses its lease
@@ -113,10 +142,9 @@ impl Leases<'_> {
             driver.catch_up().await?;
         }
         let found = self.shared.inspect(move |state| {
-            if with_keys {
-                return state.leases().get(id).map(|lease| (lease.ttl, lease.keys));
-            }
-            state.leases().ttl(id).map(|ttl| (ttl, Vec::new()))
+            let ttl = state.leases().ttl(id)?;
+            let none = || LeaseKeys::Copied(Vec::new());
+            Some((ttl, if with_keys { LeaseKeys::of(state, id) } else { none() }))
         });
         let Some((granted_ttl, keys)) = found.await? else { return Ok(None) };
         let remaining = match self.driver {

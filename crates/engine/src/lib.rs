@@ -14,11 +14,13 @@ mod engine;
 mod entries;
 mod error;
 pub mod etcd;
+mod held_views;
 mod leases;
 mod level;
 mod observer;
 mod options;
 mod progress;
+mod readers;
 mod recover;
 mod refusal;
 pub mod repair;
@@ -34,14 +36,20 @@ pub mod watch;
 pub use archive::Archive;
 pub use checkpoint::CheckpointKeys;
 pub use clock::{Clock, SystemClock};
+pub use commit::Committed;
 pub use encryption::Encryption;
 pub use engine::{Engine, Parts, Tasks, run};
 pub use error::{EngineError, OpenError};
-pub use leases::{LeaseStatus, Leases};
+pub use held_views::{HeldView, HeldViews};
+pub use leases::{LeaseKeys, LeaseStatus, Leases};
 pub use observer::{Applied, Checkpointed, CommitTimes, Observer};
 pub use options::{AutoCompaction, Options};
+pub use readers::Readers;
 pub use refusal::WritesRefused;
 pub use space::limit_open_value_files;
 pub use spawner::{Spawner, Threads};
 pub use status::{Status, StopReason};
-pub use values::{DamageReport, Pressure, ValueFolder, ValueOptions, ValueStatus};
+pub use values::{
+    DamageReport, MemoryShares, Pressure, ValueFolder, ValueOptions, ValueStatus,
+    container_memory_limit,
+};

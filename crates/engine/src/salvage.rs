@@ -47,6 +47,8 @@ pub struct Loss {
 /// A locked data directory whose values have all been read. Nothing is given up until [`Salvage::give_up`].
 pub struct Salvage {
     journal: Arc<dyn Journal>,
+    /// The same journal without encryption.
+    files: Arc<dyn Journal>,
     folder: PathBuf,
     encryption: Encryption,
     state: State,
@@ -72,8 +74,10 @@ impl Salvage {
         let opened = FileJournal::open(dir, FileOptions::default());
         let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
         encryption.adopt_stored_key();
+        let files: Arc<dyn Journal> = Arc::new(journal);
         let mut salvage = Self {
-            journal: encryption.journal(Arc::new(journal)),
+            journal: encryption.journal(Arc::clone(&files)),
+            files,
             folder: dir.join("checkpoints"),
             encryption: encryption.clone(),
             state: State::new(),
@@ -205,8 +209,9 @@ impl Salvage {
         checkpoint::write_at_once(&self.folder, &state.checkpoint(), &mut |_| {}, &self.encryption)
             .and_then(|_| checkpoint::remove_before(&self.folder, position, &Reserve::default()))
             .map_err(|error| StoreError::io(&self.folder, &error))?;
-        // An archive that no longer finds its last entry in the journal begins a new timeline.
-        self.journal.trim(Slot(position.0)).await.map_err(|error| StoreError(error.to_string()))
+        // An archive that no longer finds its last entry in the journal begins a new timeline. The encrypting journal
+        // would keep earlier entries that have an envelope, and this process's one entry needs none of them.
+        self.files.trim(Slot(position.0)).await.map_err(|error| StoreError(error.to_string()))
     }
 
     /// The transactions that delete the keys without a value. Each takes one revision.

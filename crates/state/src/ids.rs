@@ -73,3 +73,17 @@ pub struct ModRevision {
     /// The index of the change within the command, from 0.
     pub sub: u32,
 }
+
+impl ModRevision {
+    /// The first change that a read at `revision` does not see.
+    #[must_use]
+    pub const fn after(revision: Revision) -> Self {
+        Self { main: revision.next(), sub: 0 }
+    }
+
+    /// The least revision above this one. There need not be such a change.
+    #[must_use]
+    pub const fn successor(self) -> Self {
+        Self { main: self.main, sub: self.sub + 1 }
+    }
+}

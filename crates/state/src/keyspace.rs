@@ -4,13 +4,22 @@ use crate::command::{DeleteRange, Put};
 use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::lease::Leases;
 use crate::mvcc::Mvcc;
-use crate::outcome::{KeyValue, Refusal};
+use crate::outcome::Refusal;
+use crate::range::RangeQuery;
+use crate::selection::Selection;
 
 /// All versions of all keys, and the leases.
 #[derive(Default)]
 pub(crate) struct Keyspace {
     pub(crate) mvcc: Mvcc,
     pub(crate) leases: Leases,
+}
+
+/// The effect of a delete.
+pub(crate) struct Deleted {
+    pub(crate) count: i64,
+    /// The deleted versions, if they were requested and there are any.
+    pub(crate) prev_kvs: Option<Selection>,
 }
 
 impl Keyspace {
@@ -37,38 +46,47 @@ impl Keyspace {
         }
     }
 
-    /// Writes a key after [`Keyspace::check_put`]. Returns the previous version if requested.
-    pub(crate) fn put(&mut self, put: &Put) -> Option<KeyValue> {
+    /// Writes a key after [`Keyspace::check_put`]. Returns the previous version if it was requested and exists.
+    pub(crate) fn put(&mut self, put: &Put) -> Option<Selection> {
         let keeps = put.ignore_value || put.ignore_lease;
         let attaches = put.lease != LeaseId::NONE || !self.leases.none_attached();
         if !keeps && !put.prev_kv && !attaches {
             self.mvcc.put(&put.key, &put.value, LeaseId::NONE);
             return None;
         }
+
         let old = self.mvcc.get(&put.key);
-        let old_lease = old.as_ref().map_or(LeaseId::NONE, |old| old.lease);
+        let returns_old = put.prev_kv && old.is_some();
+        let old_lease = old.map_or(LeaseId::NONE, |old| old.lease);
         let lease = if put.ignore_lease { old_lease } else { put.lease };
-        let owned = (put.prev_kv || put.ignore_value).then(|| old.map(|old| old.to_owned()));
-        let owned = owned.flatten();
-        let kept = owned.as_ref().filter(|_| put.ignore_value).map(|old| &old.value);
-        self.mvcc.put(&put.key, kept.unwrap_or(&put.value), lease);
+        // The kept value is part of the next state, so this is no copy for a response.
+        let kept = match old {
+            Some(old) if put.ignore_value => Some(old.value.read().into_owned()),
+            _ => None,
+        };
+
+        let first = self.mvcc.put(&put.key, kept.as_deref().unwrap_or(&put.value), lease);
         self.leases.attach(&put.key, old_lease, lease);
-        owned.filter(|_| put.prev_kv)
+        returns_old.then_some(Selection::Replaced { first, count: 1 })
     }
 
-    /// Deletes the keys of a range. Returns their number, and the deleted versions if requested.
-    pub(crate) fn delete_range(&mut self, delete: &DeleteRange) -> (i64, Vec<KeyValue>) {
-        let deleted = self.mvcc.delete_range(&delete.range);
-        if !self.leases.none_attached() {
-            for at in &deleted {
-                if let Some(old) = self.mvcc.record(*at) {
-                    self.leases.detach(old.key, old.lease);
-                }
-            }
+    /// Deletes the keys of a range.
+    pub(crate) fn delete_range(&mut self, delete: &DeleteRange) -> Deleted {
+        let first = self.mvcc.upcoming_change();
+        let count =
+            self.mvcc.delete_range(&delete.range, |old| self.leases.detach(old.key, old.lease));
+        let returns_old = delete.prev_kv && count > 0;
+        let prev_kvs = returns_old.then_some(Selection::Replaced { first, count });
+        Deleted { count: count.into(), prev_kvs }
+    }
+
+    /// Describes the result of a range inside a transaction, whose revision has been checked. Without a revision it sees
+    /// the transaction's changes so far, and none of those that follow.
+    pub(crate) fn range(&self, query: &RangeQuery) -> Selection {
+        if query.revision.0 > 0 {
+            return Selection::range(query.clone(), query.revision);
         }
-        let old = deleted.iter().filter(|_| delete.prev_kv);
-        let old = old.filter_map(|at| self.mvcc.record(*at).map(|old| old.to_owned()));
-        (deleted.len() as i64, old.collect())
+        Selection::Range { query: Box::new(query.clone()), before: self.mvcc.upcoming_change() }
     }
 
     /// Revokes a lease and deletes its keys in their order.

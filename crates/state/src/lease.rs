@@ -15,6 +15,14 @@ use crate::outcome::Refusal;
 /// The greatest time to live in seconds, as in etcd.
 pub const MAX_LEASE_TTL: i64 = 9_000_000_000;
 
+/// The memory of a lease, with the deadline that the engine keeps for it.
+const LEASE_BYTES: u64 = 160;
+/// The memory of a lease's set of keys, which is at least one node of a B-tree.
+const SET_BYTES: u64 = 256;
+/// The memory of a key in such a set, besides its bytes. It is more than the tombstone takes that replaces the key when
+/// the lease ends, so an expiry, which cannot be refused, needs no further memory.
+const ATTACHED_BYTES: u64 = 48;
+
 /// A lease and its keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
@@ -33,6 +41,12 @@ pub struct Leases {
     /// The keys of each lease that has any. A lease may be missing in `ttls`, see [`Leases::restore_key`]. The keys are
     /// copies, since a slice would keep the memory of a whole batch.
     attached: BTreeMap<LeaseId, BTreeSet<Box<[u8]>>>,
+    /// The memory of the keys in `attached`.
+    attached_bytes: u64,
+}
+
+const fn memory_of(key: &[u8]) -> u64 {
+    key.len() as u64 + ATTACHED_BYTES
 }
 
 impl Leases {
@@ -55,7 +69,9 @@ impl Leases {
     /// Removes a lease. Returns its keys, which the caller deletes.
     pub(crate) fn revoke(&mut self, id: LeaseId) -> Result<BTreeSet<Box<[u8]>>, Refusal> {
         self.ttls.remove(&id).ok_or(Refusal::LeaseNotFound)?;
-        Ok(self.attached.remove(&id).unwrap_or_default())
+        let keys = self.attached.remove(&id).unwrap_or_default();
+        self.attached_bytes -= keys.iter().map(|key| memory_of(key)).sum::<u64>();
+        Ok(keys)
     }
 
     /// Moves a key from lease `old` to `new`.
@@ -66,21 +82,29 @@ impl Leases {
         self.detach(key, old);
         if new != LeaseId::NONE {
             assert!(self.exists(new), "a key is attached to an existing lease");
-            self.attached.entry(new).or_default().insert(key.into());
+            self.insert(key, new);
+        }
+    }
+
+    fn insert(&mut self, key: &[u8], lease: LeaseId) {
+        if self.attached.entry(lease).or_default().insert(key.into()) {
+            self.attached_bytes += memory_of(key);
         }
     }
 
     /// Attaches a key while a store is loaded. The data of an etcd may refer to a lease that does not exist; the key then
     /// belongs to the next lease with that id. Returns whether the lease exists.
     pub(crate) fn restore_key(&mut self, key: &[u8], lease: LeaseId) -> bool {
-        self.attached.entry(lease).or_default().insert(key.into());
+        self.insert(key, lease);
         self.exists(lease)
     }
 
     /// Detaches a key from a lease.
     pub(crate) fn detach(&mut self, key: &[u8], old: LeaseId) {
         if let Some(keys) = self.attached.get_mut(&old) {
-            keys.remove(key);
+            if keys.remove(key) {
+                self.attached_bytes -= memory_of(key);
+            }
             if keys.is_empty() {
                 self.attached.remove(&old);
             }
@@ -102,6 +126,12 @@ impl Leases {
         self.ttls.len()
     }
 
+    /// The memory of the leases and of their copies of keys.
+    pub(crate) fn memory(&self) -> u64 {
+        let leases = self.ttls.len() as u64 * LEASE_BYTES;
+        leases + self.attached.len() as u64 * SET_BYTES + self.attached_bytes
+    }
+
     /// A lease and its keys.
     #[must_use]
     pub fn get(&self, id: LeaseId) -> Option<Lease> {
@@ -111,7 +141,7 @@ impl Leases {
     }
 
     /// The keys of a lease, sorted; none if it does not exist.
-    pub(crate) fn keys(&self, id: LeaseId) -> impl Iterator<Item = &[u8]> {
+    pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &[u8]> {
         self.attached.get(&id).into_iter().flatten().map(|key| &**key)
     }
 

@@ -5,13 +5,14 @@
 //!
 //! The modules in the order of their dependencies, each using only those before it:
 //!
-//! 1. plain data: `ids`, `version`, `range`, `digest`, `command`, `outcome`
+//! 1. plain data: `ids`, `version`, `range`, `digest`, `command`, `selection`, `outcome`; `allowance`
 //! 2. `check` for requests; `codec` and `entry` for the journal's encoding
 //! 3. the parts of the state: `mvcc` (keys), `lease`, `alarms`, `auth`, `cluster`; `keyspace` (keys and leases), `txn`
 //! 4. `checkpoint`, a pinned state and its encoding; `state`, which applies entries; `incremental`
 //! 5. `load` and `import`, which build a state from a checkpoint or from the contents of another store
 
 mod alarms;
+mod allowance;
 mod auth;
 mod check;
 mod checkpoint;
@@ -29,12 +30,14 @@ mod load;
 mod mvcc;
 mod outcome;
 mod range;
+mod selection;
 mod state;
 mod txn;
 mod undecided;
 mod version;
 
 pub use alarms::check_alarms;
+pub use allowance::{Allowance, Reservation};
 pub use auth::{Auth, ROOT, User};
 pub use check::check;
 pub use checkpoint::{Checkpoint, StreamError, StreamedCheckpoint};
@@ -54,11 +57,13 @@ pub use lease::{Lease, Leases, MAX_LEASE_TTL};
 pub use load::{CheckpointError, CheckpointLoader, RecentHash, RecentRecords};
 pub use mvcc::{
     DamagedValue, Events, KeyHash, KeyTable, KeyValueHash, KvRef, Layout, LoadError, Loader, Move,
-    Mvcc, RangePage, SegmentUsage, Sizes, StoredValues, Value, ValueFile, View,
+    Mvcc, Pause, RangePage, Records, Retained, SegmentUsage, Sizes, StoredValues, Totals, Turn,
+    Value, ValueFile, Values, View,
 };
 pub use outcome::{Alarm, KeyValue, OpReply, Outcome, Refusal, Reply, TxnReply};
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
+pub use selection::Selection;
 pub use state::{RevisionOverflow, State, assumption, undecided};
-pub use txn::txn_read_only;
+pub use txn::ReadOnlyTxn;
 pub use undecided::{Assumption, Undecided};
 pub use version::{ClusterVersion, Level};

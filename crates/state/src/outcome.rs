@@ -1,9 +1,12 @@
 //! The results of commands. A rejected command has a result like any other; it is not an error of the program.
+//!
+//! An outcome has no key and no value. Where the response has some, it has a [`Selection`] of the view after its entry.
 
 use bytes::Bytes;
 
 use crate::command::AlarmType;
 use crate::ids::{LeaseId, MemberId, ModRevision, Revision};
+use crate::selection::Selection;
 
 /// The result of one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,20 +17,34 @@ pub struct Outcome {
     pub result: Result<Reply, Refusal>,
 }
 
+impl Outcome {
+    /// True if the response has records, so that its maker needs the view after the command's entry.
+    #[must_use]
+    pub fn selects_records(&self) -> bool {
+        match &self.result {
+            Ok(
+                Reply::Put { prev_kv: selection } | Reply::DeleteRange { prev_kvs: selection, .. },
+            ) => selection.is_some(),
+            Ok(Reply::Txn(txn)) => txn.selects_records(),
+            _ => false,
+        }
+    }
+}
+
 /// The reply to a command that took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// To `Put`.
     Put {
         /// The previous version, if it was requested and the key existed.
-        prev_kv: Option<KeyValue>,
+        prev_kv: Option<Selection>,
     },
     /// To `DeleteRange`.
     DeleteRange {
         /// The number of deleted keys.
         deleted: i64,
-        /// The deleted versions in the order of their keys, if they were requested.
-        prev_kvs: Vec<KeyValue>,
+        /// The deleted versions in the order of their keys, if they were requested and there are any.
+        prev_kvs: Option<Selection>,
     },
     /// To `Txn`.
     Txn(TxnReply),
@@ -83,29 +100,33 @@ pub struct TxnReply {
     pub responses: Vec<(Revision, OpReply)>,
 }
 
+impl TxnReply {
+    fn selects_records(&self) -> bool {
+        self.responses.iter().any(|(_, reply)| match reply {
+            OpReply::Range(_) => true,
+            OpReply::Put { prev_kv } => prev_kv.is_some(),
+            OpReply::DeleteRange { prev_kvs, .. } => prev_kvs.is_some(),
+            OpReply::Txn(inner) => inner.selects_records(),
+        })
+    }
+}
+
 /// The reply to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OpReply {
     /// To a range.
-    Range {
-        /// The keys.
-        kvs: Vec<KeyValue>,
-        /// True if the limit left out keys.
-        more: bool,
-        /// The number of keys in the range.
-        count: i64,
-    },
+    Range(Selection),
     /// To a put.
     Put {
         /// As in [`Reply::Put`].
-        prev_kv: Option<KeyValue>,
+        prev_kv: Option<Selection>,
     },
     /// To a delete.
     DeleteRange {
         /// As in [`Reply::DeleteRange`].
         deleted: i64,
         /// As in [`Reply::DeleteRange`].
-        prev_kvs: Vec<KeyValue>,
+        prev_kvs: Option<Selection>,
     },
     /// To a nested transaction.
     Txn(TxnReply),

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::command::{AuthChange, Command, Entry, Identity};
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, Position, Revision, Timestamp};
-use crate::keyspace::Keyspace;
+use crate::keyspace::{Deleted, Keyspace};
 use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, StoredValues, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
@@ -39,6 +39,10 @@ impl State {
     }
 
     /// Applies the next entry, which has the slot `position`. Returns the outcome of each command.
+    ///
+    /// Every member does this, and again at every replay, so it only decides the next state: the records of a response
+    /// are not found, read or sorted here. They are in the [`State::view`] that is taken before the next
+    /// [`State::maintain`].
     ///
     /// # Panics
     /// If an entry is skipped or repeated, or the state is [`undecided`]. The member must not continue then.
@@ -95,8 +99,8 @@ impl State {
                 Ok(Reply::Put { prev_kv: self.keyspace.put(put) })
             }
             Command::DeleteRange(delete) => {
-                let (deleted, prev_kvs) = self.keyspace.delete_range(delete);
-                Ok(Reply::DeleteRange { deleted, prev_kvs })
+                let Deleted { count, prev_kvs } = self.keyspace.delete_range(delete);
+                Ok(Reply::DeleteRange { deleted: count, prev_kvs })
             }
             Command::Txn(txn) => txn::run(&mut self.keyspace, txn).map(Reply::Txn),
             Command::Compact { revision } => {
@@ -253,10 +257,11 @@ impl State {
         self.keyspace.mvcc.compaction_left()
     }
 
-    /// The size of the keys.
+    /// The size of the keys. Their memory includes that of the leases.
     #[must_use]
     pub fn sizes(&self) -> Sizes {
-        self.keyspace.mvcc.sizes()
+        let sizes = self.keyspace.mvcc.sizes();
+        Sizes { keys: sizes.keys + self.keyspace.leases.memory(), ..sizes }
     }
 
     /// Pins the whole state, to be written to a file while the next entries are applied.

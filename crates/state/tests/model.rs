@@ -3,14 +3,16 @@
 mod files;
 mod naive;
 mod random;
+mod responses;
 
 use files::Files;
 use naive::Naive;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use responses::{Responded, respond};
 use state::{
-    CheckpointLoader, Command, Entry, Epoch, LeaseId, Level, Member, MemberId, Position,
-    RangeQuery, Reply, Revision, State, Timestamp, check,
+    CheckpointLoader, Command, Entry, Epoch, LeaseId, Level, Member, MemberId, Outcome, Position,
+    RangeQuery, Reply, Revision, State, Timestamp, View, check,
 };
 
 /// An action on the state.
@@ -132,6 +134,30 @@ fn ranges_agree(state: &State, naive: &Naive, query: &RangeQuery) {
     assert_eq!(got, naive.range(query), "{query:?}");
 }
 
+/// An entry whose responses are still to be made.
+struct Applied {
+    /// The compacted revision before it.
+    compacted: Revision,
+    outcomes: Vec<Outcome>,
+    view: View,
+    expected: Vec<Responded>,
+}
+
+impl Applied {
+    fn is_answered_from(&self, views: &[&View]) {
+        let responses: Vec<_> =
+            self.outcomes.iter().map(|outcome| respond(outcome, views)).collect();
+        assert_eq!(responses, self.expected);
+    }
+
+    /// A slow client gets the same responses, if they are made partly from a view that is not compacted further.
+    fn is_answered_later(&self, later: &View) {
+        if later.compact_revision() == self.compacted {
+            self.is_answered_from(&[&self.view, later]);
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
@@ -139,6 +165,7 @@ proptest! {
     fn the_state_machine_behaves_like_its_model(steps in steps()) {
         let (mut state, mut naive) = (State::new(), Naive::default());
         let mut files = Files::default();
+        let mut waiting = None;
         for step in &steps {
             match step {
                 Step::Apply { commands, clock, stale } => {
@@ -146,8 +173,13 @@ proptest! {
                     let bytes = entry.encode();
                     let decoded = Entry::decode(&bytes).expect("an entry just written");
                     prop_assert_eq!(&decoded, &entry);
+                    let compacted = state.compact_revision();
                     let outcomes = state.apply(next(&state), &decoded);
-                    prop_assert_eq!(outcomes, naive.apply(&entry));
+                    let applied = Applied { compacted, outcomes, view: state.view(), expected: naive.apply(&entry) };
+                    applied.is_answered_from(&[&applied.view]);
+                    if applied.outcomes.iter().any(Outcome::selects_records) {
+                        waiting = Some(applied);
+                    }
                 }
                 Step::Maintain(budget) => {
                     state.maintain(*budget);
@@ -158,6 +190,9 @@ proptest! {
                 Step::Read(query) => ranges_agree(&state, &naive, query),
             }
             agree(&state, &naive);
+            if let Some(applied) = &waiting {
+                applied.is_answered_later(&state.view());
+            }
         }
         events_are_complete(&state, &naive);
         for revision in naive.compacted.max(1)..=naive.revision() {
@@ -324,4 +359,50 @@ fn a_key_of_73_bytes_takes_110_unless_its_segment_needs_a_wide_table() {
     assert_eq!(overhead_on_disk(512, 73, 256), 110 - 73);
     assert_eq!(overhead_on_disk(514, 73, 257), 41, "a sub revision above 255");
     assert_eq!(overhead_on_disk(280, 60_000, 1), 43, "more than 16 MiB of keys");
+}
+
+/// Every member applies an entry, and again at each start, so a response that one of them cannot make would end all.
+#[test]
+fn apply_reads_no_value_for_a_response() {
+    let mut state = filled(100, 8, 1);
+    let mut files = Files::default();
+    (0..2).for_each(|_| files.step(&mut state, 0, usize::MAX));
+
+    let all = state::KeyRange::everything();
+    let sort = state::Sort { order: state::SortOrder::Descend, target: state::SortTarget::Value };
+    let differs = state::Compare {
+        range: all.clone(),
+        result: state::CompareResult::NotEqual,
+        target: state::CompareTarget::Value("of another length".into()),
+    };
+    let success = vec![
+        state::Op::Range(RangeQuery { range: all.clone(), sort, ..RangeQuery::default() }),
+        state::Op::Put(state::Put { key: "00000001".into(), prev_kv: true, ..Default::default() }),
+        state::Op::DeleteRange(state::DeleteRange { range: all, prev_kv: true }),
+    ];
+    let txn = [Command::Txn(state::Txn { compare: vec![differs], success, failure: Vec::new() })];
+    let outcomes = state.apply(next(&state), &entry(state.epoch(), (&txn, 0, false)));
+    assert_eq!((state.view().len(), files.reads()), (0, 0));
+
+    respond(&outcomes[0], &[&state.view()]);
+    assert!(files.reads() >= 200, "the values are in the file");
+}
+
+#[test]
+fn the_memory_of_keys_includes_their_leases() {
+    let mut state = State::new();
+    let apply = |state: &mut State, command| {
+        state.apply(next(state), &entry(state.epoch(), (&[command], 0, false)));
+        state.sizes().keys - state.view().sizes().keys
+    };
+    let put = |lease| {
+        Command::Put(state::Put { key: vec![b'k'; 1000].into(), lease, ..Default::default() })
+    };
+
+    let lease = apply(&mut state, Command::LeaseGrant { id: LeaseId(1), ttl: 5 });
+    assert!(lease > 0);
+    assert!(apply(&mut state, put(LeaseId(1))) > lease + 1000);
+    assert_eq!(apply(&mut state, put(LeaseId::NONE)), lease);
+    apply(&mut state, put(LeaseId(1)));
+    assert_eq!(apply(&mut state, Command::LeaseRevoke { id: LeaseId(1) }), 0);
 }

@@ -28,6 +28,7 @@
 //!
 //! Strings with special bytes are quoted: `"\0"`, `"\xff"`, `"two words"`, `""`.
 
+mod responses;
 mod script;
 
 use std::path::{Path, PathBuf};

@@ -11,6 +11,7 @@ use super::shared::Shared;
 use crate::checkpoint::{Checkpointer, Written};
 use crate::damage::Scrubber;
 use crate::entries::Stored;
+use crate::held_views::Tolerance;
 use crate::observer::{Applied, Checkpointed, Observer};
 use crate::status::Progress;
 use crate::values::{MoveResult, Mover};
@@ -18,6 +19,8 @@ use crate::watch::Hub;
 
 /// The records that one step of a compaction visits between two entries.
 const COMPACTION_STEP: usize = 1_000;
+/// How long a client that does not read may keep replaced value files on the disk.
+const IDLE_READER: Duration = Duration::from_secs(60);
 
 /// Owns the state machine and keeps everything that derives from it current: the published view, the status, lease
 /// deadlines, value files and checkpoints.
@@ -149,6 +152,8 @@ impl Applier {
             self.observer.compacted(ended.saturating_sub(since));
         }
         if finished {
+            // The published view would keep the removed records until the next entry.
+            self.hub.publish(&self.shared.published, self.state.view());
             self.move_values_if_due();
         }
         finished
@@ -158,8 +163,16 @@ impl Applier {
         let now = self.shared.clock.monotonic();
         self.mover.free_memory(&mut self.state, now);
         self.mover.rewrite_files(&mut self.state, now);
+        self.limit_held_views(now);
         let (sizes, mut status) = (self.state.sizes(), self.shared.status.lock());
         (status.values, status.allocated_bytes) = (self.mover.report(sizes, now), sizes.allocated);
+    }
+
+    /// Runs at each tick, and whenever a move or a compaction has replaced segments.
+    fn limit_held_views(&self, now: Duration) {
+        let readers = &self.shared.readers;
+        let memory = readers.shares.held_views(self.state.sizes());
+        readers.views.limit(&self.shared.view(), Tolerance { memory, idle: IDLE_READER }, now);
     }
 
     pub(super) fn move_finished(&mut self, result: MoveResult) {

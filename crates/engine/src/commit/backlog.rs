@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use state::{Command, Origin, Outcome};
+use state::{Command, Origin};
 
-use super::inbox::{ForwardedId, Inbox, Load, Pending, Query, Source, Waiter};
+use super::inbox::{Committed, ForwardedId, Inbox, Load, Pending, Query, Source, Waiter};
 use crate::error::EngineError;
 
 /// The commands of one entry, with their senders.
@@ -175,7 +175,11 @@ impl Backlog {
     }
 
     /// Responds to the client of a forwarded command, unless it has timed out.
-    pub(crate) fn complete_forwarded(&mut self, number: u64, result: Result<Outcome, EngineError>) {
+    pub(crate) fn complete_forwarded(
+        &mut self,
+        number: u64,
+        result: Result<Committed, EngineError>,
+    ) {
         if let Some((waiter, load)) = self.forwarded.remove(&number) {
             self.released.add(load);
             waiter.respond(result);

@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use state::{Command, Outcome, State};
+use state::{Command, Outcome, State, View};
 use tokio::sync::oneshot;
 
 use crate::error::EngineError;
@@ -17,9 +17,18 @@ use crate::observer::CommitTimes;
 /// A read of the state machine itself, run by the commit loop.
 pub(super) type Query = Box<dyn FnOnce(&State) + Send>;
 
+/// The outcome of a command, for the one client that waits for it.
+#[derive(Debug)]
+pub struct Committed {
+    /// The outcome.
+    pub outcome: Outcome,
+    /// The view that has the records which the outcome selects, if it selects any.
+    pub view: Option<Arc<View>>,
+}
+
 /// A local client that waits for the outcome of its command.
 pub(crate) struct Waiter {
-    reply: oneshot::Sender<Result<Outcome, EngineError>>,
+    reply: oneshot::Sender<Result<Committed, EngineError>>,
     /// When the command entered the inbox.
     pub(crate) since: Duration,
     /// Present if the request is traced.
@@ -35,7 +44,7 @@ impl Waiter {
         self.reply.is_closed()
     }
 
-    pub(super) fn respond(self, result: Result<Outcome, EngineError>) {
+    pub(super) fn respond(self, result: Result<Committed, EngineError>) {
         // The client may have cancelled.
         drop(self.reply.send(result));
     }
@@ -151,7 +160,7 @@ impl Inbox {
         command: Command,
         now: Duration,
         times: Option<Arc<OnceLock<CommitTimes>>>,
-    ) -> Result<oneshot::Receiver<Result<Outcome, EngineError>>, EngineError> {
+    ) -> Result<oneshot::Receiver<Result<Committed, EngineError>>, EngineError> {
         let size = command.size();
         let (reply, outcome) = oneshot::channel();
         let source = Source::Client(Waiter { reply, since: now, times });

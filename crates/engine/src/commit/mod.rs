@@ -6,6 +6,7 @@
 mod applier;
 mod backlog;
 mod coordinator;
+mod deletions;
 mod inbox;
 mod lease_clock;
 mod node;
@@ -17,6 +18,7 @@ mod shared;
 pub(crate) use applier::{Applier, EntryTimes};
 pub(crate) use backlog::Batch;
 pub(crate) use coordinator::{Coordinator, Standalone};
+pub use inbox::Committed;
 pub(crate) use inbox::ForwardedId;
 pub(crate) use lease_clock::Renewal;
 pub(crate) use node::Node;

@@ -10,6 +10,7 @@ use state::{Command, Entry, Epoch, Outcome, State};
 
 use super::applier::{Applier, EntryTimes};
 use super::backlog::{Backlog, Batch};
+use super::deletions::KeptDeletions;
 use super::inbox::Query;
 use super::pipeline::{InFlight, Pipeline};
 use super::quota::{Quota, check_shortage};
@@ -29,6 +30,7 @@ pub(crate) struct Node {
     pub(super) applier: Applier,
     pub(super) queries: VecDeque<Query>,
     quota: Quota,
+    kept_deletions: KeptDeletions,
     pub(crate) role: Role,
     /// Set while the leader that the state names has been silent for too long.
     pub(crate) leader_lost: bool,
@@ -48,6 +50,7 @@ impl Node {
             applier,
             queries: VecDeque::new(),
             quota: Quota::new(shared.options.quota),
+            kept_deletions: KeptDeletions::default(),
             role: Role::Leader,
             leader_lost: false,
             leases_due: false,
@@ -183,7 +186,7 @@ impl Node {
                     applied,
                 });
             }
-            waiter.respond(Ok(outcome));
+            waiter.respond(Ok(self.shared.with_view(outcome)));
         }
     }
 
@@ -243,6 +246,12 @@ impl Node {
         self.pipeline.expire(self.shared.options.request_timeout, now);
         self.backlog.expire(self.shared.options.request_timeout, now);
         self.maintain();
+        if is_leader
+            && let Some(command) =
+                self.kept_deletions.relief(&self.applier.state, &self.shared.options.values, now)
+        {
+            self.backlog.push(self.shared.internal(command), None);
+        }
         self.applier.check_values_if_due(now);
         self.applier.move_values_if_due();
         self.applier.checkpoint_if_due(is_leader);

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use state::{Auth, Command, Identity, KeyRange, Level, Outcome, State, View};
 use tokio::sync::{oneshot, watch};
 
-use super::inbox::Inbox;
+use super::inbox::{Committed, Inbox};
 use super::lease_clock::LeaseClock;
 use crate::clock::Clock;
 use crate::damage::Admission;
@@ -15,6 +15,7 @@ use crate::error::EngineError;
 use crate::level;
 use crate::observer::CommitTimes;
 use crate::options::Options;
+use crate::readers::Readers;
 use crate::status::Status;
 
 /// The way into the commit loop and everything that it publishes. Readers use it without waiting for the loop.
@@ -39,6 +40,7 @@ pub(crate) struct Shared {
     /// so only serializable reads are served.
     halted: Option<String>,
     pub(super) admission: Admission,
+    pub(crate) readers: Readers,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) options: Options,
 }
@@ -68,6 +70,7 @@ impl Shared {
             alarm_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
+            readers: Readers::new(options.values.memory_limit),
             clock,
             options,
         }
@@ -75,6 +78,12 @@ impl Shared {
 
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.published.borrow())
+    }
+
+    /// Adds the view that the response needs to an outcome. Call it after the outcome's entry is published and before
+    /// the next step of a compaction, which could remove the records: the same entry may have compacted them.
+    pub(crate) fn with_view(&self, outcome: Outcome) -> Committed {
+        Committed { view: outcome.selects_records().then(|| self.view()), outcome }
     }
 
     /// Fails once the journal has lost entries that the published view may show.
@@ -114,7 +123,7 @@ impl Shared {
         &self,
         command: Command,
         times: Option<Arc<OnceLock<CommitTimes>>>,
-    ) -> Result<Outcome, EngineError> {
+    ) -> Result<Committed, EngineError> {
         if command.level() > Level::FIRST {
             level::check_command(&command, &self.status.lock().cluster, self.options.level)?;
         }
@@ -128,7 +137,7 @@ impl Shared {
     }
 
     pub(crate) async fn commit_internal(&self, command: Command) -> Result<Outcome, EngineError> {
-        self.commit(self.internal(command), None).await
+        Ok(self.commit(self.internal(command), None).await?.outcome)
     }
 
     /// Runs `query` on the state machine between two entries.

@@ -108,7 +108,10 @@ impl Driver {
             Action::ForwardBacklog { limit } => self.forward_backlog(node, limit),
             Action::Propose(command) => node.backlog.push(node.shared.internal(command), None),
             Action::Enqueue(id, command) => node.backlog.push(command, Some(id)),
-            Action::Respond { number, result } => node.backlog.complete_forwarded(number, result),
+            Action::Respond { number, result } => {
+                let result = result.map(|outcome| node.shared.with_view(outcome));
+                node.backlog.complete_forwarded(number, result);
+            }
             Action::Retry { number, command } => node.backlog.retry_forwarded(number, command),
             Action::Apply { .. } if node.stopped => {}
             Action::Apply { slot, nonce, body } => {

@@ -124,6 +124,17 @@ impl ValueFile for OpenFile {
             .inspect_err(|_| self.damage.record(self.codec.id, offset))
     }
 
+    fn read_cached(&self, offset: u32, len: u32) -> Option<Vec<u8>> {
+        let mut block = vec![0; len as usize + self.codec.overhead()];
+        let into = &mut [IoSliceMut::new(&mut block)];
+        let read =
+            preadv2(&*self.file.get().ok()?, into, offset.into(), ReadWriteFlags::NOWAIT).ok()?;
+        if read < block.len() {
+            return None;
+        }
+        self.codec.decode(offset, block)
+    }
+
     fn prefetch(&self, bytes: Range<u32>) {
         if self.prefetches_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_err()
         {

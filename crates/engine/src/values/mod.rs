@@ -13,12 +13,16 @@ mod machine;
 mod mover;
 mod options;
 mod plan;
+mod shares;
 mod writer;
 
 pub use damage::DamageReport;
 pub(crate) use damage::{DAMAGED, FailedReads};
 pub use folder::ValueFolder;
 pub(crate) use format::{encryption_header, id_of, path_of};
+pub use machine::container_memory_limit;
 pub(crate) use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
+pub(crate) use plan::keys_fill_limit;
 pub use plan::{Pressure, ValueStatus};
+pub use shares::MemoryShares;

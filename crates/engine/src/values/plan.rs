@@ -5,12 +5,9 @@ use std::ops::Range;
 use state::{SegmentUsage, Sizes};
 
 use super::options::ValueOptions;
+use super::shares::{MIN_SPARE, RESERVE};
 
 const MIB: u64 = 1 << 20;
-/// The part of a memory limit that is left to the program, its connections and its requests.
-const RESERVE: u64 = 32 * MIB;
-/// Values need at least this much of a memory limit.
-const MIN_SPARE: u64 = 16 * MIB;
 /// A larger file would take too long to rewrite.
 const MAX_FILE: u64 = 64 * MIB;
 
@@ -51,6 +48,7 @@ pub(super) struct Budget {
     sizes: Sizes,
     /// The bytes of recent records that stay in memory.
     recent: u64,
+    limit: Option<u64>,
     /// The memory that the limit leaves for values.
     spare: Option<u64>,
 }
@@ -58,12 +56,16 @@ pub(super) struct Budget {
 impl Budget {
     pub(super) fn new(options: &ValueOptions, sizes: Sizes) -> Self {
         let spare = options.memory_limit.map(|limit| limit.saturating_sub(RESERVE + sizes.keys));
-        let recent = options.recent_bytes.unwrap_or(match spare {
-            Some(spare) => (spare.max(MIN_SPARE) / 4).min(2 * MAX_FILE),
-            // Growing with the store keeps the number of files low.
-            None => (sizes.allocated / 64).clamp(16 * MIB, 2 * MAX_FILE),
-        });
-        Self { sizes, recent, spare }
+        // Growing with the store keeps the number of files low.
+        let wanted = (sizes.allocated / 64).clamp(16 * MIB, 2 * MAX_FILE);
+        let allowed = spare.map_or(wanted, |spare| spare.max(MIN_SPARE) / 4);
+        let recent = options.recent_bytes.unwrap_or(wanted.min(allowed));
+        Self { sizes, recent, limit: options.memory_limit, spare }
+    }
+
+    /// True if the keys leave too little memory for values.
+    fn is_crowded(&self) -> bool {
+        self.spare.is_some_and(|spare| spare < MIN_SPARE)
     }
 
     /// The bytes that are due to move to disk.
@@ -78,8 +80,11 @@ impl Budget {
     }
 
     pub(super) fn pressure(&self, is_failing: bool) -> Pressure {
-        match self.spare {
-            Some(spare) if spare < MIN_SPARE => Pressure::TooManyKeys,
+        // Deletions at the compacted revision go with the next compaction, which needs a later revision. If they
+        // counted, the write that makes one would be refused, and an emptied store would stay full for ever.
+        let keys = self.sizes.keys.saturating_sub(self.sizes.kept_deletions);
+        match self.limit {
+            Some(limit) if RESERVE + keys + MIN_SPARE > limit => Pressure::TooManyKeys,
             _ if !self.is_exhausted() => Pressure::None,
             _ if is_failing => Pressure::FailingDisk,
             _ => Pressure::SlowDisk,
@@ -104,11 +109,13 @@ impl Budget {
         usable: impl Fn(u64) -> bool,
         outdated: impl Fn(u64) -> bool,
     ) -> Option<Range<usize>> {
-        // With a quarter dead, at most three bytes are copied to free one.
+        // With a quarter dead, at most three bytes are copied to free one. When the keys fill the memory limit, the
+        // key of every dead record is worth a rewrite.
+        let is_sparse = |segment: &SegmentUsage| {
+            segment.dead * 3 >= segment.live || (segment.dead > 0 && self.is_crowded())
+        };
         let is_due = |segment: &SegmentUsage| {
-            segment
-                .file
-                .is_some_and(|id| usable(id) && (segment.dead * 3 >= segment.live || outdated(id)))
+            segment.file.is_some_and(|id| usable(id) && (is_sparse(segment) || outdated(id)))
         };
         let is_small = |segment: &SegmentUsage| {
             segment.file.is_some_and(&usable) && segment.live < self.file_bytes() / 4
@@ -139,6 +146,11 @@ impl Budget {
     }
 }
 
+/// True if the keys, with the deletions that a compaction has kept, leave too little of the memory limit for values.
+pub(crate) fn keys_fill_limit(options: &ValueOptions, sizes: Sizes) -> bool {
+    Budget::new(options, sizes).is_crowded()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -152,7 +164,8 @@ mod tests {
                 Sizes { keys: keys * MIB, movable: movable * MIB, ..Sizes::default() },
             )
         };
-        assert_eq!((budget(20, 20).excess(), budget(20, 21).excess()), (0, MIB));
+        assert_eq!((budget(20, 16).excess(), budget(20, 17).excess()), (0, MIB));
+        assert_eq!((budget(60, 10).excess(), budget(60, 11).excess()), (0, MIB));
         assert_eq!(budget(20, 40).pressure(true), Pressure::None);
         assert_eq!(budget(20, 41).pressure(false), Pressure::SlowDisk);
         assert_eq!(budget(20, 41).pressure(true), Pressure::FailingDisk);

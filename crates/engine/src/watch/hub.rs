@@ -11,6 +11,7 @@ use super::queue::{Queue, QueueLimits};
 use super::registry::Registry;
 use super::shared::Shared;
 use super::{Options, Stream};
+use crate::held_views::HeldViews;
 
 /// A cheaply cloneable handle to the watches of one engine.
 #[derive(Clone)]
@@ -38,11 +39,13 @@ impl Hub {
     /// sender of views is dropped; each stream then ends after its queued responses.
     pub fn new(
         published: Receiver<Arc<View>>,
+        held_views: HeldViews,
         options: Options,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let dispatched = published.borrow().revision();
         let shared = Arc::new(Shared {
-            registry: Mutex::new(Registry::new(dispatched)),
+            registry: Mutex::new(Registry::new(dispatched, held_views.clone())),
+            held_views,
             published: published.clone(),
             options,
             counters: Arc::default(),

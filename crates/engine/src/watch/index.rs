@@ -9,9 +9,10 @@ use bytes::Bytes;
 use slab::Slab;
 use state::{KeyRange, KvRef, Revision, View};
 
-use super::change::{Batch, Change};
+use super::batch::{Batch, Changes, size_of_event};
 use super::intervals::IntervalTree;
 use super::watcher::{Watcher, WatcherHandle};
+use crate::held_views::HeldView;
 
 /// The position of a watcher in an index. Can change when another watcher leaves its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +28,7 @@ struct Group {
     /// The number of watchers with `prev_kv`.
     want_previous: usize,
     /// Changes collected since the last [`Index::drain_batches`].
-    pending: Vec<Arc<Change>>,
+    pending: Changes,
 }
 
 /// Watchers by key range.
@@ -36,8 +37,10 @@ pub(super) struct Index {
     points: HashMap<Bytes, u32>,
     ranges: IntervalTree,
     groups: Slab<Group>,
-    /// Groups with pending changes.
+    /// Groups with pending changes. One may have been removed since.
     touched: Vec<u32>,
+    /// The number of records that have been collected.
+    collected: u64,
     /// Scratch space for the groups that match the current record.
     hits: Vec<u32>,
 }
@@ -45,7 +48,7 @@ pub(super) struct Index {
 /// The cost of collecting one record.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Collected {
-    /// Bytes copied.
+    /// Its share in the size of a response.
     pub(super) size: usize,
     /// Watchers whose range contains the key.
     pub(super) matches: usize,
@@ -74,7 +77,6 @@ impl Index {
         let moved = group.watchers.get(position.offset as usize).map(|watcher| watcher.handle);
         if group.watchers.is_empty() {
             let group = self.groups.remove(position.group as usize);
-            debug_assert!(group.pending.is_empty(), "a removed group has no pending changes");
             if group.range.is_point() {
                 self.points.remove(&group.range.key);
             } else {
@@ -93,8 +95,10 @@ impl Index {
         self.groups.iter().flat_map(|(_, group)| &group.watchers)
     }
 
-    /// Adds a record to the groups that watch its key. Copies nothing if there are none.
+    /// Adds a record to the groups that watch its key. Between two drains the caller must pass all records of a stretch of
+    /// history, in their order.
     pub(super) fn collect(&mut self, view: &View, record: &KvRef<'_>) -> Collected {
+        self.collected += 1;
         self.hits.clear();
         if let Some(group) = self.points.get(record.key) {
             self.hits.push(*group);
@@ -106,29 +110,37 @@ impl Index {
         }
         let groups = &self.groups;
         let with_previous = self.hits.iter().any(|hit| groups[*hit as usize].want_previous > 0);
-        let change = Arc::new(Change::read(view, record, with_previous));
-        let mut collected = Collected { size: change.size(), matches: 0 };
+        let mut collected =
+            Collected { size: size_of_event(view, record, with_previous), matches: 0 };
         for hit in &self.hits {
             let group = &mut self.groups[*hit as usize];
             if group.pending.is_empty() {
                 self.touched.push(*hit);
             }
-            group.pending.push(change.clone());
+            group.pending.push(record, self.collected, collected.size);
             collected.matches += group.watchers.len();
         }
         collected
     }
 
-    /// Calls `deliver` once per group with its pending changes and its watchers.
+    pub(super) const fn has_pending(&self) -> bool {
+        !self.touched.is_empty()
+    }
+
+    /// Calls `deliver` once per group with its pending changes, which are in `view`, and its watchers.
     pub(super) fn drain_batches(
         &mut self,
         revision: Revision,
+        view: &HeldView,
         mut deliver: impl FnMut(Arc<Batch>, &[Watcher]),
     ) {
         for touched in self.touched.drain(..) {
-            let group = &mut self.groups[touched as usize];
-            let batch = Batch::new(revision, std::mem::take(&mut group.pending));
-            deliver(Arc::new(batch), &group.watchers);
+            let Some(group) = self.groups.get_mut(touched as usize) else { continue };
+            let changes = std::mem::take(&mut group.pending);
+            if !changes.is_empty() {
+                let batch = Batch { revision, view: view.clone(), changes };
+                deliver(Arc::new(batch), &group.watchers);
+            }
         }
     }
 
@@ -145,7 +157,7 @@ impl Index {
             range: range.clone(),
             watchers: Vec::new(),
             want_previous: 0,
-            pending: Vec::new(),
+            pending: Changes::default(),
         };
         let number = u32::try_from(self.groups.insert(group)).expect("fewer than 2^32 ranges");
         if range.is_point() {

@@ -1,9 +1,9 @@
 //! Watches: live events from each published view, and catch-up from history.
 //!
-//! The hub reads the new revisions of a view once and queues their events for *synced* watchers; it
-//! never waits for a client. A watcher that starts in the past, or whose stream's queue is full, is
-//! *unsynced*: its stream reads history for it, at the client's pace, until it has caught up. The
-//! memory of a stream is bounded. A watcher is never cancelled for being slow, only when its next
+//! The hub reads the new revisions of a view once and queues, for each *synced* watcher, where its events are. It reads
+//! no value and never waits for a client: the stream reads the events when it sends them. A watcher that starts in the
+//! past, or whose stream's queue is full, is *unsynced*: its stream searches history for it, at the client's pace, until
+//! it has caught up. The memory of a stream is bounded. A watcher is never cancelled for being slow, only when its next
 //! revision is compacted.
 
 use std::borrow::Cow;
@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use state::{KeyRange, Revision};
 
-mod change;
+mod batch;
+mod events;
 mod hub;
 mod index;
 mod intervals;
@@ -24,7 +25,7 @@ mod tests;
 mod unsynced;
 mod watcher;
 
-pub use change::{Event, EventKind};
+pub use events::{Event, EventKind, EventRef, Events, EventsLost};
 pub use hub::{Counts, Hub};
 pub use stream::Stream;
 
@@ -42,6 +43,8 @@ pub struct Options {
     pub max_response_bytes: usize,
     /// More watchers on one stream are refused.
     pub max_watchers_per_stream: usize,
+    /// More watchers are refused when all together take this much memory.
+    pub max_watcher_bytes: Option<usize>,
     /// The maximum number of live responses in a stream's queue.
     pub max_queued_responses: usize,
     /// The maximum size of the live events in a stream's queue.
@@ -54,6 +57,7 @@ impl Default for Options {
             progress_interval: Duration::from_secs(600),
             max_response_bytes: 2 << 20,
             max_watchers_per_stream: 1 << 20,
+            max_watcher_bytes: None,
             max_queued_responses: 1024,
             max_queued_bytes: 4 << 20,
         }
@@ -81,9 +85,9 @@ pub struct Create {
     pub fragment: bool,
 }
 
-/// See etcd's `WatchResponse`.
+/// See etcd's `WatchResponse`. A stream yields it with a reader of its events, if it has any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Response {
+pub struct Response<E = Option<Events>> {
     /// The watcher's id, or [`NO_WATCH`].
     pub watch_id: i64,
     /// The revision of the response header; 0 if it has none.
@@ -97,8 +101,27 @@ pub struct Response {
     pub compact_revision: Revision,
     /// The reason for the cancellation; may be empty.
     pub cancel_reason: Cow<'static, str>,
-    /// The next response continues this one.
-    pub fragment: bool,
     /// In revision order.
-    pub events: Vec<Event>,
+    pub events: E,
+}
+
+impl Response {
+    /// The same response with copies of its events; see [`Events::to_vec`].
+    ///
+    /// # Errors
+    /// If the events can no longer be read.
+    pub fn copied(self) -> Result<Response<Vec<Event>>, EventsLost> {
+        let Self { watch_id, revision, created, canceled, compact_revision, cancel_reason, events } =
+            self;
+        let events = events.map(|events| events.to_vec()).transpose()?.unwrap_or_default();
+        Ok(Response {
+            watch_id,
+            revision,
+            created,
+            canceled,
+            compact_revision,
+            cancel_reason,
+            events,
+        })
+    }
 }

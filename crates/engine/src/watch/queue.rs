@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Response;
-use super::change::Batch;
+use super::batch::Batch;
 use super::watcher::{UnsyncedWatcher, WatchSpec};
 
 /// Event counts over all streams.

@@ -1,23 +1,30 @@
 //! Tracks all streams and watchers and dispatches new revisions to the synced watchers. Runs under
-//! the hub's lock, so it never waits and reads only the newest revisions.
+//! the hub's lock, so it never waits, reads no value, and stops after a bounded amount of work.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use slab::Slab;
-use state::{KeyRange, Revision, View};
+use state::{KeyRange, ModRevision, Revision, View};
 
-use super::change::Batch;
+use super::batch::Batch;
 use super::index::{Index, IndexPosition};
 use super::queue::Queue;
 use super::watcher::{UnsyncedWatcher, WatchSpec, Watcher, WatcherHandle};
+use crate::held_views::{HeldView, HeldViews};
 
 /// The work after which the hub releases the lock and yields.
 const REVISIONS_AT_ONCE: usize = 512;
 const RESPONSES_AT_ONCE: usize = 16_384;
-const BYTES_AT_ONCE: usize = 8 << 20;
+const RECORDS_AT_ONCE: usize = 4096;
 /// The limit on views pinned before compactions.
 const MAX_PINNED: usize = 8;
+/// The memory of a watcher in the registry, an index and its stream, besides its keys.
+const WATCHER_BYTES: usize = 400;
+
+const fn memory_of_watcher(range: &KeyRange) -> usize {
+    WATCHER_BYTES + range.key.len() + range.range_end.len()
+}
 
 #[derive(Debug)]
 struct Registration {
@@ -41,6 +48,12 @@ struct StreamEntry {
     outbox: Vec<PendingResponse>,
 }
 
+/// A revision with too many changes for one turn. The index has those before `next`.
+struct Unfinished {
+    view: Arc<View>,
+    next: ModRevision,
+}
+
 /// The streams and watchers of one engine, and the index of the synced watchers.
 pub(super) struct Registry {
     index: Index,
@@ -48,7 +61,10 @@ pub(super) struct Registry {
     streams: Slab<StreamEntry>,
     /// Events up to this revision have been queued for all synced watchers.
     dispatched: Revision,
+    unfinished: Option<Unfinished>,
+    held_views: HeldViews,
     synced: usize,
+    watcher_bytes: usize,
     /// Streams with a non-empty outbox.
     to_flush: Vec<usize>,
     /// Views from just before compactions, whose events are not all dispatched yet.
@@ -59,13 +75,16 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    pub(super) fn new(dispatched: Revision) -> Self {
+    pub(super) fn new(dispatched: Revision, held_views: HeldViews) -> Self {
         Self {
             index: Index::default(),
             watchers: Slab::new(),
             streams: Slab::new(),
             dispatched,
+            unfinished: None,
+            held_views,
             synced: 0,
+            watcher_bytes: 0,
             to_flush: Vec::new(),
             pinned: VecDeque::new(),
             waiting: Vec::new(),
@@ -111,6 +130,11 @@ impl Registry {
         }
     }
 
+    /// The memory of all watchers and one more.
+    pub(super) const fn watcher_bytes_with(&self, range: &KeyRange) -> usize {
+        self.watcher_bytes + memory_of_watcher(range)
+    }
+
     /// Registers an unsynced watcher that starts at revision `from`.
     pub(super) fn add_watcher(
         &mut self,
@@ -121,15 +145,17 @@ impl Registry {
     ) -> Watcher {
         let handle = WatcherHandle(self.watchers.vacant_key());
         let watcher = Watcher { handle, stream, spec, from };
+        self.watcher_bytes += memory_of_watcher(&range);
         self.watchers.insert(Registration { watcher, range, position: None });
         watcher
     }
 
     /// Marks a watcher that has all events before `from` as synced. Returns false if the hub has
-    /// already dispatched `from`, which the watcher must then read from history.
+    /// already begun to dispatch `from`, which the watcher must then read from history.
     #[must_use]
     pub(super) fn try_sync(&mut self, handle: WatcherHandle, from: Revision) -> bool {
-        if from <= self.dispatched {
+        let begun = self.unfinished.as_ref().map_or(self.dispatched, |revision| revision.next.main);
+        if from <= begun {
             return false;
         }
         let entry = &mut self.watchers[handle.0];
@@ -142,7 +168,7 @@ impl Registry {
 
     pub(super) fn remove_watcher(&mut self, handle: WatcherHandle) {
         self.detach(handle);
-        self.watchers.remove(handle.0);
+        self.watcher_bytes -= memory_of_watcher(&self.watchers.remove(handle.0).range);
     }
 
     pub(super) fn range(&self, handle: WatcherHandle) -> &KeyRange {
@@ -171,8 +197,14 @@ impl Registry {
         }
     }
 
-    /// Dispatches a bounded number of new revisions. Returns true if none are left.
-    pub(super) fn advance(&mut self, published: &View) -> bool {
+    /// Dispatches a bounded number of new changes. Returns true if none are left.
+    pub(super) fn advance(&mut self, published: &Arc<View>) -> bool {
+        // A later view may be compacted, so a revision is finished in the view in which it was begun.
+        if let Some(view) = self.unfinished.as_ref().map(|revision| Arc::clone(&revision.view)) {
+            self.advance_to(&view);
+            return false;
+        }
+
         // A pinned view that is ahead of the published one must not become visible yet.
         let due = |pinned: &&Arc<View>| pinned.revision() <= published.revision();
         if let Some(pinned) = self.pinned.front().filter(due).cloned() {
@@ -184,10 +216,11 @@ impl Registry {
         self.advance_to(published)
     }
 
-    fn advance_to(&mut self, view: &View) -> bool {
+    fn advance_to(&mut self, view: &Arc<View>) -> bool {
         if view.revision() > self.dispatched {
             if self.index.is_empty() {
                 self.dispatched = view.revision();
+                self.unfinished = None;
             } else {
                 self.unsync_compacted(view);
                 self.dispatched = self.fill_outboxes(view);
@@ -204,35 +237,52 @@ impl Registry {
     }
 
     /// Fills the outboxes and returns the last revision covered.
-    fn fill_outboxes(&mut self, view: &View) -> Revision {
-        let (mut revisions, mut responses, mut bytes) = (0, 0, 0);
+    fn fill_outboxes(&mut self, view: &Arc<View>) -> Revision {
         let from = self.dispatched.next().max(view.compact_revision());
-        let mut current = Revision(from.0 - 1);
-        let events = view.events(from).expect("the start revision is not compacted");
-        for record in events {
+        let first = match self.unfinished.take() {
+            Some(revision) => revision.next,
+            None => ModRevision { main: from, sub: 0 },
+        };
+        // A change needs the revision before it for its previous version.
+        let before = Revision(first.main.0 - 1);
+        let mut held = None;
+        let mut route = |registry: &mut Self, revision| {
+            if !registry.index.has_pending() {
+                return 0;
+            }
+            let hold = || registry.held_views.hold(Arc::clone(view), before);
+            let held = held.get_or_insert_with(hold);
+            registry.route_revision(revision, held)
+        };
+
+        let mut current = first.main;
+        let mut revisions = 0;
+        let mut responses = 0;
+        for (records, record) in view.events_starting_at(first).enumerate() {
             if record.mod_revision != current {
-                responses += self.route_revision(current);
+                responses += route(self, current);
                 revisions += 1;
-                if revisions > REVISIONS_AT_ONCE
-                    || responses >= RESPONSES_AT_ONCE
-                    || bytes >= BYTES_AT_ONCE
-                {
+                if revisions >= REVISIONS_AT_ONCE || responses >= RESPONSES_AT_ONCE {
                     return current;
                 }
                 assert!(record.mod_revision > current, "history is in revision order");
                 current = record.mod_revision;
             }
-            bytes += self.index.collect(view, &record).size;
+            if records == RECORDS_AT_ONCE {
+                self.unfinished = Some(Unfinished { view: Arc::clone(view), next: record.at() });
+                return Revision(current.0 - 1);
+            }
+            self.index.collect(view, &record);
         }
-        self.route_revision(current);
+        route(self, current);
         view.revision()
     }
 
     /// Moves the events of one revision to the outboxes. Returns the number of responses.
-    fn route_revision(&mut self, revision: Revision) -> usize {
+    fn route_revision(&mut self, revision: Revision, view: &HeldView) -> usize {
         let mut responses = 0;
         let (streams, to_flush) = (&mut self.streams, &mut self.to_flush);
-        self.index.drain_batches(revision, |batch, watchers| {
+        self.index.drain_batches(revision, view, |batch, watchers| {
             for watcher in watchers {
                 if watcher.from > revision || !batch.matches(&watcher.spec) {
                     continue;

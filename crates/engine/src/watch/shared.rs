@@ -9,11 +9,13 @@ use tokio::sync::watch::Receiver;
 use super::Options;
 use super::queue::EventCounters;
 use super::registry::Registry;
+use crate::held_views::HeldViews;
 
 /// Lock order: the registry, then a queue.
 pub(super) struct Shared {
     pub(super) registry: Mutex<Registry>,
     pub(super) published: Receiver<Arc<View>>,
+    pub(super) held_views: HeldViews,
     pub(super) options: Options,
     pub(super) counters: Arc<EventCounters>,
 }

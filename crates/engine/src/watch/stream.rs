@@ -16,7 +16,6 @@ use super::unsynced::UnsyncedGroup;
 use super::watcher::{UnsyncedWatcher, WatchSpec, WatcherHandle};
 use super::{Create, NO_WATCH, Response};
 
-mod fragment;
 mod output;
 mod progress;
 
@@ -24,6 +23,8 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const TOO_MANY: &str = "meridian: too many watchers on this stream";
+const NO_MEMORY: &str = "meridian: the watchers have used up their share of --memory-limit; \
+    cancel some, or raise the limit";
 
 /// Under continuous live traffic, history is read after this many responses.
 const HISTORY_EVERY: usize = 32;
@@ -92,6 +93,11 @@ impl Stream {
         if self.watches.len() >= self.shared.options.max_watchers_per_stream {
             return self.refuse(TOO_MANY);
         }
+        if let Some(limit) = self.shared.options.max_watcher_bytes
+            && self.shared.registry.lock().watcher_bytes_with(&range) > limit
+        {
+            return self.refuse(NO_MEMORY);
+        }
         let watch_id = if create.watch_id == 0 { self.free_id() } else { create.watch_id };
         self.add_watcher(watch_id, range, &create);
     }
@@ -120,6 +126,13 @@ impl Stream {
             self.output.mute(watch_id);
             self.remove_watcher(watch_id, reason.into());
         }
+    }
+
+    /// Cancels the watcher of a response that was taken and cannot be sent. Its later events are discarded even if its
+    /// client has cancelled it already, because they would follow a gap.
+    pub fn abandon(&mut self, watch_id: i64, reason: impl Into<Cow<'static, str>>) {
+        self.output.mute(watch_id);
+        self.remove_watcher(watch_id, reason.into());
     }
 
     /// Requests a progress notification. It is sent, in order with the events, only if all
@@ -178,9 +191,6 @@ impl Stream {
     /// Returns the next response, or `None` once the engine has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<Response> {
         loop {
-            if let Some(fragment) = self.output.next_fragment() {
-                return Some(fragment);
-            }
             self.progress.poll_pending(&self.watches, &mut self.output);
             // Reading the clock costs as much as the rest of an iteration, so skip it when busy.
             if self.idle || self.since_history.is_multiple_of(HISTORY_EVERY) {
@@ -296,8 +306,9 @@ impl Stream {
         !self.unsynced.is_empty() && self.output.queued_history() == 0 && in_turn
     }
 
-    pub(super) fn read_history(&mut self, view: &View) {
-        let round = self.unsynced.round(view, self.shared.options.max_response_bytes);
+    pub(super) fn read_history(&mut self, view: &Arc<View>) {
+        let bytes = self.shared.options.max_response_bytes;
+        let round = self.unsynced.round(view, &self.shared.held_views, bytes);
         self.since_history = 0;
         for watcher in round.compacted {
             self.shared.registry.lock().remove_watcher(watcher.handle);

@@ -1,19 +1,23 @@
 //! Catch-up for the unsynced watchers of one stream. One scan of history serves every watcher at or
-//! after its start revision. Each scan is bounded in records, revisions, bytes and deliveries.
+//! after its start revision. Each scan is bounded in records, revisions, bytes and deliveries, but
+//! always ends with a whole revision, for which it may take several rounds.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use state::{KeyRange, Revision, View};
+use state::{KeyRange, ModRevision, Revision, View};
 
-use super::change::Batch;
+use super::batch::Batch;
 use super::index::{Index, IndexPosition};
 use super::watcher::{UnsyncedWatcher, WatchSpec, Watcher, WatcherHandle};
+use crate::held_views::{HeldView, HeldViews};
 
 /// The limit on revisions with matching events per scan, and so per response. Same as in etcd.
 const REVISIONS_AT_ONCE: usize = 1000;
 const RECORDS_AT_ONCE: usize = 8192;
 const MATCHES_AT_ONCE: usize = 16_384;
+/// The records after which a scan pauses, so that the other calls of the connection get their turn.
+const RECORDS_PER_ROUND: usize = 2048;
 
 #[derive(Debug)]
 struct Entry {
@@ -30,9 +34,25 @@ pub(super) struct UnsyncedGroup {
     order: BTreeSet<(Revision, WatcherHandle)>,
     nearest: bool,
     scanned: u64,
+    /// Present between the rounds of one scan.
+    scan: Option<Scan>,
+    /// The watchers that came during that scan. In the index they would get a part of its changes.
+    waiting: BTreeMap<WatcherHandle, UnsyncedWatcher>,
 }
 
-/// The result of one bounded scan.
+/// A scan in progress. The index has its changes before `next`.
+#[derive(Debug)]
+struct Scan {
+    view: HeldView,
+    from: Revision,
+    next: ModRevision,
+    /// The revision of the last record, and whether it has a watched change.
+    current: Revision,
+    matched: bool,
+    cost: ScanCost,
+}
+
+/// The result of one round.
 #[derive(Debug, Default)]
 pub(super) struct Round {
     /// At most one batch per watcher.
@@ -41,7 +61,7 @@ pub(super) struct Round {
     pub(super) compacted: Vec<Watcher>,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct ScanCost {
     revisions: usize,
     records: usize,
@@ -60,7 +80,7 @@ impl ScanCost {
 
 impl UnsyncedGroup {
     pub(super) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.entries.is_empty() && self.scan.is_none()
     }
 
     /// The total number of records scanned.
@@ -70,6 +90,10 @@ impl UnsyncedGroup {
     }
 
     pub(super) fn insert(&mut self, unsynced: UnsyncedWatcher) {
+        if self.scan.is_some() {
+            self.waiting.insert(unsynced.watcher.handle, unsynced);
+            return;
+        }
         let UnsyncedWatcher { watcher, range } = unsynced;
         let position = self.index.insert(&range, watcher);
         self.order.insert((watcher.from, watcher.handle));
@@ -77,6 +101,9 @@ impl UnsyncedGroup {
     }
 
     pub(super) fn remove(&mut self, handle: WatcherHandle) -> Option<UnsyncedWatcher> {
+        if let Some(waiting) = self.waiting.remove(&handle) {
+            return Some(waiting);
+        }
         let Entry { watcher, range, position } = self.entries.remove(&handle)?;
         self.order.remove(&(watcher.from, handle));
         if let Some(moved) = self.index.remove(position) {
@@ -91,29 +118,56 @@ impl UnsyncedGroup {
         self.order.range((revision.next(), WatcherHandle(0))..).map(|(_, handle)| *handle).collect()
     }
 
-    /// Scans one bounded part of history and advances the watchers that it covers.
-    pub(super) fn round(&mut self, view: &View, bytes: usize) -> Round {
-        let mut round = Round { compacted: self.take_compacted(view), ..Round::default() };
-        let Some(from) = self.choose_start(view) else {
-            return round;
-        };
-        let end = self.scan(view, from, bytes);
-        let batches = &mut round.batches;
-        self.index.drain_batches(view.revision(), |batch, watchers| {
+    /// Goes on with a scan or begins one. At its end, advances the watchers that it covers.
+    pub(super) fn round(&mut self, newest: &Arc<View>, views: &HeldViews, bytes: usize) -> Round {
+        let mut round = Round::default();
+        let scan = self.scan.take().or_else(|| {
+            round.compacted = self.take_compacted(newest);
+            let from = self.choose_start(newest)?;
+            // A change needs the revision before it for its previous version.
+            let current = Revision(from.0 - 1);
+            let view = views.hold(Arc::clone(newest), current);
+            let next = ModRevision { main: from, sub: 0 };
+            Some(Scan { view, from, next, current, matched: false, cost: ScanCost::default() })
+        });
+        let Some(mut scan) = scan else { return round };
+
+        if let Some(view) = scan.view.get() {
+            let Some(end) = self.continue_scan(&mut scan, &view, bytes) else {
+                self.scan = Some(scan);
+                return round;
+            };
+            round.batches = self.batches(&scan, &view);
+            self.advance(scan.from, end.next());
+        } else {
+            // Its changes were compacted. The next round finds out whom that concerns.
+            self.index.drain_batches(scan.from, &scan.view, |_, _| {});
+        }
+
+        for waiting in std::mem::take(&mut self.waiting).into_values() {
+            self.insert(waiting);
+        }
+        round
+    }
+
+    /// The responses that a finished scan has found.
+    fn batches(&mut self, scan: &Scan, view: &View) -> Vec<(WatchSpec, Arc<Batch>)> {
+        let mut batches = Vec::new();
+        self.index.drain_batches(view.revision(), &scan.view, |batch, watchers| {
             for watcher in watchers {
                 // A watcher that needs revisions before the start of this scan would see a gap.
-                if watcher.from < from || batch.last().is_none_or(|last| last < watcher.from) {
+                if watcher.from < scan.from || batch.last() < watcher.from {
                     continue;
                 }
                 let whole = batch.first().is_some_and(|first| first >= watcher.from);
-                let batch = if whole { batch.clone() } else { Arc::new(batch.since(watcher.from)) };
+                let batch =
+                    if whole { batch.clone() } else { Arc::new(batch.since(view, watcher.from)) };
                 if batch.matches(&watcher.spec) {
                     batches.push((watcher.spec, batch));
                 }
             }
         });
-        self.advance(from, end.next());
-        round
+        batches
     }
 
     fn take_compacted(&mut self, view: &View) -> Vec<Watcher> {
@@ -131,31 +185,32 @@ impl UnsyncedGroup {
         chosen.map(|(from, _)| *from)
     }
 
-    /// Collects events starting at `from`. Returns the last revision that was read completely.
-    fn scan(&mut self, view: &View, from: Revision, bytes: usize) -> Revision {
-        let mut cost = ScanCost::default();
-        let mut current = Revision(from.0 - 1);
-        let mut matched = false;
-        let events = view.events(from).expect("compacted watchers were removed before the scan");
-        for record in events {
-            if record.mod_revision != current {
-                if cost.reached_limit(bytes) {
-                    return current;
-                }
-                current = record.mod_revision;
-                matched = false;
+    /// Collects the events of one round. At the end of the scan, returns the last revision that it has read.
+    fn continue_scan(&mut self, scan: &mut Scan, view: &View, bytes: usize) -> Option<Revision> {
+        for (records, record) in view.events_starting_at(scan.next).enumerate() {
+            if records == RECORDS_PER_ROUND {
+                scan.next = record.at();
+                return None;
             }
+            if record.mod_revision != scan.current {
+                if scan.cost.reached_limit(bytes) {
+                    return Some(scan.current);
+                }
+                scan.current = record.mod_revision;
+                scan.matched = false;
+            }
+
             let collected = self.index.collect(view, &record);
             self.scanned += 1;
-            cost.records += 1;
-            cost.matches += collected.matches;
-            cost.bytes += collected.size;
-            if collected.matches > 0 && !matched {
-                matched = true;
-                cost.revisions += 1;
+            scan.cost.records += 1;
+            scan.cost.matches += collected.matches;
+            scan.cost.bytes += collected.size;
+            if collected.matches > 0 && !scan.matched {
+                scan.matched = true;
+                scan.cost.revisions += 1;
             }
         }
-        view.revision()
+        Some(view.revision())
     }
 
     /// Advances the watchers in `from..next` to `next`.

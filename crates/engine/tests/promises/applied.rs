@@ -67,7 +67,7 @@ async fn commit_times_record_each_stage() {
     node.clock.advance(second * 3);
     backend.stuck.send_replace(false);
     let (outcome, times) = commit.await.unwrap();
-    assert_eq!(outcome.unwrap().revision.0, 2);
+    assert_eq!(outcome.unwrap().outcome.revision.0, 2);
     let times = times.expect("it was applied");
     assert_eq!((times.queued, times.sent), (second, second));
     assert_eq!((times.durable, times.applied), (second * 4, second * 4));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::Options;
 use journal::faulty::Odds;
 use journal::{Append, Faulty, Journal, MemoryJournal, Nonce};
-use state::{Command, Entry, LeaseId, Reply, Timestamp};
+use state::{Command, Entry, LeaseId, Timestamp};
 
 use crate::support::{Node, TestJournal, memory, put, put_on, replay, until};
 
@@ -22,9 +22,13 @@ async fn contend(journal: Arc<dyn Journal>, puts: i64) -> (Node, Node) {
             tokio::spawn(async move {
                 let key = format!("side{side}client{client}");
                 for n in 0..puts {
-                    let outcome = engine.commit(put(&key, &n.to_string())).await.unwrap();
-                    let Ok(Reply::Put { prev_kv }) = outcome.result else { panic!("refused") };
-                    assert_eq!(prev_kv.map_or(0, |kv| kv.version), n, "each takes effect once");
+                    let outcome =
+                        engine.commit_for_response(put(&key, &n.to_string())).await.unwrap();
+                    assert_eq!(
+                        crate::support::replaced_version(&outcome),
+                        n,
+                        "each takes effect once"
+                    );
                     tokio::time::sleep(Duration::from_micros(100)).await;
                 }
             })

@@ -46,11 +46,12 @@ async fn keep_alive_extends_the_lease() {
     }
     node.clock.advance(Duration::from_secs(4));
     let status = node.engine.leases().time_to_live(LeaseId(7), true).await.unwrap().unwrap();
-    assert_eq!((status.ttl, status.granted_ttl, status.keys.len()), (6, 10, 0));
+    assert_eq!((status.ttl, status.granted_ttl), (6, 10));
+    assert!(matches!(status.keys, engine::LeaseKeys::Copied(keys) if keys.is_empty()));
     node.engine.commit(put_on("a", 7)).await.unwrap();
     let status = node.engine.leases().time_to_live(LeaseId(7), true).await.unwrap().unwrap();
-    assert_eq!(status.keys, ["a"]);
-    assert_eq!(node.engine.leases().time_to_live(LeaseId(9), true).await, Ok(None));
+    assert!(matches!(status.keys, engine::LeaseKeys::Copied(keys) if keys == ["a"]));
+    assert!(node.engine.leases().time_to_live(LeaseId(9), true).await.unwrap().is_none());
     assert_eq!(node.engine.leases().keep_alive(LeaseId(9)).await, Ok(0));
     node.stop().await;
 }

@@ -35,7 +35,10 @@ async fn a_stop_answers_everything_accepted() {
     assert_eq!(engine.commit(put("late", "v")).await, Err(EngineError::Stopped));
     assert_eq!(engine.inspect(|_| ()).await, Err(EngineError::Stopped));
     assert_eq!(engine.leases().keep_alive(LeaseId(1)).await, Err(EngineError::Stopped));
-    assert_eq!(engine.leases().time_to_live(LeaseId(1), true).await, Err(EngineError::Stopped));
+    assert_eq!(
+        engine.leases().time_to_live(LeaseId(1), true).await.err(),
+        Some(EngineError::Stopped)
+    );
     assert_eq!(engine.view().revision().0, 501);
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::{Clock, Engine, EngineError, OpenError, Options, Parts, Threads};
+use engine::{Clock, Committed, Engine, EngineError, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{
@@ -13,8 +13,8 @@ use journal::{
     Slot, Successor,
 };
 use state::{
-    Command, DeleteRange, Digest, Entry, KeyRange, KeyValue, LeaseId, MemberId, Outcome, Position,
-    Put, Reply, State, Timestamp,
+    Allowance, Command, DeleteRange, Digest, Entry, KeyRange, KeyValue, LeaseId, MemberId, Outcome,
+    Pause, Position, Put, Records, Reply, State, Timestamp, Turn, Values,
 };
 use tokio::task::JoinHandle;
 
@@ -111,6 +111,19 @@ impl Node {
 pub(crate) fn put(key: &str, value: &str) -> Command {
     let (key, value) = (key.to_owned().into(), value.to_owned().into());
     Command::Put(Put { key, value, prev_kv: true, ..Put::default() })
+}
+
+/// The version that a committed [`put`] has replaced; 0 if it has created its key.
+pub(crate) fn replaced_version(committed: &Committed) -> i64 {
+    let Ok(Reply::Put { prev_kv }) = &committed.outcome.result else { panic!("refused") };
+    let (Some(replaced), Some(view)) = (prev_kv, &committed.view) else { return 0 };
+    let mut version = 0;
+    let mut records = Records::new(replaced.clone(), Allowance::unlimited());
+    let visited = records.visit(&**view, Values::Skipped, &mut Turn::endless(), |kv, _| {
+        version = kv.version;
+        Ok::<_, Pause>(())
+    });
+    visited.map(|()| version).unwrap()
 }
 
 pub(crate) fn put_on(key: &str, lease: i64) -> Command {

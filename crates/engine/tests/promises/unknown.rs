@@ -5,7 +5,6 @@ use std::sync::Arc;
 use engine::{EngineError, Options};
 use journal::faulty::{AppendFault, Effect, Odds, Reported};
 use journal::{Faulty, MemoryJournal};
-use state::Reply;
 
 use crate::support::{Node, put, replay};
 
@@ -16,10 +15,9 @@ async fn load(node: &Node, clients: usize, puts: usize) {
             let key = format!("client{client}");
             let mut version = 0;
             for n in 0..puts {
-                match engine.commit(put(&key, &n.to_string())).await {
+                match engine.commit_for_response(put(&key, &n.to_string())).await {
                     Ok(outcome) => {
-                        let Ok(Reply::Put { prev_kv }) = outcome.result else { panic!("refused") };
-                        assert_eq!(prev_kv.map_or(0, |kv| kv.version), version);
+                        assert_eq!(crate::support::replaced_version(&outcome), version);
                         version += 1;
                     }
                     // Injected: nothing was written.

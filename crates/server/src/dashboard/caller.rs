@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use prost::Message;
 use serde_json::{Value, json};
 use state::{KeyRange, PermissionType, Refusal, Revision, View};
@@ -26,17 +27,23 @@ impl Caller<'_> {
         method: Method,
         request: impl Message,
     ) -> Result<R, Status> {
-        let response = self.send(method, request.encode_to_vec().into()).await?;
-        R::decode(response).map_err(|error| Status::new(Code::Internal, error.to_string()))
+        match self.send(method, request).await? {
+            Payload::Whole(framed) => decode(&framed),
+            Payload::Pieces(pieces) => {
+                decode(&pieces.stream.try_collect::<Vec<_>>().await?.concat().into())
+            }
+        }
     }
 
-    async fn send(&self, method: Method, message: Bytes) -> Result<Bytes, Status> {
+    /// As [`Caller::request`], for a response that may be too large to hold.
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        request: impl Message,
+    ) -> Result<Payload, Status> {
+        let message = request.encode_to_vec().into();
         let response = Box::pin(self.services.unary(method, self.context.clone(), message)).await;
-        let framed = match response.map_err(unauthenticated)? {
-            Payload::Whole(framed) => framed,
-            Payload::Pieces(pieces) => pieces.collect::<Vec<_>>().concat().into(),
-        };
-        Ok(framed.slice(PREFIX..))
+        response.map_err(unauthenticated)
     }
 
     /// Requires any authenticated user, as the Status request does.
@@ -106,6 +113,12 @@ impl Caller<'_> {
             "readable": readable.collect::<Vec<_>>(),
         }))
     }
+}
+
+/// Decodes a response that has its prefix.
+pub(super) fn decode<R: Message + Default>(framed: &Bytes) -> Result<R, Status> {
+    R::decode(framed.slice(PREFIX..))
+        .map_err(|error| Status::new(Code::Internal, error.to_string()))
 }
 
 /// Gives the errors that a new login resolves one code; etcd calls these two invalid arguments.

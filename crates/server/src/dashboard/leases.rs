@@ -1,11 +1,14 @@
 //! Leases in the order of their deadlines, and the keys of one lease.
 
+use bytes::Bytes;
+use futures::TryStreamExt;
 use futures::future::try_join_all;
+use prost::Message;
 use serde_json::{Value, json};
 
 use super::call::encode_key;
-use super::caller::Caller;
-use crate::grpc::{Code, Status};
+use super::caller::{Caller, decode};
+use crate::grpc::{Code, PREFIX, Payload, Status};
 use crate::rpc::Method;
 use crate::wire::etcdserverpb as pb;
 
@@ -28,13 +31,46 @@ pub(super) async fn describe(caller: &Caller<'_>, id: &str) -> Result<Value, Sta
 }
 
 async fn time_to_live(caller: &Caller<'_>, id: i64, keys: bool) -> Result<Value, Status> {
+    let request = pb::LeaseTimeToLiveRequest { id, keys };
+    let mut keys = FirstKeys::default();
     let lease: pb::LeaseTimeToLiveResponse =
-        caller.request(Method::LeaseTimeToLive, pb::LeaseTimeToLiveRequest { id, keys }).await?;
+        match caller.send(Method::LeaseTimeToLive, request).await? {
+            Payload::Whole(framed) => {
+                keys.read(&framed);
+                decode(&framed)?
+            }
+            Payload::Pieces(mut pieces) => {
+                while let Some(piece) = pieces.stream.try_next().await? {
+                    keys.read(&piece);
+                    tokio::task::yield_now().await;
+                }
+                decode(&pieces.outline)?
+            }
+        };
     Ok(json!({
         "id": format!("{id:x}"),
         "left": lease.ttl,
         "granted": lease.granted_ttl,
-        "count": lease.keys.len(),
-        "keys": lease.keys.iter().take(MAX_KEYS).map(|key| encode_key(key)).collect::<Value>(),
+        "count": keys.count,
+        "keys": keys.first,
     }))
+}
+
+/// Counts the keys of a `LeaseTimeToLiveResponse` and keeps the first ones.
+#[derive(Default)]
+struct FirstKeys {
+    has_begun: bool,
+    count: usize,
+    first: Vec<Value>,
+}
+
+impl FirstKeys {
+    /// A piece of this response ends between two keys, so it can be decoded like a whole one.
+    fn read(&mut self, piece: &Bytes) {
+        let prefix = if std::mem::replace(&mut self.has_begun, true) { 0 } else { PREFIX };
+        let part = pb::LeaseTimeToLiveResponse::decode(piece.slice(prefix..)).unwrap_or_default();
+        self.count += part.keys.len();
+        let wanted = part.keys.iter().take(MAX_KEYS - self.first.len());
+        self.first.extend(wanted.map(|key| Value::from(encode_key(key))));
+    }
 }

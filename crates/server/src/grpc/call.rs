@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body::Body;
 use http2::{Fields, Head, Headers};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use super::body::RequestBody;
 use super::compression::{GRPC_ENCODING, compressed_messages, compressed_payload, is_gzip};
@@ -61,17 +61,19 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     let body = if kind == Kind::Unary {
         let result = with_deadline(deadline, pin!(call.unary(context, &mut receiver))).await;
         match result {
-            Ok(payload) if gzip => ResponseBody::unary(compressed_payload(payload), meter),
-            Ok(payload) => ResponseBody::unary(payload, meter),
+            Ok(payload) if gzip => {
+                ResponseBody::unary(compressed_payload(payload), deadline, meter)
+            }
+            Ok(payload) => ResponseBody::unary(payload, deadline, meter),
             Err(status) => return failed(meter, &status),
         }
     } else {
         match with_deadline(deadline, Box::pin(call.stream(kind, context, receiver))).await {
             Ok(messages) => {
                 let messages = if gzip { compressed_messages(messages) } else { messages };
-                let deadline = deadline.map(|at| Box::pin(sleep_until(at)));
-                let is_endless = shared.service.is_endless(method);
-                ResponseBody::Stream(Box::new(Streaming { messages, deadline, is_endless, meter }))
+                let mut streaming = Streaming::new(messages, deadline, meter);
+                streaming.is_endless = shared.service.is_endless(method);
+                ResponseBody::Stream(streaming)
             }
             Err(status) => return failed(meter, &status),
         }

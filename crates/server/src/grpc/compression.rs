@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 use futures::StreamExt;
 use http2::Fields;
 
-use super::{Messages, Payload};
+use super::{Boundaries, Messages, Payload};
 use crate::wire::grpc::{Code, PREFIX, Status};
 
 pub(super) const GRPC_ENCODING: &str = "grpc-encoding";
@@ -74,8 +74,13 @@ pub(super) fn compressed_payload(payload: Payload) -> Payload {
     }
 }
 
+/// Compresses the messages that come in one piece.
 pub(super) fn compressed_messages(messages: Messages) -> Messages {
-    Box::pin(messages.map(|message| message.map(compressed)))
+    let mut boundaries = Boundaries::default();
+    Box::pin(messages.map(move |piece| {
+        let piece = piece?;
+        Ok(if boundaries.place_of(&piece).is_whole() { compressed(piece) } else { piece })
+    }))
 }
 
 #[cfg(test)]

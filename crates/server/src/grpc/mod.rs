@@ -10,6 +10,7 @@ mod decoder;
 mod half_close;
 mod handler;
 mod io;
+mod pieces;
 mod receive;
 mod send;
 mod settings;
@@ -31,6 +32,8 @@ pub use decoder::Decoder;
 pub use handler::{HttpHandler, UpgradeTask};
 pub use io::ByteStream;
 pub(crate) use io::PrefixedStream;
+pub(crate) use pieces::message_length;
+pub use pieces::{Boundaries, Pieces, Place};
 pub use settings::Settings;
 
 pub(crate) use crate::wire::grpc::put_prefix;
@@ -40,7 +43,8 @@ use crate::observe::metrics::Meter;
 use crate::observe::spans::CallSpan;
 use crate::security::ClientCertificate;
 
-/// A response stream. Each message has its five-byte prefix.
+/// A response stream. Each message has its five-byte prefix, and a large one may come in several pieces: see
+/// [`Boundaries`].
 pub type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
 /// A request stream, without prefixes. Ends when the client half-closes.
@@ -50,8 +54,8 @@ pub type Requests = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 pub enum Payload {
     /// Fully encoded.
     Whole(Bytes),
-    /// A large response, encoded while it is sent. The first piece starts with the prefix.
-    Pieces(Box<dyn Iterator<Item = Bytes> + Send>),
+    /// A large response, encoded while it is sent.
+    Pieces(Pieces),
 }
 
 /// The other end of a connection.

@@ -5,11 +5,11 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http2::{Headers, Part};
-use tokio::time::Sleep;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::body::ReplyBody;
 use super::deadline::DEADLINE_EXCEEDED;
-use super::{Messages, Payload};
+use super::{Boundaries, Messages, Payload};
 use crate::observe::metrics::Meter;
 use crate::wire::grpc::Status;
 
@@ -21,30 +21,29 @@ pub(super) enum ResponseBody {
     Http(ReplyBody),
     /// A unary response, until it is sent.
     Message(Option<Bytes>),
-    /// An incrementally encoded unary response.
-    Pieces(Box<dyn Iterator<Item = Bytes> + Send>, Box<Meter>),
-    /// A stream of responses.
+    /// A stream of responses, or a unary one that is encoded while it is sent.
     Stream(Box<Streaming>),
 }
 
 /// A response stream that ends at its deadline at the latest.
 pub(super) struct Streaming {
-    pub(super) messages: Messages,
-    pub(super) deadline: Option<Pin<Box<Sleep>>>,
+    messages: Messages,
+    boundaries: Boundaries,
+    deadline: Option<Pin<Box<Sleep>>>,
     pub(super) is_endless: bool,
-    pub(super) meter: Meter,
+    meter: Meter,
 }
 
 impl ResponseBody {
     /// The response to a successful unary call.
-    pub(super) fn unary(payload: Payload, mut meter: Meter) -> Self {
+    pub(super) fn unary(payload: Payload, deadline: Option<Instant>, mut meter: Meter) -> Self {
         match payload {
             Payload::Whole(message) => {
                 meter.sent(message.len());
                 meter.ended(&Status::OK);
                 Self::Message(Some(message))
             }
-            Payload::Pieces(pieces) => Self::Pieces(pieces, Box::new(meter)),
+            Payload::Pieces(pieces) => Self::Stream(Streaming::new(pieces.stream, deadline, meter)),
         }
     }
 }
@@ -54,21 +53,11 @@ impl http2::Body for ResponseBody {
         Poll::Ready(match self {
             Self::Http(body) => ready!(body.poll_chunk(cx)).map_or(Part::End, Part::Data),
             Self::Message(message) => message.take().map_or(OK, Part::Data),
-            Self::Pieces(pieces, meter) => match pieces.next() {
-                Some(piece) => {
-                    meter.sent_bytes(piece.len());
-                    Part::Data(piece)
-                }
-                None => {
-                    meter.sent(0);
-                    meter.ended(&Status::OK);
-                    OK
-                }
-            },
             Self::Stream(streaming) => match ready!(streaming.poll(cx)) {
-                Ok(message) => {
-                    streaming.meter.sent(message.len());
-                    Part::Data(message)
+                Ok(piece) => {
+                    let place = streaming.boundaries.place_of(&piece);
+                    streaming.meter.sent_piece(piece.len(), place.is_last);
+                    Part::Data(piece)
                 }
                 Err(status) => {
                     streaming.meter.ended(&status);
@@ -84,6 +73,13 @@ impl http2::Body for ResponseBody {
 }
 
 impl Streaming {
+    /// A stream that has an end of its own.
+    pub(super) fn new(messages: Messages, deadline: Option<Instant>, meter: Meter) -> Box<Self> {
+        let deadline = deadline.map(|at| Box::pin(sleep_until(at)));
+        let boundaries = Boundaries::default();
+        Box::new(Self { messages, boundaries, deadline, is_endless: false, meter })
+    }
+
     /// The next message, or the final status.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {
         if let Some(deadline) = &mut self.deadline

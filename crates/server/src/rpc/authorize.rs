@@ -8,8 +8,12 @@ use std::sync::Arc;
 use engine::EngineError;
 use http::HeaderValue;
 use http2::Fields;
-use state::{Auth, Command, Identity, KeyRange, LeaseId, Refusal, Txn};
+use state::{
+    Auth, Command, Identity, KeyRange, LeaseId, Records, Refusal, Selection, Turn, Txn, Values,
+    View,
+};
 
+use super::response::{Halt, Reader};
 use super::{Method, ServerState};
 use crate::grpc::{Context, Peer, Status};
 
@@ -228,6 +232,39 @@ pub(super) fn may_read_keys(
     keys: &[bytes::Bytes],
 ) -> Result<(), Status> {
     check(server, context, |auth, caller| auth.may_read_keys(caller, keys.iter().map(|key| &**key)))
+}
+
+/// As [`may_read_keys`], for keys that are too many to copy.
+pub(super) async fn may_read_selected(
+    server: &ServerState,
+    context: &Context,
+    reader: &mut Reader,
+    keys: Selection,
+) -> Result<(), Status> {
+    struct Check {
+        auth: Arc<Auth>,
+        caller: Option<Identity>,
+        keys: Records,
+        result: Result<(), Refusal>,
+    }
+
+    fn step(check: &mut Check, view: &View, turn: &mut Turn) -> Result<(), Halt> {
+        let Check { auth, caller, keys, result } = check;
+        keys.visit(view, Values::Skipped, turn, |kv, _| {
+            *result =
+                result.and_then(|()| auth.may_read_keys(caller.as_ref(), [kv.key].into_iter()));
+            Ok(())
+        })
+    }
+
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Ok(());
+    }
+    let caller = identity(server, &auth, context)?;
+    let keys = Records::new(keys, server.engine.readers().allowance.clone());
+    let (check, ()) = reader.run(Check { auth, caller, keys, result: Ok(()) }, step).await?;
+    Ok(check.result?)
 }
 
 /// Attaches the caller's identity to a command. An anonymous command is rejected here, because the

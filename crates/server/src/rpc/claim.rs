@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::watch::{Create, EventKind};
+use engine::watch::Create;
 use prost::Message;
-use state::{KeyRange, KeyValue, LeaseId, OpReply, Revision, TxnReply};
+use state::{KeyRange, KeyValue, LeaseId, OpReply, Revision, TxnReply, View};
 
+use super::kv::Executed;
 use super::{ServerState, kv, lease, range, status, unexpected_reply};
 use crate::grpc::{Code, Context, Status};
 use crate::wire::etcdserverpb as pb;
@@ -31,6 +32,13 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
 pub(super) enum OwnerLookup {
     Read,
     Skip,
+}
+
+/// The result of a transaction.
+pub(super) struct Transacted {
+    pub(super) revision: Revision,
+    pub(super) reply: TxnReply,
+    view: Option<Arc<View>>,
 }
 
 /// A caller and the lease that its claims are attached to.
@@ -69,12 +77,22 @@ impl Session {
         self.lease
     }
 
-    pub(super) async fn transact(
-        &self,
-        request: pb::TxnRequest,
-    ) -> Result<(Revision, TxnReply), Status> {
+    pub(super) async fn transact(&self, request: pb::TxnRequest) -> Result<Transacted, Status> {
         let size = request.encoded_len();
-        kv::transact(&self.server, &self.context, request, size).await.map_err(as_client_error)
+        let executed = kv::transact(&self.server, &self.context, request, size).await;
+        let Executed { revision, reply, view, .. } = executed.map_err(as_client_error)?;
+        let OpReply::Txn(reply) = reply else { return Err(unexpected_reply()) };
+        Ok(Transacted { revision, reply, view })
+    }
+
+    /// The first key that an operation of a transaction has read, if it is a range.
+    async fn first_read(&self, txn: &Transacted, index: usize) -> Result<Option<KeyValue>, Status> {
+        let (Some((_, OpReply::Range(keys))), Some(view)) =
+            (txn.reply.responses.get(index), &txn.view)
+        else {
+            return Ok(None);
+        };
+        range::first_of(&self.server, Arc::clone(view), keys.clone()).await.map_err(as_client_error)
     }
 
     /// The first key that a range request returns, and the revision of the read.
@@ -82,16 +100,14 @@ impl Session {
         &self,
         request: pb::RangeRequest,
     ) -> Result<(Revision, Option<KeyValue>), Status> {
-        let found = range::read_page(&self.server, &self.context, request).await;
-        let (revision, page) = found.map_err(as_client_error)?;
-        Ok((revision, page.iter().next().map(|kv| kv.to_owned())))
+        range::read_first(&self.server, &self.context, request).await.map_err(as_client_error)
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<Revision, Status> {
         let request = pb::DeleteRangeRequest { key, ..pb::DeleteRangeRequest::default() };
         let size = request.encoded_len();
         let deleted = kv::delete(&self.server, &self.context, request, size).await;
-        Ok(deleted.map_err(as_client_error)?.0)
+        Ok(deleted.map_err(as_client_error)?.revision)
     }
 
     /// Creates a claim under `prefix`, or finds the existing one of this lease. Runs in its own
@@ -127,11 +143,11 @@ impl Session {
                 .collect(),
             failure: [Some(op(Request::RequestRange(get))), owner].into_iter().flatten().collect(),
         };
-        let (revision, reply) = self.transact(request).await?;
-        let is_new = reply.succeeded;
-        let mut replies = reply.responses.into_iter().map(|(_, reply)| reply);
-        let found = first_kv(replies.next());
-        let owner = first_kv(replies.next());
+        let txn = self.transact(request).await?;
+        let revision = txn.revision;
+        let is_new = txn.reply.succeeded;
+        let found = self.first_read(&txn, 0).await?;
+        let owner = self.first_read(&txn, 1).await?;
         let (create_revision, value) = match found {
             None if is_new => (revision, None),
             Some(found) => (found.create_revision, Some(found.value)),
@@ -165,8 +181,7 @@ impl Session {
             ..Create::default()
         });
         while let Some(response) = watch.next().await {
-            let deleted = response.events.iter().any(|event| event.kind == EventKind::Delete);
-            if deleted || response.canceled {
+            if response.events.is_some() || response.canceled {
                 return Ok(());
             }
         }
@@ -302,13 +317,6 @@ pub(super) const fn op(request: Request) -> pb::RequestOp {
 fn lease_hex(lease: LeaseId) -> String {
     let sign = if lease.0 < 0 { "-" } else { "" };
     format!("{sign}{:x}", lease.0.unsigned_abs())
-}
-
-fn first_kv(reply: Option<OpReply>) -> Option<KeyValue> {
-    match reply {
-        Some(OpReply::Range { kvs, .. }) => kvs.into_iter().next(),
-        _ => None,
-    }
 }
 
 /// etcd's Lock and Election services are clients of the KV service and return its client-side

@@ -5,13 +5,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::watch::{Create, EventKind, Stream};
+use engine::watch::{Create, EventKind, EventsLost, Stream};
 use futures::stream;
 use state::{KeyRange, KeyValue, Revision};
 
 use super::claim::{
     OwnerLookup, Session, created_at, delete_if_unchanged, oldest, op, prefix, prefix_end,
 };
+use super::response::{self, Failure};
 use super::{ServerState, status, translate};
 use crate::grpc::{Code, Context, Messages, Status, frame};
 use crate::wire::etcdserverpb as pb;
@@ -78,7 +79,7 @@ pub(super) async fn resign(
     // With lease 0 this grants an unused lease, as etcd does.
     let session = Session::open(server, context, leader.lease).await?;
     let request = delete_if_unchanged(leader.key, Revision(leader.rev));
-    let (revision, _) = session.transact(request).await?;
+    let revision = session.transact(request).await?.revision;
     Ok(electionpb::ResignResponse { header: Some(server.header(revision)) })
 }
 
@@ -124,8 +125,8 @@ async fn update_value(
     let compare = vec![created_at(key.clone(), create_revision)];
     let success = vec![op(Request::RequestPut(session.put(key, value)))];
     let request = pb::TxnRequest { compare, success, failure: Vec::new() };
-    let (revision, reply) = session.transact(request).await?;
-    if reply.succeeded { Ok(revision) } else { Err(NOT_LEADER) }
+    let txn = session.transact(request).await?;
+    if txn.reply.succeeded { Ok(txn.revision) } else { Err(NOT_LEADER) }
 }
 
 /// The state of one `Observe` stream.
@@ -188,7 +189,9 @@ impl Observer {
 
     fn watch_from(&mut self, range: KeyRange, start_revision: Revision, target: WatchTarget) {
         let mut watch = self.server.engine.watch();
-        watch.create(Create { range, start_revision, ..Create::default() });
+        // Without deletes, which may be any number, a response is small enough to be copied.
+        let no_delete = target == WatchTarget::Claims;
+        watch.create(Create { range, start_revision, no_delete, ..Create::default() });
         self.watch = Some((watch, target));
     }
 
@@ -199,10 +202,12 @@ impl Observer {
         target: WatchTarget,
     ) -> Result<(), Status> {
         let response = watch.next().await.ok_or(status::STOPPED)?;
-        if response.canceled {
+        let response = match response::run_waiting(move || response.copied()).await? {
+            Ok(response) if !response.canceled => response,
             // The watch was compacted: continue with the current leader.
-            return Ok(());
-        }
+            Ok(_) | Err(EventsLost::Compacted) => return Ok(()),
+            Err(EventsLost::Unreadable(record)) => return Err(Failure::Unreadable(record).into()),
+        };
         for event in response.events {
             match (event.kind, target) {
                 (EventKind::Put, WatchTarget::Claims) => {

@@ -1,11 +1,14 @@
 //! The KV service's writes: put, delete, transaction, compaction. Reads are in `range.rs`.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use state::{Command, KeyValue, Op, Outcome, Reply, Revision, Txn, TxnReply};
+use engine::Committed;
+use state::{Command, OpReply, ReadOnlyTxn, Reply, Revision, Txn, View};
 
-use super::{ServerState, authorize, decode, range, reply, translate, unexpected_reply};
+use super::response::{self, Failure, Reader, UnaryResponse};
+use super::{ServerState, admission, authorize, decode, range, translate, unexpected_reply};
 use crate::grpc::{Context, Payload, Status};
 use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
@@ -13,6 +16,51 @@ use pb::request_op::Request;
 
 /// Bytes that etcd's quota charges per key, in addition to key and value.
 const KEY_OVERHEAD: usize = 256;
+
+/// A request that has been executed, and whose response is still to be made.
+pub(super) struct Executed {
+    /// The revision after it.
+    pub(super) revision: Revision,
+    pub(super) reply: OpReply,
+    /// Has the records that the reply selects, if it selects any.
+    pub(super) view: Option<Arc<View>>,
+    /// True if it went through the journal.
+    is_committed: bool,
+}
+
+impl Executed {
+    fn of(Committed { outcome, view }: Committed) -> Result<Self, Status> {
+        let reply = match outcome.result? {
+            Reply::Put { prev_kv } => OpReply::Put { prev_kv },
+            Reply::DeleteRange { deleted, prev_kvs } => OpReply::DeleteRange { deleted, prev_kvs },
+            Reply::Txn(txn) => OpReply::Txn(txn),
+            _ => return Err(unexpected_reply()),
+        };
+        Ok(Self { revision: outcome.revision, reply, view, is_committed: true })
+    }
+
+    async fn respond(self, server: &ServerState) -> Result<Payload, Status> {
+        let Self { revision, reply, view, is_committed } = self;
+        let readers = server.engine.readers();
+        let header = server.header(revision);
+        let Some(view) = view else {
+            return Ok(Payload::Whole(response::without_records(header, reply)));
+        };
+
+        // Boxed, because this future is part of that of every write.
+        Box::pin(async move {
+            let explain = move |failure: Failure| {
+                if is_committed { failure.after_write(revision) } else { failure.into() }
+            };
+            let response = UnaryResponse::of_op(header, reply, &readers.allowance);
+            let mut reader = Reader::new(view, response.oldest_revision(), &readers.views);
+            let measured = reader.run(response, UnaryResponse::measure).await;
+            let (response, _) = measured.map_err(explain)?;
+            response::deliver(reader, response, &server.metrics, explain).await
+        })
+        .await
+    }
+}
 
 pub(super) async fn put(
     server: &ServerState,
@@ -28,9 +76,7 @@ pub(super) async fn put(
         Command::Put(translate::put(request)?),
         size,
     )?;
-    let outcome = server.commit(command).await?;
-    let Reply::Put { prev_kv } = outcome.result? else { return Err(unexpected_reply()) };
-    reply(&translate::put_response(server.header(outcome.revision), prev_kv))
+    Executed::of(server.commit_for_response(command).await?)?.respond(server).await
 }
 
 pub(super) async fn delete_range(
@@ -39,25 +85,20 @@ pub(super) async fn delete_range(
     message: Bytes,
 ) -> Result<Payload, Status> {
     let size = message.len();
-    let (revision, deleted, prev_kvs) = delete(server, context, decode(message)?, size).await?;
-    reply(&translate::delete_response(server.header(revision), deleted, prev_kvs))
+    delete(server, context, decode(message)?, size).await?.respond(server).await
 }
 
-/// Commits a delete request of `size` bytes. Returns the revision, the number of deleted keys and,
-/// if requested, their previous values.
+/// Commits a delete request of `size` bytes.
 pub(super) async fn delete(
     server: &ServerState,
     context: &Context,
     request: pb::DeleteRangeRequest,
     size: usize,
-) -> Result<(Revision, i64, Vec<KeyValue>), Status> {
+) -> Result<Executed, Status> {
     let command = Command::DeleteRange(translate::delete_range(request)?);
     let command = authorize::as_caller_within_size(server, context, command, size)?;
-    let outcome = server.commit(command).await?;
-    let Reply::DeleteRange { deleted, prev_kvs } = outcome.result? else {
-        return Err(unexpected_reply());
-    };
-    Ok((outcome.revision, deleted, prev_kvs))
+    admission::check_deletions(server, &command).await?;
+    Executed::of(server.commit_for_response(command).await?)
 }
 
 pub(super) async fn txn(
@@ -66,8 +107,9 @@ pub(super) async fn txn(
     message: Bytes,
 ) -> Result<Payload, Status> {
     let size = message.len();
-    let (revision, response) = transact(server, context, decode(message)?, size).await?;
-    reply(&translate::txn_response(server.header(revision), response))
+    admission::check_operations(server, &message)?;
+    let request = decode(message)?;
+    transact(server, context, request, size).await?.respond(server).await
 }
 
 /// Executes a transaction request of `size` bytes.
@@ -76,45 +118,42 @@ pub(super) async fn transact(
     context: &Context,
     request: pb::TxnRequest,
     size: usize,
-) -> Result<(Revision, TxnReply), Status> {
+) -> Result<Executed, Status> {
     server.check_quota(txn_cost(&request)).await?;
     let (txn, serializable) = translate::txn(request, server.limits.max_txn_ops)?;
     if txn.is_read_only() {
-        return read_only_txn(server, context, &txn, serializable).await;
+        return Box::pin(read_only_txn(server, context, txn, serializable)).await;
     }
     let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
-    let Outcome { revision, result } = server.commit(command).await?;
-    let Reply::Txn(response) = result? else { return Err(unexpected_reply()) };
-    Ok((revision, response))
+    admission::check_deletions(server, &command).await?;
+    Executed::of(server.commit_for_response(command).await?)
 }
 
 /// Executes a read-only transaction on a view, without a journal entry.
 async fn read_only_txn(
     server: &ServerState,
     context: &Context,
-    txn: &Txn,
+    txn: Txn,
     serializable: bool,
-) -> Result<(Revision, TxnReply), Status> {
+) -> Result<Executed, Status> {
     let started = Instant::now();
     let view = server.read_view(serializable).await?;
-    authorize::may_read_txn(server, context, txn)?;
-    let ranges = txn.success.iter().chain(&txn.failure);
-    let expensive = ranges.into_iter().any(|op| match op {
-        Op::Range(query) => range::is_expensive(&view, query),
-        _ => false,
-    });
+    authorize::may_read_txn(server, context, &txn)?;
+
+    let readers = server.engine.readers();
     let revision = view.revision();
-    let response = if expensive {
-        let txn = txn.clone();
-        range::run_blocking(move || state::txn_read_only(&view, &txn)).await?
-    } else {
-        state::txn_read_only(&view, txn)
-    };
-    let describe = || request::of_txn(txn);
-    range::record_read(server, "read-only txn ", started, response.is_ok(), describe, String::new);
-    let response = response?;
-    server.metrics.store.operations.txn(txn, &response);
-    Ok((revision, response))
+    let txn = ReadOnlyTxn::new(txn, &view, readers.allowance.clone());
+    let mut reader = Reader::new(view, txn.oldest_revision(), &readers.views);
+    let (txn, succeeded) = reader.run(txn, |txn, view, turn| Ok(txn.decide(view, turn)?)).await?;
+
+    let reply = txn.reply(succeeded);
+    let describe = || request::of_txn(txn.txn());
+    range::record_read(server, "read-only txn ", started, reply.is_ok(), describe, String::new);
+    let reply = reply?;
+    server.metrics.store.operations.txn(txn.txn(), &reply);
+
+    let view = Some(reader.into_view()?);
+    Ok(Executed { revision, reply: OpReply::Txn(reply), view, is_committed: false })
 }
 
 pub(super) async fn compact(

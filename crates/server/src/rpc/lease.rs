@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
+use engine::{LeaseKeys, LeaseStatus};
 use futures::{StreamExt, stream};
-use state::{Command, LeaseId, Reply};
+use state::{Command, LeaseId, Reply, Selection};
 
 use super::authorize::StreamCredentials;
-use super::{ServerState, authorize, decode, unexpected_reply, usage};
-use crate::grpc::{Context, Messages, Requests, Status, frame};
+use super::response::{self, Reader, Shape, UnaryResponse};
+use super::{ServerState, authorize, decode, reply, unexpected_reply, usage};
+use crate::grpc::{Context, Messages, Payload, Requests, Status, frame};
 use crate::wire::etcdserverpb as pb;
 
 /// Bytes that etcd's quota charges per lease.
@@ -65,17 +67,33 @@ pub(super) async fn time_to_live(
     server: &ServerState,
     context: &Context,
     request: pb::LeaseTimeToLiveRequest,
-) -> Result<pb::LeaseTimeToLiveResponse, Status> {
-    let found = server.engine.leases().time_to_live(LeaseId(request.id), request.keys).await?;
+) -> Result<Payload, Status> {
+    let id = request.id;
+    let found = server.engine.leases().time_to_live(LeaseId(id), request.keys).await?;
     let header = Some(server.current_header());
-    let (ttl, granted_ttl, keys) = match found {
-        Some(lease) => {
-            authorize::may_read_keys(server, context, &lease.keys)?;
-            (lease.ttl, lease.granted_ttl, lease.keys)
-        }
-        None => (-1, 0, Vec::new()),
+    let Some(LeaseStatus { ttl, granted_ttl, keys }) = found else {
+        return reply(&pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() });
     };
-    Ok(pb::LeaseTimeToLiveResponse { header, id: request.id, ttl, granted_ttl, keys })
+
+    let view = match keys {
+        LeaseKeys::Copied(keys) => {
+            authorize::may_read_keys(server, context, &keys)?;
+            return reply(&pb::LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys });
+        }
+        LeaseKeys::InView(view) => view,
+    };
+
+    let readers = server.engine.readers();
+    let revision = view.revision();
+    let keys = Selection::Leased { lease: LeaseId(id), revision };
+    let mut reader = Reader::new(view, revision, &readers.views);
+    authorize::may_read_selected(server, context, &mut reader, keys.clone()).await?;
+
+    let shape = Shape::LeaseKeys { id, ttl, granted_ttl };
+    let response =
+        UnaryResponse::of_lease(server.header(revision), shape, keys, &readers.allowance);
+    let (response, _) = reader.run(response, UnaryResponse::measure).await?;
+    response::deliver(reader, response, &server.metrics, Status::from).await
 }
 
 pub(super) async fn list(

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 use engine::EngineError;
 use state::{AlarmAction, AlarmType, Command, MemberId, Reply, Revision};
 
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::response::run_blocking;
 use super::version::{ETCD_VERSION, version_of};
-use super::{ServerState, authorize, cluster, range, status, translate, unexpected_reply};
+use super::{ServerState, authorize, cluster, status, translate, unexpected_reply};
 use crate::grpc::{Context, Status};
 use crate::wire::etcdserverpb as pb;
 use pb::alarm_request::AlarmAction as Action;
@@ -16,6 +18,9 @@ use pb::alarm_request::AlarmAction as Action;
 /// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
 pub(crate) const MIN_DB_SIZE: u64 = 4096;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A hash reads the whole store and cannot be interrupted, so one runs at a time.
+static HASHES: Semaphore = Semaphore::const_new(1);
 
 pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
     let status = server.engine.status();
@@ -134,7 +139,7 @@ pub(super) async fn hash(server: &ServerState) -> Result<pb::HashResponse, Statu
     let started = Instant::now();
     let view = server.engine.serializable_view()?;
     let header = Some(server.header(view.revision()));
-    let hashed = range::run_blocking(move || view.hash(Revision(0))).await??;
+    let hashed = run_blocking(&HASHES, move || view.hash(Revision(0))).await??;
     server.metrics.store.hash.observe(started.elapsed());
     Ok(pb::HashResponse { header, hash: hashed.hash })
 }
@@ -147,7 +152,7 @@ pub(super) async fn hash_kv(
     let view = server.engine.serializable_view()?;
     let header = Some(server.header(view.revision()));
     let revision = Revision(request.revision);
-    let hashed = range::run_blocking(move || view.hash(revision)).await??;
+    let hashed = run_blocking(&HASHES, move || view.hash(revision)).await??;
     server.metrics.store.hash_revision.observe(started.elapsed());
     Ok(pb::HashKvResponse {
         header,

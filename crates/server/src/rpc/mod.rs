@@ -1,6 +1,7 @@
 //! etcd's gRPC services, one file each. `services.rs` dispatches a request to its handler, which
 //! validates and translates it and calls the engine through [`ServerState`].
 
+mod admission;
 mod audit;
 mod auth;
 mod authorize;
@@ -9,7 +10,6 @@ mod cluster;
 mod doctor;
 mod downgrade;
 mod election;
-mod encode;
 mod health;
 mod kv;
 mod leader;
@@ -18,6 +18,7 @@ mod lock;
 mod maintenance;
 mod methods;
 mod range;
+mod response;
 mod server;
 mod services;
 mod shutdown;
@@ -57,6 +58,3 @@ fn reply(message: &impl prost::Message) -> Result<Payload, Status> {
 fn unexpected_reply() -> Status {
     Status::fixed(Code::Internal, "meridian: internal error: unexpected response type")
 }
-
-#[cfg(test)]
-mod encode_tests;

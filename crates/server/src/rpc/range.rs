@@ -1,27 +1,20 @@
-//! Reads of the KV service. A read pins a view and blocks no write. Large responses are encoded
-//! while they are sent, and long scans run on the blocking thread pool.
+//! Reads of the KV service. A read pins a view and blocks no write; `response/` makes its response.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::stream;
-use state::{RangePage, RangeQuery, Refusal, Revision, Sort, SortOrder, SortTarget, View};
-use tokio::runtime::{Handle, RuntimeFlavor};
+use state::{
+    KeyValue, OpReply, Pause, RangeQuery, Records, Revision, Selection, Sort, SortOrder,
+    SortTarget, Turn, Values, View,
+};
 
-use super::encode::{PageSlice, range_response};
-use super::throttle::yielding;
+use super::response::{self, Halt, RangeChunks, Reader, Size, UnaryResponse};
 use super::{ServerState, authorize, decode, status, translate};
-use crate::grpc::{Code, Context, Messages, Payload, Status};
+use crate::grpc::{Context, Messages, PREFIX, Payload, Status};
 use crate::observe::request;
 use crate::wire::etcdserverpb as pb;
-use pb::ResponseHeader as Header;
-
-/// A scan of more keys than this would stall other tasks on its runtime worker.
-const MAX_INLINE_KEYS: i64 = 10_000;
-/// Keys in the first chunk of a stream. Later chunks adapt to the size in bytes.
-const FIRST_CHUNK: usize = 10;
 
 pub(super) async fn range(
     server: &ServerState,
@@ -30,58 +23,110 @@ pub(super) async fn range(
 ) -> Result<Payload, Status> {
     let (query, serializable) = translate::range(decode(message)?)?;
     let started = Instant::now();
+    let view = view_for(server, context, &query, serializable).await?;
+    let header = server.header(view.revision());
+
+    if is_plain_get(&query) {
+        let kv = view.get(&query.range.key);
+        if let Some(message) = response::single_key(&header, kv) {
+            let found = Size { records: kv.iter().len(), bytes: message.len() - PREFIX };
+            record_range(server, &query, started, Some(found));
+            return Ok(Payload::Whole(message));
+        }
+    }
+    // Boxed, because this future is part of that of every call.
+    Box::pin(list(server, view, header, query, started)).await
+}
+
+/// True if the request is for the present value of one key.
+fn is_plain_get(query: &RangeQuery) -> bool {
+    let has_options = query.keys_only || query.count_only || query.has_filters();
+    query.range.is_point() && query.revision.0 <= 0 && !has_options
+}
+
+async fn list(
+    server: &ServerState,
+    view: Arc<View>,
+    header: pb::ResponseHeader,
+    query: RangeQuery,
+    started: Instant,
+) -> Result<Payload, Status> {
+    let readers = server.engine.readers();
+    let measured = async {
+        let revision = view.resolve(query.revision)?;
+        let reply = OpReply::Range(Selection::range(query.clone(), revision));
+        let response = UnaryResponse::of_op(header, reply, &readers.allowance);
+        let mut reader = Reader::new(view, revision, &readers.views);
+        let (response, size) = reader.run(response, UnaryResponse::measure).await?;
+        Ok::<_, Status>((reader, response, size))
+    };
+    let measured = measured.await;
+    record_range(server, &query, started, measured.as_ref().ok().map(|(.., found)| *found));
+
+    let (reader, response, _) = measured?;
+    response::deliver(reader, response, &server.metrics, Status::from).await
+}
+
+/// `found` is `None` if the request has failed.
+fn record_range(server: &ServerState, query: &RangeQuery, started: Instant, found: Option<Size>) {
+    let describe = |Size { records, bytes }| format!("range_response_count:{records} size:{bytes}");
+    let response = || found.map(describe).unwrap_or_default();
+    let request = || request::of_range(query);
+    record_read(server, "read-only range ", started, found.is_some(), request, response);
+}
+
+/// The view on which the caller may run `query`.
+async fn view_for(
+    server: &ServerState,
+    context: &Context,
+    query: &RangeQuery,
+    serializable: bool,
+) -> Result<Arc<View>, Status> {
     let view = server.read_view(serializable).await?;
     authorize::may_read(server, context, &query.range)?;
     server.metrics.store.operations.ranges.fetch_add(1, Relaxed);
-    let header = server.header(view.revision());
-    let found = if is_expensive(&view, &query) {
-        let query = query.clone();
-        Box::pin(run_blocking(move || find(&view, &query, header))).await?
-    } else {
-        find(&view, &query, header)
-    };
-    let response = || match &found {
-        Ok((page, _, length)) => {
-            format!("range_response_count:{} size:{length}", page.len())
-        }
-        Err(_) => String::new(),
-    };
-    let describe = || request::of_range(&query);
-    record_read(server, "read-only range ", started, found.is_ok(), describe, response);
-    let (page, part, length) = found?;
-    Ok(match range_response(page, part, length)? {
-        Payload::Pieces(pieces) => {
-            Payload::Pieces(Box::new(yielding(Arc::clone(&server.metrics), pieces)))
-        }
-        whole @ Payload::Whole(_) => whole,
-    })
+    Ok(view)
 }
 
-/// Executes a range request. Returns the view's revision and the result.
-pub(super) async fn read_page(
+/// Executes a range request. Returns the view's revision and the first key of the result.
+pub(super) async fn read_first(
     server: &ServerState,
     context: &Context,
     request: pb::RangeRequest,
-) -> Result<(Revision, RangePage), Status> {
+) -> Result<(Revision, Option<KeyValue>), Status> {
     let (query, serializable) = translate::range(request)?;
-    let view = server.read_view(serializable).await?;
-    authorize::may_read(server, context, &query.range)?;
-    let revision = view.revision();
-    Ok((revision, run_query(server, view, query).await?))
+    let view = view_for(server, context, &query, serializable).await?;
+    let revision = view.resolve(query.revision)?;
+    Ok((view.revision(), first_of(server, view, Selection::range(query, revision)).await?))
 }
 
-/// Runs a query, on the blocking pool if it is expensive.
-async fn run_query(
+/// A copy of the first record of a selection.
+pub(super) async fn first_of(
     server: &ServerState,
     view: Arc<View>,
-    query: RangeQuery,
-) -> Result<RangePage, Status> {
-    server.metrics.store.operations.ranges.fetch_add(1, Relaxed);
-    Ok(if is_expensive(&view, &query) {
-        run_blocking(move || view.range(&query)).await??
-    } else {
-        view.range(&query)?
-    })
+    selection: Selection,
+) -> Result<Option<KeyValue>, Status> {
+    fn first(
+        records: &mut Records,
+        view: &View,
+        turn: &mut Turn,
+    ) -> Result<Option<KeyValue>, Halt> {
+        let mut first = None;
+        let visited = records.visit(view, Values::Skipped, turn, |kv, turn| {
+            first = Some(turn.copy(kv)?);
+            // Any error ends the visit.
+            Err(Pause::TurnOver)
+        });
+        if first.is_none() {
+            visited?;
+        }
+        Ok(first)
+    }
+
+    let readers = server.engine.readers();
+    let mut reader = Reader::new(view, selection.oldest_revision(), &readers.views);
+    let (_, first) = reader.run(Records::new(selection, readers.allowance.clone()), first).await?;
+    Ok(first)
 }
 
 /// Records the latency of a read, and logs it if it was slow.
@@ -118,106 +163,18 @@ pub(super) async fn range_stream(
     if ascending {
         query.sort = Sort::default();
     }
-    if has_filters(&query) {
+    if query.has_filters() {
         return Err(status::STREAM_FILTER_UNSUPPORTED);
     }
-    let view = server.read_view(serializable).await?;
-    authorize::may_read(server, context, &query.range)?;
+
+    let view = view_for(server, context, &query, serializable).await?;
     let header = server.header(view.revision());
-    let page = run_query(server, view, query).await?;
-    let rest = PageSlice::whole(header, &page);
+    let revision = view.resolve(query.revision)?;
+
+    let readers = server.engine.readers();
+    let selection = Selection::range(query, revision);
     let target = server.limits.max_request_bytes;
-    let chunks = Chunks { page, rest, keys: FIRST_CHUNK, target, done: false };
-    Ok(Box::pin(stream::iter(yielding(Arc::clone(&server.metrics), chunks))))
-}
-
-/// Runs a query and computes the length of its response.
-fn find(
-    view: &View,
-    query: &RangeQuery,
-    header: Header,
-) -> Result<(RangePage, PageSlice, usize), Refusal> {
-    let page = view.range(query)?;
-    let part = PageSlice::whole(header, &page);
-    let length = part.length(&page);
-    Ok((page, part, length))
-}
-
-/// A page cut into messages of about the same size.
-struct Chunks {
-    page: RangePage,
-    rest: PageSlice,
-    keys: usize,
-    target: usize,
-    done: bool,
-}
-
-impl Iterator for Chunks {
-    type Item = Result<Bytes, Status>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.done {
-            return None;
-        }
-        let mut chunk = self.rest;
-        if chunk.to - chunk.from > self.keys {
-            // Only the last chunk has the header and the count.
-            chunk = PageSlice {
-                header: None,
-                to: chunk.from + self.keys,
-                more: false,
-                count: 0,
-                ..chunk
-            };
-        } else {
-            self.done = true;
-        }
-        self.rest.from = chunk.to;
-        let length = chunk.length(&self.page);
-        if length < self.target / 2 {
-            self.keys *= 2;
-        } else if length > self.target * 2 {
-            self.keys = (self.keys / 2).max(1);
-        }
-        Some(chunk.chunk(&self.page, length))
-    }
-}
-
-/// Returns true if the query may scan more than [`MAX_INLINE_KEYS`].
-pub(super) fn is_expensive(view: &View, query: &RangeQuery) -> bool {
-    if query.range.is_point() {
-        return false;
-    }
-    let newest = query.revision.0 <= 0 || query.revision >= view.revision();
-    let first_page = (1..=MAX_INLINE_KEYS).contains(&query.limit)
-        && query.sort.order != SortOrder::Descend
-        && query.sort.target == SortTarget::Key
-        && !has_filters(query);
-    if newest && (query.count_only || first_page) {
-        return false;
-    }
-    view.count(&query.range, Revision(0)).is_ok_and(|count| count > MAX_INLINE_KEYS)
-}
-
-fn has_filters(query: &RangeQuery) -> bool {
-    let bounds = [
-        query.min_mod_revision,
-        query.max_mod_revision,
-        query.min_create_revision,
-        query.max_create_revision,
-    ];
-    bounds.iter().any(|bound| bound.0 != 0)
-}
-
-/// Runs `work` on the blocking pool, or inline on a single-threaded runtime such as the
-/// simulator's.
-pub(super) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Status> {
-    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-        return Ok(work());
-    }
-    tokio::task::spawn_blocking(work).await.map_err(|_| {
-        Status::fixed(Code::Internal, "meridian: internal error: the read task failed")
-    })
+    let chunks = RangeChunks::new(header, selection, target, &readers.allowance);
+    let reader = Reader::new(view, revision, &readers.views);
+    Ok(response::pieces(reader, chunks, &server.metrics, Status::from))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use engine::{Engine, EngineError};
+use engine::{Committed, Engine, EngineError};
 use state::{Cluster, ClusterVersion, Command, Outcome, Refusal, Revision, View};
 
 use super::size::proposal_size;
@@ -57,10 +57,18 @@ impl ServerState {
     /// Commits a command. It counts as a failed proposal if its outcome stays unknown, also through
     /// cancellation, but not if the queue rejected it.
     pub(super) async fn commit(&self, command: Command) -> Result<Outcome, EngineError> {
+        Ok(self.commit_for_response(command).await?.outcome)
+    }
+
+    /// As [`ServerState::commit`], with the view that has the records of the response.
+    pub(super) async fn commit_for_response(
+        &self,
+        command: Command,
+    ) -> Result<Committed, EngineError> {
         let mut proposal = Proposal { metrics: &self.metrics, failed: true };
         let outcome = match spans::current() {
             Some(span) => Box::pin(self.commit_traced(&span, command)).await,
-            None => self.engine.commit(command).await,
+            None => self.engine.commit_for_response(command).await,
         };
         proposal.failed =
             !matches!(outcome, Ok(_) | Err(EngineError::TooManyRequests | EngineError::Stopped));
@@ -72,7 +80,7 @@ impl ServerState {
         &self,
         span: &CallSpan,
         command: Command,
-    ) -> Result<Outcome, EngineError> {
+    ) -> Result<Committed, EngineError> {
         span.step("decode");
         let (outcome, times) = self.engine.commit_timed(command).await;
         if let Some(times) = times {

@@ -226,9 +226,7 @@ impl Services {
             Method::Compact => reply(&kv::compact(self, context, decode(message)?).await?),
             Method::LeaseGrant => reply(&lease::grant_message(self, context, message).await?),
             Method::LeaseRevoke => reply(&lease::revoke(self, context, decode(message)?).await?),
-            Method::LeaseTimeToLive => {
-                reply(&lease::time_to_live(self, context, decode(message)?).await?)
-            }
+            Method::LeaseTimeToLive => lease::time_to_live(self, context, decode(message)?).await,
             Method::LeaseLeases => reply(&lease::list(self, context).await?),
             Method::MemberList => reply(&cluster::member_list(self, decode(message)?).await?),
             Method::MemberAdd => {

@@ -32,7 +32,8 @@ pub(super) fn log_slow_request(
 ) {
     let response = match result {
         Ok(Payload::Whole(bytes)) => bytes.slice(PREFIX.min(bytes.len())..),
-        _ => Bytes::new(),
+        Ok(Payload::Pieces(pieces)) => pieces.outline.slice(PREFIX..),
+        Err(_) => Bytes::new(),
     };
     let started = SystemTime::now().checked_sub(took).unwrap_or(SystemTime::UNIX_EPOCH);
     let stats = request_stats(method, message, &response).unwrap_or(NO_STATS);

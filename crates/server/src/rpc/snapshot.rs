@@ -3,6 +3,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::task::Poll;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -10,6 +11,8 @@ use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{BufMut, Bytes, BytesMut};
 use engine::etcd::{Export, Member};
 use futures::stream;
+use futures::task::AtomicWaker;
+use parking_lot::Mutex;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 use state::{Checkpoint, State};
 use tokio::runtime::Handle;
@@ -37,6 +40,12 @@ const NICE: i32 = 5;
 const SLOW_RATE: f64 = (100 << 20) as f64;
 const SLOW_AFTER: Duration = Duration::from_secs(30);
 
+const TOO_SLOW: Status = Status::fixed(
+    Code::ResourceExhausted,
+    "meridian: the snapshot was read too slowly, and kept old data from being freed; read it faster, \
+     or raise --memory-limit",
+);
+
 /// Limits the number of concurrent snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct SnapshotLimit(Arc<Semaphore>);
@@ -56,15 +65,41 @@ pub(super) async fn snapshot(
     let permit = Arc::clone(&limit.0).try_acquire_owned().map_err(|_| busy())?;
     let checkpoint = server.engine.inspect(State::checkpoint).await?;
     let (messages, receiver) = mpsc::channel(QUEUED_MESSAGES);
+    let stream = unless_too_slow(server, &checkpoint, receiver);
     let member = exported_member(cluster::local_member(server));
     let (metrics, runtime) = (Arc::clone(&server.metrics), Handle::current());
     let job = Job { checkpoint, member, messages, metrics, runtime, started, _permit: permit };
     let spawned = thread::Builder::new().name("snapshot".to_owned()).spawn(|| job.run());
     spawned.map_err(|error| failed(&error))?;
-    let next = |mut receiver: mpsc::Receiver<_>| async {
-        receiver.recv().await.map(|next| (next, receiver))
-    };
-    Ok(Box::pin(stream::unfold(receiver, next)))
+    Ok(stream)
+}
+
+/// The messages of a snapshot, unless its client reads so slowly that the state it pins takes too much room. Dropping
+/// the receiver then ends the thread, which has the state.
+fn unless_too_slow(
+    server: &ServerState,
+    checkpoint: &Checkpoint,
+    receiver: mpsc::Receiver<Result<Bytes, Status>>,
+) -> Messages {
+    let receiver = Arc::new(Mutex::new(Some(receiver)));
+    let released = Arc::clone(&receiver);
+    let view = Arc::new(checkpoint.view().clone());
+    let waker = Arc::new(AtomicWaker::new());
+    let waiting = Arc::clone(&waker);
+    let held = server.engine.readers().views.hold_fixed(view, move || {
+        *released.lock() = None;
+        waiting.wake();
+    });
+
+    Box::pin(stream::poll_fn(move |cx| {
+        // Tells the engine that the client reads.
+        drop(held.get());
+        waker.register(cx.waker());
+        match &mut *receiver.lock() {
+            Some(receiver) => receiver.poll_recv(cx),
+            None => Poll::Ready(Some(Err(TOO_SLOW))),
+        }
+    }))
 }
 
 fn exported_member(member: pb::Member) -> Member {

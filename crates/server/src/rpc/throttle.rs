@@ -63,17 +63,18 @@ impl Throttle {
 /// Offers the core to other threads before each piece of a response, if there were recent writes.
 /// A put passes through several threads, and each could otherwise wait a whole time slice behind
 /// the list. If no thread waits, this costs one system call.
-pub(super) fn yielding<T>(
-    metrics: Arc<Metrics>,
-    mut pieces: impl Iterator<Item = T>,
-) -> impl Iterator<Item = T> {
-    let mut writes = RecentWrites::new(metrics);
-    std::iter::from_fn(move || {
-        if writes.any(Instant::now()) {
+pub(super) struct Courtesy(RecentWrites);
+
+impl Courtesy {
+    pub(super) fn new(metrics: Arc<Metrics>) -> Self {
+        Self(RecentWrites::new(metrics))
+    }
+
+    pub(super) fn yield_to_writes(&mut self) {
+        if self.0.any(Instant::now()) {
             thread::yield_now();
         }
-        pieces.next()
-    })
+    }
 }
 
 fn thread_cpu_time() -> Duration {

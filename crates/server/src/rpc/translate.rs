@@ -3,14 +3,13 @@
 
 use state::{
     AlarmType, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KeyValue, LeaseId, Op,
-    OpReply, Put, RangeQuery, Refusal, Revision, Sort, SortOrder, SortTarget, Txn, TxnReply,
+    Put, RangeQuery, Refusal, Revision, Sort, SortOrder, SortTarget, Txn,
 };
 
 use crate::wire::etcdserverpb as pb;
 use crate::wire::mvccpb;
 use pb::compare::TargetUnion;
 use pb::request_op::Request;
-use pb::response_op::Response;
 
 /// Returns the query and its `serializable` flag.
 pub(super) fn range(request: pb::RangeRequest) -> Result<(RangeQuery, bool), Refusal> {
@@ -149,52 +148,6 @@ pub(super) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
     }
 }
 
-fn key_values(kvs: Vec<KeyValue>) -> Vec<mvccpb::KeyValue> {
-    kvs.into_iter().map(key_value).collect()
-}
-
-pub(super) fn delete_response(
-    header: pb::ResponseHeader,
-    deleted: i64,
-    prev_kvs: Vec<KeyValue>,
-) -> pb::DeleteRangeResponse {
-    pb::DeleteRangeResponse { header: Some(header), deleted, prev_kvs: key_values(prev_kvs) }
-}
-
-pub(super) fn put_response(
-    header: pb::ResponseHeader,
-    prev_kv: Option<KeyValue>,
-) -> pb::PutResponse {
-    pb::PutResponse { header: Some(header), prev_kv: prev_kv.map(key_value) }
-}
-
-pub(super) fn txn_response(header: pb::ResponseHeader, reply: TxnReply) -> pb::TxnResponse {
-    let responses = reply
-        .responses
-        .into_iter()
-        .map(|(revision, reply)| pb::ResponseOp {
-            response: Some(op_response(inner_header(revision), revision, reply)),
-        })
-        .collect();
-    pb::TxnResponse { header: Some(header), succeeded: reply.succeeded, responses }
-}
-
-fn op_response(header: pb::ResponseHeader, revision: Revision, reply: OpReply) -> Response {
-    match reply {
-        OpReply::Range { kvs, more, count } => Response::ResponseRange(pb::RangeResponse {
-            header: Some(header),
-            kvs: key_values(kvs),
-            more,
-            count,
-        }),
-        OpReply::Put { prev_kv } => Response::ResponsePut(put_response(header, prev_kv)),
-        OpReply::DeleteRange { deleted, prev_kvs } => {
-            Response::ResponseDeleteRange(delete_response(header, deleted, prev_kvs))
-        }
-        OpReply::Txn(reply) => Response::ResponseTxn(txn_response(inner_header(revision), reply)),
-    }
-}
-
 /// Returns `None` for NONE and for unknown numbers.
 pub(crate) const fn alarm_type(number: i32) -> Option<AlarmType> {
     match number {
@@ -210,9 +163,4 @@ pub(super) const fn alarm_member(alarm: &state::Alarm) -> pb::AlarmMember {
         AlarmType::Corrupt => pb::AlarmType::Corrupt,
     };
     pb::AlarmMember { member_id: alarm.member.0, alarm: number as i32 }
-}
-
-/// The header of an operation inside a transaction response, which has only a revision.
-const fn inner_header(revision: Revision) -> pb::ResponseHeader {
-    pb::ResponseHeader { cluster_id: 0, member_id: 0, revision: revision.0, raft_term: 0 }
 }

@@ -10,7 +10,8 @@ use state::{Auth, AuthRevision, Identity, KeyRange, Refusal, Revision};
 use tokio::sync::watch::Receiver;
 
 use super::authorize::StreamCredentials;
-use super::{ServerState, authorize, decode, encode, status, usage};
+use super::response::{self, Encoder, EventMessages, Failure, Reader, Remainder};
+use super::{ServerState, authorize, decode, status, usage};
 use crate::grpc::{Code, Context, Messages, Requests, Status};
 use crate::observe::usage::WatchCount;
 use crate::wire::etcdserverpb as pb;
@@ -30,6 +31,17 @@ struct WatchCall {
     count: WatchCount,
     /// Responses taken since requests were last checked.
     burst: u8,
+    /// No other response may be sent before the rest of this one.
+    sending: Option<Box<Sending>>,
+}
+
+/// A response with events, of which some pieces are still to be made.
+struct Sending {
+    watch_id: i64,
+    reader: Reader,
+    messages: EventMessages,
+    /// What follows the last piece that was sent.
+    remainder: Remainder,
 }
 
 /// The authorization state of a watch stream.
@@ -59,6 +71,7 @@ pub(super) fn watch(server: &Arc<ServerState>, context: &Context, requests: Requ
         permissions,
         count: usage::watch_count(server, context),
         burst: 0,
+        sending: None,
     };
     Box::pin(stream::unfold(Some(Box::new(call)), |call| async move {
         let mut call = call?;
@@ -70,20 +83,67 @@ pub(super) fn watch(server: &Arc<ServerState>, context: &Context, requests: Requ
 }
 
 impl WatchCall {
-    /// The next response. An error ends the stream.
+    /// The next response, or the next piece of a large one. An error ends the stream.
     async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
-            let response = match self.queued_response() {
+            if let Some(sending) = self.sending.take() {
+                match self.next_piece(*sending).await? {
+                    Some(piece) => return Ok(piece),
+                    None => continue,
+                }
+            }
+
+            let mut response = match self.queued_response() {
                 Some(response) => response,
                 None => self.wait_for_response().await?,
             };
             self.count.observe(&response);
-            // Permission changes are published before later events.
-            let is_revoked = self.permissions.changes.has_changed().unwrap_or(false)
-                && self.reauthorize().contains(&response.watch_id);
-            if !is_revoked || response.events.is_empty() {
-                return encode::watch_response(&self.server.header(response.revision), &response);
+            let header = self.server.header(response.revision);
+            let Some(events) = response.events.take() else {
+                return Ok(response::without_events(header, response));
+            };
+
+            let watch_id = response.watch_id;
+            let reader = Reader::Held(events.view().clone());
+            let allowance = &self.server.engine.readers().allowance;
+            let messages = EventMessages::new(header, watch_id, events, allowance);
+            let sending = Sending { watch_id, reader, messages, remainder: Remainder::Messages };
+            if let Some(piece) = self.next_piece(sending).await? {
+                return Ok(piece);
             }
+        }
+    }
+
+    /// Makes a piece and keeps what remains. Returns `None` if the response is dropped, which is possible only between
+    /// two messages.
+    async fn next_piece(&mut self, sending: Sending) -> Result<Option<Bytes>, Status> {
+        let Sending { watch_id, mut reader, messages, remainder } = sending;
+        let is_between_messages = remainder == Remainder::Messages;
+        // Permission changes are published before later events.
+        if is_between_messages
+            && self.permissions.changes.has_changed().unwrap_or(false)
+            && self.reauthorize().contains(&watch_id)
+        {
+            return Ok(None);
+        }
+
+        match reader.run(messages, Encoder::next_piece).await {
+            Ok((messages, piece)) => {
+                let remainder = piece.remainder;
+                if remainder != Remainder::Nothing {
+                    self.sending =
+                        Some(Box::new(Sending { watch_id, reader, messages, remainder }));
+                }
+                Ok(Some(piece.bytes))
+            }
+            // These concern one watcher, and the others of the stream go on.
+            Err(failure @ (Failure::Unreadable(_) | Failure::TooLarge(_)))
+                if is_between_messages =>
+            {
+                self.stream.abandon(watch_id, Status::from(failure).to_string());
+                Ok(None)
+            }
+            Err(failure) => Err(failure.into()),
         }
     }
 

@@ -7,7 +7,9 @@ use crate::config::{Config, Values};
 pub(super) fn options(config: &Config) -> ValueOptions {
     let (on_disk, memory_limit) = match config.values {
         Values::InMemory => (false, None),
-        Values::OnDisk { memory_limit } => (true, memory_limit),
+        Values::OnDisk { memory_limit } => {
+            (true, memory_limit.or_else(engine::container_memory_limit))
+        }
     };
     ValueOptions { on_disk, memory_limit, recent_bytes: None }
 }

@@ -2,9 +2,9 @@
 
 mod cycles;
 mod dependencies;
-mod limits;
-mod flags;
 mod exits;
+mod flags;
+mod limits;
 mod pages;
 mod sizes;
 mod types;

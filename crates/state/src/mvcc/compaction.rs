@@ -6,6 +6,7 @@
 
 use super::history::{History, SEGMENT_BYTES};
 use super::index::Index;
+use super::view::INDEX_BYTES;
 use crate::ids::{ModRevision, Revision};
 use crate::outcome::Refusal;
 
@@ -20,23 +21,44 @@ pub(super) struct Compaction {
     cursor: ModRevision,
     /// The next segment that may be worth rewriting; `None` if nothing is left to do.
     sweep: Option<usize>,
+    /// True once the records up to `revision` have been visited. One revision may have millions, so they must not be
+    /// visited again for each segment that is rewritten.
+    is_marked: bool,
+    /// The memory of the tombstones at `revision` that have been visited.
+    kept_deletions: u64,
 }
 
 impl Default for Compaction {
     fn default() -> Self {
-        Self { revision: Revision::NEVER_COMPACTED, cursor: ModRevision::default(), sweep: None }
+        Self {
+            revision: Revision::NEVER_COMPACTED,
+            cursor: ModRevision::default(),
+            sweep: None,
+            is_marked: true,
+            kept_deletions: 0,
+        }
     }
 }
 
 impl Compaction {
-    /// The state of a store that contains only what a compaction at `revision` retains.
+    /// The state of a store that contains only what a compaction at `revision` retains. The tombstones among that are
+    /// still to be counted.
     pub(super) fn done(revision: Revision) -> Self {
-        Self { revision, cursor: ModRevision { main: revision, sub: 0 }, sweep: None }
+        if revision == Revision::NEVER_COMPACTED {
+            return Self::default();
+        }
+        Self::resume(revision, ModRevision { main: revision, sub: 0 })
     }
 
     /// Continues a compaction whose next record is `cursor`.
     pub(super) fn resume(revision: Revision, cursor: ModRevision) -> Self {
-        Self { revision, cursor, sweep: Some(0) }
+        // The tombstones at `revision` are counted from the first one.
+        let cursor = cursor.min(ModRevision { main: revision, sub: 0 });
+        Self { revision, cursor, sweep: Some(0), is_marked: false, kept_deletions: 0 }
+    }
+
+    pub(super) const fn kept_deletions(&self) -> u64 {
+        self.kept_deletions
     }
 
     pub(super) const fn cursor(&self) -> ModRevision {
@@ -60,8 +82,9 @@ impl Compaction {
         if revision > newest {
             return Err(Refusal::FutureRevision);
         }
-        self.revision = revision;
-        self.sweep = Some(0);
+        // The tombstones that were kept at the previous revision can go now, also if it was not finished.
+        let kept = ModRevision { main: self.revision.max(Revision(0)), sub: 0 };
+        *self = Self::resume(revision, self.cursor.min(kept));
         Ok(())
     }
 
@@ -81,7 +104,7 @@ impl Compaction {
     /// One step: visits at most `budget` records, or rewrites segments. Returns whether something is left to do.
     pub(super) fn step(&mut self, history: &mut History, index: &mut Index, budget: usize) -> bool {
         let Some(sweep) = self.sweep else { return false };
-        if self.mark(history, index, budget) {
+        if !self.is_marked && self.mark(history, index, budget) {
             return true;
         }
         self.sweep = rewrite_next(history, sweep);
@@ -98,6 +121,7 @@ impl Compaction {
             let Some((location, record)) = record.filter(|(_, kv)| kv.mod_revision <= end) else {
                 // The next compaction begins with the tombstones at this revision.
                 self.cursor = ModRevision { main: end, sub: 0 };
+                self.is_marked = true;
                 return false;
             };
             if let Some(previous) = record.previous {
@@ -106,8 +130,11 @@ impl Compaction {
             if record.tombstone && record.mod_revision < end {
                 remove_tombstone(history, index, record.key, record.at());
             }
-            let at = record.at();
-            self.cursor = ModRevision { sub: at.sub + 1, ..at };
+            if record.tombstone && record.mod_revision == end {
+                let bytes = records.as_slice()[location.segment()].size_of(location.slot());
+                self.kept_deletions += bytes as u64 + INDEX_BYTES;
+            }
+            self.cursor = record.at().successor();
             next = records.after(location);
         }
         true

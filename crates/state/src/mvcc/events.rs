@@ -15,8 +15,11 @@ pub struct Events<'a> {
 
 impl<'a> Events<'a> {
     pub(super) fn new(versions: &'a Versions, from: Revision) -> Self {
-        let next = versions.history.lower_bound(ModRevision { main: from, sub: 0 });
-        Self { versions, next }
+        Self::starting_at(versions, ModRevision { main: from, sub: 0 })
+    }
+
+    pub(super) fn starting_at(versions: &'a Versions, first: ModRevision) -> Self {
+        Self { versions, next: versions.history.lower_bound(first) }
     }
 
     /// True if this is the last change of its key in its revision. At the compacted revision only those are events: a

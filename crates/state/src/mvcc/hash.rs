@@ -39,10 +39,10 @@ pub(super) fn at(versions: &Versions, revision: Revision) -> Result<u32, Refusal
 /// key exists then, etcd counts everything that the compaction has retained.
 pub(super) fn older(versions: &Versions, revision: Revision) -> RecordHasher {
     let compacted = versions.compact_revision;
-    let is_empty =
-        revision.0 > 0 && Lookup::new(versions, &KeyRange::everything(), revision).count() == 0;
+    let is_empty = revision.0 > 0
+        && Lookup::new(versions, &KeyRange::everything(), revision).keys().next().is_none();
     let visible_at = if is_empty { compacted } else { revision };
-    let mut visible = Visible::new(versions, compacted, visible_at);
+    let visible = Visible::new(versions, compacted, visible_at);
     let mut hasher = RecordHasher::new();
     let old = Events::new(versions, Revision(0));
     for kv in old.take_while(|kv| kv.mod_revision <= compacted.min(revision)) {

@@ -82,7 +82,7 @@ fn the_hash_is_that_of_etcd_after_compactions() {
     store.expect(0, 1_227_100_985, 9, 10);
     store.put("z", &"z".repeat(300));
     store.expect(0, 2_792_211_273, 9, 11);
-    store.0.delete_range(&KeyRange::everything());
+    store.0.delete_range(&KeyRange::everything(), |_| {});
     store.0.commit();
     store.expect(0, 464_297_204, 9, 12);
     store.compact(11);

@@ -86,8 +86,8 @@ fn assert_same(one: &Mvcc, other: &Mvcc) {
     let (index, history) = (&one.index, one.history.segments());
     index.check(history);
     assert_eq!(index.counts(), other.index.counts());
-    let entries: Vec<IndexEntry> = index.seek(b"", history).collect();
-    let others: Vec<IndexEntry> = other.index.seek(b"", other.history.segments()).collect();
+    let entries: Vec<IndexEntry> = index.seek_entry(0).collect();
+    let others: Vec<IndexEntry> = other.index.seek_entry(0).collect();
     assert_eq!(entries, others);
     for entry in &entries {
         let key = history.indexed(entry.at).key;
@@ -102,7 +102,8 @@ fn assert_same(one: &Mvcc, other: &Mvcc) {
     let all = KeyRange::everything();
     for revision in view.compact_revision().0.max(1)..=view.revision().0 {
         let revision = Revision(revision);
-        let found = |view: &View| Lookup::new(&view.versions, &all, revision).first(None);
+        let found =
+            |view: &View| Lookup::new(&view.versions, &all, revision).keys().collect::<Vec<_>>();
         assert_eq!(found(&view), found(&other));
     }
 }

@@ -1,101 +1,162 @@
-//! Finds and counts the keys of a range at a revision.
+//! Finds the keys of a range as they were at a point of history.
 
-use super::events::Events;
-use super::index::Counts;
-use super::record::KvRef;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::index::{Counts, IndexEntry};
+use super::turn::{Pause, Turn};
 use super::versions::Versions;
 use crate::ids::{ModRevision, Revision};
 use crate::range::KeyRange;
 
-/// A search for the keys of a range at a revision, which must be readable.
+/// A search for the keys of a range just before a change. No record that was visible then may have been removed.
 #[derive(Clone, Copy)]
 pub(super) struct Lookup<'a> {
     versions: &'a Versions,
     range: &'a KeyRange,
-    at: Revision,
+    before: ModRevision,
 }
 
 impl<'a> Lookup<'a> {
+    /// The keys at the revision `at`.
     pub(super) const fn new(versions: &'a Versions, range: &'a KeyRange, at: Revision) -> Self {
-        Self { versions, range, at }
+        Self::before(versions, range, ModRevision::after(at))
     }
 
-    /// The first keys of the range in their order, as the revisions of their visible versions.
-    pub(super) fn first(&self, limit: Option<usize>) -> Vec<ModRevision> {
-        let Self { versions, range, at } = *self;
-        if range.is_point() {
-            return versions.at(&range.key, at).iter().map(KvRef::at).collect();
-        }
-        let indexed = self.indexed();
-        let limit = limit.unwrap_or(usize::MAX);
-        let mut cursor = versions.index.seek(&range.key, &versions.history);
-        if at >= versions.revision {
-            let wanted = limit.min(indexed.live as usize);
-            let mut found = Vec::with_capacity(wanted);
-            found.extend(std::iter::from_fn(|| cursor.next_live()).take(wanted).map(|e| e.at));
-            return found;
-        }
-        let entries = cursor.take(indexed.entries as usize);
-        let visible = entries.filter_map(|entry| {
-            if entry.at.main <= at {
-                return (!entry.tombstone).then_some(entry.at);
-            }
-            versions.visible(entry.at, at).map(|kv| kv.at())
-        });
-        visible.take(limit).collect()
+    pub(super) const fn before(
+        versions: &'a Versions,
+        range: &'a KeyRange,
+        before: ModRevision,
+    ) -> Self {
+        Self { versions, range, before }
     }
 
-    /// The last keys of the range in descending order, and the number of all its keys. Only for the newest revision,
-    /// where it does not visit the other keys.
-    pub(super) fn last(&self, limit: usize) -> (Vec<ModRevision>, i64) {
+    /// The keys in their order, as the revisions of their visible versions.
+    pub(super) fn keys(self) -> impl Iterator<Item = ModRevision> + 'a {
+        let positions = self.positions();
+        let entries = self.entries_from(positions.start).take(positions.len());
+        entries.filter_map(move |entry| {
+            self.visible(entry, &mut Turn::endless()).expect("an endless turn does not end")
+        })
+    }
+
+    /// True if the index shows exactly the keys that are looked for, because nothing has changed since.
+    pub(super) fn is_newest(&self) -> bool {
+        self.before.main > self.versions.revision
+    }
+
+    /// The number of the index's entries before the range, and up to its end.
+    pub(super) fn bounds(&self) -> Range<Counts> {
         let Versions { index, history, .. } = self.versions;
-        let count = self.indexed().live;
-        let wanted = limit.min(count as usize) as u32;
-        let before = index.rank(&self.range.key, history).live;
-        let mut cursor = index.seek_live(before + count - wanted);
-        let next = std::iter::from_fn(|| cursor.next_live()).take(wanted as usize);
-        let mut found: Vec<_> = next.map(|entry| entry.at).collect();
-        found.reverse();
-        (found, i64::from(count))
-    }
-
-    /// The number of keys. At an older revision, this either undoes the changes since then or visits each key,
-    /// whichever are fewer.
-    pub(super) fn count(&self) -> i64 {
-        if self.range.is_point() {
-            return self.first(None).len() as i64;
-        }
-        let indexed = self.indexed();
-        if self.at >= self.versions.revision {
-            return i64::from(indexed.live);
-        }
-        let since = ModRevision { main: self.at.next(), sub: 0 };
-        let entries = indexed.entries as usize;
-        if self.versions.history.count_from(since, entries) > entries {
-            return self.first(None).len() as i64;
-        }
-        let events = Events::new(self.versions, self.at.next());
-        let added: i64 = events.filter(|kv| self.range.contains(kv.key)).map(|kv| added(&kv)).sum();
-        i64::from(indexed.live) - added
-    }
-
-    /// The index's part of the range.
-    fn indexed(&self) -> Counts {
-        let Versions { index, history, .. } = self.versions;
-        let end = if self.range.is_open() {
+        let start = index.rank(&self.range.key, history);
+        let end = if self.range.is_point() {
+            let entry = index.get(&self.range.key, history);
+            let live = u32::from(entry.is_some_and(|entry| !entry.tombstone));
+            start + Counts { live, entries: u32::from(entry.is_some()) }
+        } else if self.range.is_open() {
             index.counts()
         } else {
             index.rank(&self.range.range_end, history)
         };
-        end - index.rank(&self.range.key, history)
+        start..end
+    }
+
+    /// The range among the entries that have to be visited: a key that is deleted now may have existed earlier.
+    fn positions(&self) -> Range<u32> {
+        let Range { start, end } = self.bounds();
+        if self.is_newest() { start.live..end.live } else { start.entries..end.entries }
+    }
+
+    fn entries_from(&self, position: u32) -> impl Iterator<Item = IndexEntry> + use<'a> {
+        let index = &self.versions.index;
+        let is_newest = self.is_newest();
+        let mut cursor =
+            if is_newest { index.seek_live(position) } else { index.seek_entry(position) };
+        std::iter::from_fn(move || if is_newest { cursor.next_live() } else { cursor.next() })
+    }
+
+    /// Follows a key's changes back to its visible version. If a change on the way was compacted, the key did not exist.
+    fn visible(&self, entry: IndexEntry, turn: &mut Turn) -> Result<Option<ModRevision>, Pause> {
+        if entry.at < self.before {
+            return Ok((!entry.tombstone).then_some(entry.at));
+        }
+
+        let mut change = self.versions.history.find(entry.at);
+        while let Some(later) = change.filter(|kv| kv.at() >= self.before) {
+            // One key may have millions of versions.
+            turn.spend_within_step(1)?;
+            change = later.previous.and_then(|at| self.versions.history.find(at));
+        }
+        Ok(change.filter(|kv| !kv.tombstone).map(|kv| kv.at()))
     }
 }
 
-/// By how much a change altered the number of keys.
-const fn added(kv: &KvRef<'_>) -> i64 {
-    match kv {
-        KvRef { tombstone: true, .. } => -1,
-        kv if kv.is_create() => 1,
-        _ => 0,
+/// The direction of a [`Walk`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Direction {
+    Ascending,
+    Descending,
+}
+
+/// A [`Lookup`] in steps. Its place is a key, so each step may use another view of the store.
+#[derive(Clone, Debug)]
+pub(super) struct Walk {
+    /// The part of the range that is still to visit.
+    rest: Option<KeyRange>,
+    before: ModRevision,
+    direction: Direction,
+}
+
+impl Walk {
+    pub(super) const fn new(range: KeyRange, before: ModRevision, direction: Direction) -> Self {
+        Self { rest: Some(range), before, direction }
+    }
+
+    pub(super) const fn has_ended(&self) -> bool {
+        self.rest.is_none()
+    }
+
+    /// Visits up to `most` entries of the index and returns their visible versions, which may be none before the end.
+    /// After an error the walk is where it was.
+    pub(super) fn step(
+        &mut self,
+        versions: &Versions,
+        most: usize,
+        turn: &mut Turn,
+    ) -> Result<Vec<ModRevision>, Pause> {
+        let Some(rest) = &self.rest else { return Ok(Vec::new()) };
+        let lookup = Lookup::before(versions, rest, self.before);
+        if rest.is_point() {
+            let entry = versions.index.get(&rest.key, &versions.history);
+            let found = entry.map(|entry| lookup.visible(entry, turn)).transpose()?;
+            self.rest = None;
+            return Ok(found.flatten().into_iter().collect());
+        }
+
+        let positions = lookup.positions();
+        let count = positions.len().min(most);
+        let first = match self.direction {
+            Direction::Ascending => positions.start,
+            Direction::Descending => positions.end - count as u32,
+        };
+        let mut found = Vec::with_capacity(count);
+        for entry in lookup.entries_from(first).take(count) {
+            found.extend(lookup.visible(entry, turn)?);
+        }
+        if self.direction == Direction::Descending {
+            found.reverse();
+        }
+
+        let key_at = |position| {
+            let entry = lookup.entries_from(position).next().expect("the range has the position");
+            Bytes::copy_from_slice(versions.history.indexed(entry.at).key)
+        };
+        self.rest = (count < positions.len()).then(|| match self.direction {
+            Direction::Ascending => KeyRange { key: key_at(first + count as u32), ..rest.clone() },
+            // A key comes before this one, so it is not "\0", which as an end would mean all keys.
+            Direction::Descending => KeyRange { range_end: key_at(first), ..rest.clone() },
+        });
+        Ok(found)
     }
 }

@@ -3,14 +3,20 @@
 //!
 //! Two structures hold the data, and a view is a clone of both: *history* has the records of all versions in
 //! revision order (`record`, `segment`, `history`), and *index* maps each key to its newest revision. `versions` combines
-//! them; `events`, `lookup`, `page`, `hash` and `retained` read from it.
+//! them; `events`, `lookup`, `hash` and `retained` read from it.
+//!
+//! `records` reads the records of a response in short turns (`turn`), whatever their number. It finds them with `finder`,
+//! in the order of their keys (`candidates`) or of another field (`sorter`, `rank`).
 //!
 //! Keys are always in memory. `layout` moves the values of older segments to value files (`value`, `table`), and `image`
 //! stores everything else.
 
 mod append_only;
+mod candidates;
 mod compaction;
+mod count;
 mod events;
+mod finder;
 mod hash;
 mod history;
 mod image;
@@ -22,12 +28,16 @@ mod mark;
 mod newest;
 mod page;
 mod prefetch;
+mod rank;
 mod record;
+mod records;
 mod retained;
 mod segment;
+mod sorter;
 mod store;
 mod stored;
 mod table;
+mod turn;
 mod value;
 mod versions;
 mod view;
@@ -42,16 +52,20 @@ pub(crate) use newest::IdentityHasher;
 pub use newest::KeyHash;
 pub use page::RangePage;
 pub use record::KvRef;
+pub use records::{Records, Totals, Values};
 pub(crate) use store::MAX_CHANGES;
 pub use store::Mvcc;
 pub use stored::StoredValues;
 pub use table::KeyTable;
+pub use turn::{Pause, Turn};
 pub use value::{DamagedValue, Value, ValueFile};
-pub use view::{Sizes, View};
+pub use view::{Retained, Sizes, View};
 
 #[cfg(test)]
 mod hash_tests;
 #[cfg(test)]
 mod model_tests;
+#[cfg(test)]
+mod records_tests;
 #[cfg(test)]
 mod tests;

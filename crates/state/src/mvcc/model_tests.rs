@@ -256,9 +256,9 @@ fn commit_if_touched(key: &[u8], mvcc: &mut Mvcc, model: &mut Model) {
 fn delete_range(from: u8, to: u8, mvcc: &mut Mvcc, model: &mut Model) {
     let range = KeyRange { key: key(from).into(), range_end: key(to).into() };
     let doomed = model.all_at(&range, model.revision + 1);
-    let deleted = mvcc.delete_range(&range);
-    let record = |at: &ModRevision| mvcc.record(*at).expect("there").to_owned();
-    let deleted: Vec<_> = deleted.iter().map(record).collect();
+    let mut deleted = Vec::new();
+    let count = mvcc.delete_range(&range, |old| deleted.push(old.to_owned()));
+    assert_eq!(count as usize, deleted.len());
     assert_eq!(deleted, doomed);
     doomed.iter().for_each(|kv| model.write(&kv.key, None));
 }

@@ -10,15 +10,15 @@ use super::segment::{Location, Segments};
 const AHEAD: usize = 16;
 
 /// The records at the given locations, in their order.
-pub(super) struct Prefetch<'a> {
+pub(super) struct Prefetch<'a, 'l> {
     history: &'a Segments,
-    locations: &'a [Location],
+    locations: &'l [Location],
     /// The number of `locations` that have been requested.
     requested: usize,
 }
 
-impl<'a> Prefetch<'a> {
-    pub(super) const fn new(history: &'a Segments, locations: &'a [Location]) -> Self {
+impl<'a, 'l> Prefetch<'a, 'l> {
+    pub(super) const fn new(history: &'a Segments, locations: &'l [Location]) -> Self {
         Self { history, locations, requested: 0 }
     }
 
@@ -33,7 +33,7 @@ impl<'a> Prefetch<'a> {
     }
 }
 
-impl<'a> Iterator for Prefetch<'a> {
+impl<'a> Iterator for Prefetch<'a, '_> {
     type Item = KvRef<'a>;
 
     fn next(&mut self) -> Option<KvRef<'a>> {
@@ -51,41 +51,4 @@ impl<'a> Iterator for Prefetch<'a> {
     }
 }
 
-impl ExactSizeIterator for Prefetch<'_> {}
-
-#[cfg(test)]
-mod tests {
-    use crate::ids::{LeaseId, Revision};
-    use crate::mvcc::Mvcc;
-    use crate::range::{KeyRange, RangeQuery};
-
-    #[test]
-    fn a_part_of_a_page_has_the_same_keys_as_the_page() {
-        let mut mvcc = Mvcc::new();
-        for n in (0..50).rev() {
-            mvcc.put(format!("{n:02}").as_bytes(), &[n; 200], LeaseId::NONE);
-            mvcc.commit();
-        }
-        let everything = RangeQuery { range: KeyRange::everything(), ..RangeQuery::default() };
-        let page = mvcc.view().range(&everything).expect("readable");
-        // Later writes and compactions do not change the page.
-        mvcc.put(b"00", b"later", LeaseId::NONE);
-        mvcc.commit();
-        mvcc.compact(mvcc.revision()).expect("it is newer");
-        while mvcc.maintain(usize::MAX) {}
-        for from in 0..=50 {
-            for to in from..=50 {
-                let part = page.part(from..to);
-                assert_eq!(part.len(), to - from);
-                for (nth, kv) in part.enumerate() {
-                    let n = (from + nth) as u8;
-                    assert_eq!(kv.key, format!("{n:02}").as_bytes());
-                    assert_eq!(
-                        (&*kv.value.read(), kv.mod_revision),
-                        (&[n; 200][..], Revision(51 - i64::from(n)))
-                    );
-                }
-            }
-        }
-    }
-}
+impl ExactSizeIterator for Prefetch<'_, '_> {}

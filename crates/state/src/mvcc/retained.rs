@@ -1,12 +1,10 @@
 //! The records that a compaction retains. They depend only on the revisions, not on how far the compaction has got, so
 //! they are the same on every member.
 
-use std::iter::Peekable;
-use std::vec::IntoIter;
-
 use super::events::Events;
 use super::lookup::Lookup;
 use super::record::KvRef;
+use super::segment::Segments;
 use super::versions::Versions;
 use crate::ids::{ModRevision, Revision};
 use crate::range::KeyRange;
@@ -15,7 +13,7 @@ use crate::range::KeyRange;
 /// the tombstones exactly at it.
 pub(super) fn records(versions: &Versions) -> impl Iterator<Item = KvRef<'_>> {
     let compacted = versions.compact_revision;
-    let mut visible = Visible::new(versions, compacted, compacted);
+    let visible = Visible::new(versions, compacted, compacted);
     Events::new(versions, Revision(0)).filter(move |kv| {
         let at = kv.mod_revision;
         at > compacted || (kv.tombstone && at == compacted) || visible.contains(kv.at())
@@ -24,23 +22,38 @@ pub(super) fn records(versions: &Versions) -> impl Iterator<Item = KvRef<'_>> {
 
 /// The records up to a revision that are their key's visible version at another revision. A record's successor does
 /// not tell that: it may itself have been removed.
-pub(super) struct Visible(Peekable<IntoIter<ModRevision>>);
+pub(super) struct Visible<'a> {
+    history: &'a Segments,
+    /// For each segment, a bit for each record.
+    bits: Vec<Vec<u64>>,
+}
 
-impl Visible {
+impl<'a> Visible<'a> {
     /// The records up to `upto` that are visible at `at`.
-    pub(super) fn new(versions: &Versions, upto: Revision, at: Revision) -> Self {
-        let mut found = Vec::new();
-        if upto > Revision(0) && at > Revision(0) {
-            found = Lookup::new(versions, &KeyRange::everything(), at).first(None);
-            found.retain(|found| found.main <= upto);
-            found.sort_unstable();
+    pub(super) fn new(versions: &'a Versions, upto: Revision, at: Revision) -> Self {
+        let history = &versions.history;
+        let segments = history.as_slice();
+        let mut bits = vec![Vec::new(); segments.len()];
+        if upto <= Revision(0) || at <= Revision(0) {
+            return Self { history, bits };
         }
-        Self(found.into_iter().peekable())
+
+        let everything = KeyRange::everything();
+        let keys = Lookup::new(versions, &everything, at).keys();
+        for location in keys.filter(|key| key.main <= upto).filter_map(|key| history.locate(key)) {
+            let words = &mut bits[location.segment()];
+            if words.is_empty() {
+                words.resize(segments[location.segment()].len().div_ceil(64), 0);
+            }
+            words[location.slot() / 64] |= 1 << (location.slot() % 64);
+        }
+        Self { history, bits }
     }
 
-    /// Must be called with ascending revisions.
-    pub(super) fn contains(&mut self, at: ModRevision) -> bool {
-        while self.0.next_if(|found| *found < at).is_some() {}
-        self.0.peek() == Some(&at)
+    pub(super) fn contains(&self, at: ModRevision) -> bool {
+        self.history.locate(at).is_some_and(|location| {
+            let word = self.bits[location.segment()].get(location.slot() / 64);
+            word.is_some_and(|word| word >> (location.slot() % 64) & 1 == 1)
+        })
     }
 }

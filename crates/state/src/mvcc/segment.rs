@@ -1,7 +1,7 @@
 //! Segments: runs of records in revision order. A segment is only appended to, and later replaced by a copy without
 //! its dead records, so readers can share it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use super::append_only::Buffer;
 use super::mark::MARK_BYTES;
@@ -42,8 +42,13 @@ impl Segment {
         self.buffer.len()
     }
 
+    /// The bytes that the segment takes in memory.
+    pub(super) fn memory(&self) -> usize {
+        self.buffer.capacity()
+    }
+
     pub(super) fn capacity(&self) -> usize {
-        self.buffer.capacity() + self.saved() + self.file_bytes()
+        self.memory() + self.saved() + self.file_bytes()
     }
 
     /// The part of [`Segment::used`] that takes no memory because the table is narrow.
@@ -185,7 +190,42 @@ impl Location {
 #[derive(Clone, Default)]
 pub(super) struct Segments(Arc<Vec<Segment>>);
 
+/// Tells whether locations that were found in some [`Segments`] hold in others. Keeps no record alive.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SegmentsId(Weak<Vec<Segment>>);
+
+impl SegmentsId {
+    /// The weak reference keeps the address from being used again, and `Arc::make_mut` moves a list that has one.
+    pub(super) fn is_of(&self, segments: &Segments) -> bool {
+        std::ptr::eq(self.0.as_ptr(), Arc::as_ptr(&segments.0))
+    }
+}
+
 impl Segments {
+    pub(super) fn id(&self) -> SegmentsId {
+        SegmentsId(Arc::downgrade(&self.0))
+    }
+
+    /// True if some values are on disk.
+    pub(super) fn has_files(&self) -> bool {
+        self.0.first().is_some_and(|first| first.file.is_some())
+    }
+
+    /// The segments that `newer` has replaced or dropped.
+    pub(super) fn missing_in<'a>(&'a self, newer: &'a Self) -> impl Iterator<Item = &'a Segment> {
+        let changed = if Arc::ptr_eq(&self.0, &newer.0) { &[] } else { self.as_slice() };
+        changed.iter().filter(|segment| {
+            let same_place = newer.0.get(newer.segment_of(segment.first));
+            same_place.is_none_or(|other| !Arc::ptr_eq(&other.buffer, &segment.buffer))
+        })
+    }
+
+    /// The records from `at` on. Those at the end may be newer than the revision that the caller has pinned.
+    pub(super) fn records_from(&self, at: ModRevision) -> impl Iterator<Item = KvRef<'_>> {
+        let locations = std::iter::successors(self.lower_bound(at), |last| self.after(*last));
+        locations.map(|location| self.record(location))
+    }
+
     pub(super) fn as_slice(&self) -> &[Segment] {
         &self.0
     }
@@ -226,8 +266,8 @@ impl Segments {
         (self.0[location.segment()].at(location.slot()) == at).then_some(location)
     }
 
-    /// The locations of records that the index refers to.
-    pub(super) fn locate_indexed(&self, revisions: &[ModRevision]) -> Vec<Location> {
+    /// Appends the locations of records that the index refers to.
+    pub(super) fn locate_indexed(&self, revisions: &[ModRevision], located: &mut Vec<Location>) {
         let mut last = 0;
         let locate = |at: &ModRevision| {
             // Consecutive keys are often in the same segment.
@@ -240,7 +280,7 @@ impl Segments {
             assert!(found, "history has every record that the index refers to");
             Location::new(last, slot)
         };
-        revisions.iter().map(locate).collect()
+        located.extend(revisions.iter().map(locate));
     }
 
     /// The record at `at`; `None` if it was compacted.

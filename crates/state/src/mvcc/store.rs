@@ -3,15 +3,15 @@
 use super::compaction::Compaction;
 use super::history::History;
 use super::index::{Index, IndexEntry};
-use super::lookup::Lookup;
-use super::page::RangePage;
+use super::lookup::{Direction, Lookup, Walk};
 use super::record::KvRef;
+use super::turn::Turn;
 use super::value::Value;
 use super::versions::Versions;
-use super::view::{Sizes, View};
+use super::view::{INDEX_BYTES, Sizes, View};
 use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::outcome::Refusal;
-use crate::range::{KeyRange, RangeQuery};
+use crate::range::KeyRange;
 
 /// The limit of changes in one revision: the index stores a sub revision in 30 bits.
 pub(crate) const MAX_CHANGES: u32 = u32::MAX >> 2;
@@ -19,8 +19,8 @@ pub(crate) const MAX_CHANGES: u32 = u32::MAX >> 2;
 /// The overhead of a key in [`Sizes::live`]. A constant, so that the size is the same on every member.
 const KEY_OVERHEAD: u64 = 32;
 
-/// The memory of a key in the index, whose leaves are about four fifths full.
-const INDEX_BYTES: u64 = 22;
+/// The keys that a delete looks up at a time.
+const DELETE_STEP: usize = 1024;
 
 /// The share of an existing key in [`Sizes::live`].
 pub(super) const fn live_size(key: &[u8], value: Value<'_>) -> u64 {
@@ -142,31 +142,39 @@ impl Mvcc {
         true
     }
 
-    /// Deletes the keys of a range in their order. Returns the revisions of the deleted versions.
-    pub fn delete_range(&mut self, range: &KeyRange) -> Vec<ModRevision> {
-        let versions = self.versions();
-        let found = Lookup::new(&versions, range, versions.revision).first(None);
-        drop(versions);
+    /// Deletes the keys of a range in their order, and shows each version to `deleted`. Returns their number.
+    pub fn delete_range(&mut self, range: &KeyRange, mut deleted: impl FnMut(&KvRef<'_>)) -> u32 {
+        let first = self.changes;
+        // Later than every change, so that the walk reads only the index.
+        let newest = ModRevision::after(self.revision.next());
+        let mut walk = Walk::new(range.clone(), newest, Direction::Ascending);
         let mut key = Vec::new();
-        for at in &found {
-            key.clear();
-            key.extend_from_slice(self.history.segments().indexed(*at).key);
-            let deleted = self.delete(&key);
-            debug_assert!(deleted, "a key that was found exists");
+        while !walk.has_ended() {
+            // The clone of the index is gone before the changes, which would otherwise copy its nodes.
+            let found = walk.step(&self.versions(), DELETE_STEP, &mut Turn::endless());
+            for at in found.unwrap_or_else(|_| unreachable!("an endless turn does not end")) {
+                let old = self.history.segments().indexed(at);
+                deleted(&old);
+                key.clear();
+                key.extend_from_slice(old.key);
+                let existed = self.delete(&key);
+                debug_assert!(existed, "a key that was found exists");
+            }
         }
-        found
+        self.changes - first
     }
 
-    /// Runs a range request inside a transaction: revision 0 includes the transaction's own writes, and others are
-    /// subject to [`Mvcc::check_revision`].
-    ///
-    /// # Errors
-    /// As [`Mvcc::check_revision`].
-    pub fn range(&self, query: &RangeQuery) -> Result<RangePage, Refusal> {
-        self.check_revision(query.revision)?;
+    /// True if `holds` for each key of a range, committed or not; `None` if it has no keys.
+    pub(crate) fn all(&self, range: &KeyRange, holds: impl Fn(&KvRef<'_>) -> bool) -> Option<bool> {
         let versions = self.versions();
-        let at = if query.revision.0 <= 0 { versions.revision } else { query.revision };
-        Ok(RangePage::read(&versions, query, at))
+        let mut keys = Lookup::new(&versions, range, versions.revision).keys().peekable();
+        keys.peek()?;
+        Some(keys.all(|at| holds(&versions.history.indexed(at))))
+    }
+
+    /// The revision that the next change will have.
+    pub(crate) const fn upcoming_change(&self) -> ModRevision {
+        ModRevision { main: self.revision.next(), sub: self.changes }
     }
 
     /// Checks that a transaction may read at `revision`. As in etcd, a negative revision is not the newest here but one
@@ -219,6 +227,7 @@ impl Mvcc {
             movable: totals.movable as u64,
             keys: (totals.used - totals.on_disk - totals.movable - totals.saved) as u64 + index,
             live: self.live_bytes,
+            kept_deletions: self.compaction.kept_deletions(),
         }
     }
 
@@ -260,7 +269,7 @@ impl Mvcc {
 
     fn next_change(&mut self) -> ModRevision {
         assert!(self.changes < MAX_CHANGES, "the limit of changes in one revision is not exceeded");
-        let at = ModRevision { main: self.revision.next(), sub: self.changes };
+        let at = self.upcoming_change();
         self.changes += 1;
         at
     }

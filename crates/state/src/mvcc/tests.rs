@@ -39,7 +39,7 @@ fn a_commit_without_changes_keeps_the_revision() {
     let mut mvcc = Mvcc::new();
     assert_eq!(mvcc.commit(), Revision(1));
     assert!(!mvcc.delete(b"nothing"));
-    assert_eq!(mvcc.delete_range(&KeyRange::everything()), []);
+    assert_eq!(mvcc.delete_range(&KeyRange::everything(), |_| {}), 0);
     assert_eq!(mvcc.commit(), Revision(1));
 }
 
@@ -49,18 +49,16 @@ fn a_transaction_sees_its_own_writes_but_not_its_own_revision() {
     put(&mut mvcc, "a", "1");
     mvcc.put(b"b", b"2", LeaseId::NONE);
     mvcc.delete(b"a");
-    let at =
-        |revision| RangeQuery { range: KeyRange::everything(), revision, ..RangeQuery::default() };
-    let keys = |page: RangePage| page.iter().map(|kv| kv.key.to_vec()).collect::<Vec<_>>();
-    assert_eq!(mvcc.range(&at(Revision(0))).map(keys), Ok(vec![b"b".to_vec()]));
-    assert_eq!(mvcc.range(&at(Revision(-1))).map(keys), Ok(vec![b"b".to_vec()]));
-    assert_eq!(mvcc.range(&at(Revision(2))).map(keys), Ok(vec![b"a".to_vec()]));
-    assert_eq!(mvcc.range(&at(Revision(3))).map(keys), Err(Refusal::FutureRevision));
-    assert_eq!(mvcc.range(&at(Revision(-2))).map(keys), Err(Refusal::Compacted));
+    assert_eq!((mvcc.get(b"a").is_some(), mvcc.get(b"b").is_some()), (false, true));
+    for readable in [0, -1, 2] {
+        assert_eq!(mvcc.check_revision(Revision(readable)), Ok(()));
+    }
+    assert_eq!(mvcc.check_revision(Revision(3)), Err(Refusal::FutureRevision));
+    assert_eq!(mvcc.check_revision(Revision(-2)), Err(Refusal::Compacted));
     mvcc.commit();
     mvcc.compact(Revision(2)).expect("the revision is there");
-    assert_eq!(mvcc.range(&at(Revision(-1))).map(keys), Err(Refusal::Compacted));
-    assert_eq!(mvcc.range(&at(Revision(2))).map(keys), Ok(vec![b"a".to_vec()]));
+    assert_eq!(mvcc.check_revision(Revision(-1)), Err(Refusal::Compacted));
+    assert_eq!(mvcc.check_revision(Revision(2)), Ok(()));
 }
 
 #[test]

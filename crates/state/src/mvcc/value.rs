@@ -23,6 +23,11 @@ pub trait ValueFile: Send + Sync {
     /// A message that names the file and the offset.
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String>;
 
+    /// As [`ValueFile::read`], if that needs no wait for the disk and succeeds.
+    fn read_cached(&self, _offset: u32, _len: u32) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Announces that these bytes will be read soon.
     fn prefetch(&self, bytes: Range<u32>);
 

@@ -7,11 +7,17 @@ use crate::ids::{ModRevision, Revision};
 
 /// The versions of all keys from the compacted revision up to `revision`. Never changes; cheap to clone.
 #[derive(Clone)]
-pub(super) struct Versions {
+pub struct Versions {
     pub(super) history: Segments,
     pub(super) index: Index,
     pub(super) revision: Revision,
     pub(super) compact_revision: Revision,
+}
+
+impl AsRef<Self> for Versions {
+    fn as_ref(&self) -> &Self {
+        self
+    }
 }
 
 impl Versions {

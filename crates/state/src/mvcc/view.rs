@@ -1,11 +1,14 @@
 //! Reads at a pinned revision.
 
+use std::fmt;
+
+use super::count::Count;
 use super::events::Events;
 use super::hash::{self, KeyValueHash, RecordHasher};
-use super::lookup::Lookup;
 use super::page::RangePage;
 use super::record::KvRef;
 use super::retained;
+use super::turn::Turn;
 use super::versions::Versions;
 use crate::ids::{ModRevision, Revision};
 use crate::outcome::Refusal;
@@ -26,13 +29,46 @@ pub struct Sizes {
     pub movable: u64,
     /// The memory of all other records and, as an estimate, of the index.
     pub keys: u64,
+    /// The part of `keys` and `movable` that belongs to the deletions exactly at the compacted revision. Watchers may
+    /// still ask for those, so they stay until the next compaction.
+    pub kept_deletions: u64,
 }
+
+/// The bytes that an older view keeps from being freed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retained {
+    /// Records and, as an estimate, nodes of the index.
+    pub memory: u64,
+    /// Value files that have been replaced.
+    pub disk: u64,
+}
+
+/// The memory of a key in the index, whose leaves are about four fifths full.
+pub(super) const INDEX_BYTES: u64 = 22;
+/// The memory of the leaf that a change of a key copies.
+const LEAF_BYTES: u64 = 2 << 10;
 
 /// A pinned revision of the store. Cheap to clone; does not block the writer and never changes.
 #[derive(Clone)]
 pub struct View {
     pub(super) versions: Versions,
     sizes: Sizes,
+}
+
+/// Prints only the revisions.
+impl fmt::Debug for View {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("View")
+            .field("revision", &self.revision())
+            .field("compact_revision", &self.compact_revision())
+            .finish_non_exhaustive()
+    }
+}
+
+impl AsRef<Versions> for View {
+    fn as_ref(&self) -> &Versions {
+        &self.versions
+    }
 }
 
 impl View {
@@ -85,10 +121,14 @@ impl View {
         Ok(self.versions.at(key, revision))
     }
 
-    /// Runs a range request that is not part of a transaction.
+    /// Runs a range request at once and returns its whole result. A client's request may be of any size, and needs
+    /// [`Records`](super::Records).
     ///
     /// # Errors
     /// As [`View::resolve`].
+    ///
+    /// # Panics
+    /// If it sorts by a value that cannot be read.
     pub fn range(&self, query: &RangeQuery) -> Result<RangePage, Refusal> {
         let at = self.resolve(query.revision)?;
         Ok(RangePage::read(&self.versions, query, at))
@@ -99,7 +139,10 @@ impl View {
     /// # Errors
     /// As [`View::resolve`].
     pub fn count(&self, range: &KeyRange, revision: Revision) -> Result<i64, Refusal> {
-        Ok(Lookup::new(&self.versions, range, self.resolve(revision)?).count())
+        let before = ModRevision::after(self.resolve(revision)?);
+        let mut count = Count::begin(&self.versions, range, before);
+        let counted = count.finish(&self.versions, &mut Turn::endless());
+        Ok(counted.unwrap_or_else(|_| unreachable!("a count reads no value")))
     }
 
     /// The key with index `nth` in the order of all keys.
@@ -118,6 +161,34 @@ impl View {
             return Err(Refusal::Compacted);
         }
         Ok(Events::new(&self.versions, from))
+    }
+
+    /// The changes from `first` on, which may lie inside a revision. The caller knows that this view has them.
+    #[must_use]
+    pub fn events_starting_at(&self, first: ModRevision) -> Events<'_> {
+        Events::starting_at(&self.versions, first)
+    }
+
+    /// What this view holds and a `newer` view of the same store does not.
+    #[must_use]
+    pub fn retained_beside(&self, newer: &Self) -> Retained {
+        let mut retained = Retained::default();
+        for segment in self.versions.history.missing_in(&newer.versions.history) {
+            retained.memory += segment.memory() as u64;
+            retained.disk += segment.file_bytes() as u64;
+        }
+
+        // Each change between the two may have copied another leaf, until all are copied.
+        let since = |view: &Self| {
+            newer.versions.history.count_from(ModRevision::after(view.revision()), usize::MAX / 2)
+        };
+        // In this order, because records are appended meanwhile.
+        let later = since(newer);
+        let written = since(self).saturating_sub(later) as u64;
+        let entries = self.versions.index.counts().entries;
+        let removed = u64::from(entries.saturating_sub(newer.versions.index.counts().entries));
+        retained.memory += (u64::from(entries) * INDEX_BYTES).min((written + removed) * LEAF_BYTES);
+        retained
     }
 
     /// The version that a change replaced: the key as it was one revision earlier. `None` if it did not exist or that

@@ -1,12 +1,13 @@
 //! Evaluates the conditions of transactions.
 
+use std::borrow::Cow;
+use std::cell::Cell;
 use std::cmp::Ordering;
 
-use super::source::Source;
 use crate::command::{Compare, CompareResult, CompareTarget};
 use crate::ids::{LeaseId, Revision};
-use crate::mvcc::{KvRef, Value};
-use crate::range::RangeQuery;
+use crate::mvcc::{KvRef, Mvcc, Value};
+use crate::outcome::Refusal;
 
 /// A missing key. All its fields are 0.
 const NO_KEY: KvRef<'_> = KvRef {
@@ -21,45 +22,67 @@ const NO_KEY: KvRef<'_> = KvRef {
     previous: None,
 };
 
-/// True if a condition holds for all keys of its range. An empty range counts as one missing key. A condition on the
-/// value of a missing key never holds.
-pub(super) fn holds(compare: &Compare, source: &impl Source) -> bool {
-    if compare.range.is_point() {
-        return match source.get(&compare.range.key) {
-            Some(kv) => holds_for(compare, &kv),
-            None => holds_for_none(compare),
-        };
-    }
-    let query = RangeQuery {
-        range: compare.range.clone(),
-        keys_only: !matches!(compare.target, CompareTarget::Value(_)),
-        ..RangeQuery::default()
+/// True if a condition holds for all keys of its range in the newest state. An empty range counts as one missing key.
+pub(super) fn holds(compare: &Compare, mvcc: &Mvcc) -> Result<bool, Refusal> {
+    let unreadable = Cell::new(None);
+    let holds_for = |kv: &KvRef<'_>| {
+        holds_for(compare, kv, || kv.value.try_read()).unwrap_or_else(|_| {
+            unreadable.set(Some(kv.at()));
+            false
+        })
     };
-    match source.range(&query) {
-        Ok(page) if page.is_empty() => holds_for_none(compare),
-        Ok(page) => page.iter().all(|kv| holds_for(compare, &kv)),
-        Err(_) => false,
+    let found = if compare.range.is_point() {
+        mvcc.get(&compare.range.key).map(|kv| holds_for(&kv))
+    } else {
+        mvcc.all(&compare.range, holds_for)
+    };
+
+    match unreadable.get() {
+        Some(at) => Err(Refusal::Unreadable(at)),
+        None => Ok(found.unwrap_or_else(|| holds_for_none(compare))),
     }
 }
 
-fn holds_for_none(compare: &Compare) -> bool {
-    !matches!(compare.target, CompareTarget::Value(_)) && holds_for(compare, &NO_KEY)
+/// True if a condition holds for a missing key. One on the value never does.
+pub(super) fn holds_for_none(compare: &Compare) -> bool {
+    !matches!(compare.target, CompareTarget::Value(_))
+        && holds_for(compare, &NO_KEY, || Err(())) == Ok(true)
 }
 
-fn holds_for(compare: &Compare, kv: &KvRef<'_>) -> bool {
+/// True if a condition holds for one key. Calls `read` for its value only if the lengths do not decide.
+pub(super) fn holds_for<'a, E>(
+    compare: &Compare,
+    kv: &KvRef<'_>,
+    read: impl FnOnce() -> Result<Cow<'a, [u8]>, E>,
+) -> Result<bool, E> {
     let order = match &compare.target {
         CompareTarget::Version(version) => kv.version.cmp(version),
         CompareTarget::Create(revision) => kv.create_revision.cmp(revision),
         CompareTarget::Mod(revision) => kv.mod_revision.cmp(revision),
-        CompareTarget::Value(value) => (*kv.value.read()).cmp(value),
+        CompareTarget::Value(given) if lengths_decide(compare.result, kv.value, given) => {
+            kv.value.len().cmp(&given.len())
+        }
+        CompareTarget::Value(given) => (*read()?).cmp(given),
         CompareTarget::Lease(lease) => kv.lease.cmp(lease),
         CompareTarget::Unknown(_) => Ordering::Equal,
     };
-    match compare.result {
+    Ok(match compare.result {
         CompareResult::Equal => order.is_eq(),
         CompareResult::Greater => order.is_gt(),
         CompareResult::Less => order.is_lt(),
         CompareResult::NotEqual => order.is_ne(),
+        CompareResult::Unknown(_) => true,
+    })
+}
+
+/// True if comparing the lengths of two values gives the same result as comparing their bytes.
+const fn lengths_decide(operator: CompareResult, stored: Value<'_>, given: &[u8]) -> bool {
+    if stored.is_empty() || given.is_empty() {
+        return true;
+    }
+    match operator {
+        CompareResult::Equal | CompareResult::NotEqual => stored.len() != given.len(),
+        CompareResult::Greater | CompareResult::Less => false,
         CompareResult::Unknown(_) => true,
     }
 }

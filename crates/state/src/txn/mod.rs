@@ -5,15 +5,15 @@
 //! takes effect as a whole or not at all.
 
 mod compare;
-mod source;
+mod read_only;
+
+pub use read_only::ReadOnlyTxn;
 
 use crate::command::{DeleteRange, Op, Put, Txn};
 use crate::ids::{LeaseId, Revision};
-use crate::keyspace::Keyspace;
-use crate::mvcc::View;
+use crate::keyspace::{Deleted, Keyspace};
 use crate::outcome::{OpReply, Refusal, TxnReply};
-use crate::range::{KeyRange, RangeQuery};
-use source::Source;
+use crate::range::KeyRange;
 
 /// The branch that was chosen for a transaction and for each nested one.
 struct Plan<'a> {
@@ -24,44 +24,33 @@ struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    /// Evaluates the conditions.
-    fn new(source: &impl Source, txn: &'a Txn) -> Self {
-        let succeeded = txn.compare.iter().all(|compare| compare::holds(compare, source));
+    /// Evaluates the conditions. Fails if one needs a value that cannot be read.
+    fn new(keyspace: &Keyspace, txn: &'a Txn) -> Result<Self, Refusal> {
+        let mut results = txn.compare.iter().map(|compare| compare::holds(compare, &keyspace.mvcc));
+        let succeeded = results.find(|holds| *holds != Ok(true)).unwrap_or(Ok(true))?;
         let ops = if succeeded { &txn.success } else { &txn.failure };
         let inner = ops
             .iter()
             .filter_map(|op| match op {
-                Op::Txn(txn) => Some(Plan::new(source, txn)),
+                Op::Txn(txn) => Some(Plan::new(keyspace, txn)),
                 _ => None,
             })
-            .collect();
-        Self { succeeded, ops, inner }
-    }
-
-    /// Checks that all operations can run.
-    fn check<S: Source>(
-        &self,
-        source: &S,
-        lease_exists: &impl Fn(LeaseId) -> bool,
-    ) -> Result<(), Refusal> {
-        Check { source, lease_exists, deleted: Vec::new() }.plan(self)
-    }
-
-    fn reply(&self) -> TxnReply {
-        TxnReply { succeeded: self.succeeded, responses: Vec::with_capacity(self.ops.len()) }
+            .collect::<Result<_, _>>()?;
+        Ok(Self { succeeded, ops, inner })
     }
 
     /// Runs the operations.
     fn run(&self, keyspace: &mut Keyspace) -> TxnReply {
-        let mut reply = self.reply();
+        let mut reply =
+            TxnReply { succeeded: self.succeeded, responses: Vec::with_capacity(self.ops.len()) };
         let mut inner = self.inner.iter();
         for op in self.ops {
             let response = match op {
-                Op::Range(query) => range(keyspace, query),
+                Op::Range(query) => OpReply::Range(keyspace.range(query)),
                 Op::Put(put) => OpReply::Put { prev_kv: keyspace.put(put) },
                 Op::DeleteRange(delete) => {
-                    let (deleted, prev_kvs) = keyspace.delete_range(delete);
-                    OpReply::DeleteRange { deleted, prev_kvs }
+                    let Deleted { count, prev_kvs } = keyspace.delete_range(delete);
+                    OpReply::DeleteRange { deleted: count, prev_kvs }
                 }
                 Op::Txn(_) => {
                     OpReply::Txn(inner.next().map(|p| p.run(keyspace)).unwrap_or_default())
@@ -76,24 +65,18 @@ impl<'a> Plan<'a> {
     }
 }
 
-fn range(source: &impl Source, query: &RangeQuery) -> OpReply {
-    let page = source.range(query).expect("a range is checked before the transaction runs");
-    let kvs = page.part_to_read(0..page.len()).map(|kv| kv.to_owned()).collect();
-    OpReply::Range { kvs, more: page.more, count: page.count }
-}
-
-struct Check<'a, S, L> {
-    source: &'a S,
-    lease_exists: &'a L,
+/// Checks that all operations of a plan can run.
+struct Check<'a> {
+    keyspace: &'a Keyspace,
     /// The ranges that the operations so far delete.
     deleted: Vec<&'a KeyRange>,
 }
 
-impl<'a, S: Source, L: Fn(LeaseId) -> bool> Check<'a, S, L> {
+impl<'a> Check<'a> {
     fn plan(&mut self, plan: &Plan<'a>) -> Result<(), Refusal> {
         let mut inner = plan.inner.iter();
         plan.ops.iter().try_for_each(|op| match op {
-            Op::Range(query) => self.source.check_revision(query.revision),
+            Op::Range(query) => self.keyspace.mvcc.check_revision(query.revision),
             Op::Put(put) => self.put(put),
             Op::DeleteRange(DeleteRange { range, .. }) => {
                 self.deleted.push(range);
@@ -104,7 +87,7 @@ impl<'a, S: Source, L: Fn(LeaseId) -> bool> Check<'a, S, L> {
     }
 
     fn put(&self, put: &Put) -> Result<(), Refusal> {
-        if put.lease != LeaseId::NONE && !(self.lease_exists)(put.lease) {
+        if put.lease != LeaseId::NONE && !self.keyspace.leases.exists(put.lease) {
             return Err(Refusal::LeaseNotFound);
         }
         if !put.ignore_value && !put.ignore_lease {
@@ -112,36 +95,16 @@ impl<'a, S: Source, L: Fn(LeaseId) -> bool> Check<'a, S, L> {
         }
         // A key that the transaction has deleted before has no value or lease to keep. (etcd panics.)
         let gone = self.deleted.iter().any(|range| range.contains(&put.key));
-        if gone || self.source.get(&put.key).is_none() {
+        if gone || self.keyspace.mvcc.get(&put.key).is_none() {
             return Err(Refusal::KeyNotFound);
         }
-        Ok(())
+        self.keyspace.check_kept_value(put)
     }
 }
 
 /// Runs a transaction that is part of the journal.
 pub(crate) fn run(keyspace: &mut Keyspace, txn: &Txn) -> Result<TxnReply, Refusal> {
-    let plan = Plan::new(keyspace, txn);
-    plan.check(keyspace, &|id| keyspace.leases.exists(id))?;
+    let plan = Plan::new(keyspace, txn)?;
+    Check { keyspace, deleted: Vec::new() }.plan(&plan)?;
     Ok(plan.run(keyspace))
-}
-
-/// Runs a [read-only](Txn::is_read_only) transaction on a view. It does not enter the journal.
-///
-/// # Errors
-/// The revision of a range cannot be read.
-///
-/// # Panics
-/// If the transaction is not read-only.
-pub fn txn_read_only(view: &View, txn: &Txn) -> Result<TxnReply, Refusal> {
-    assert!(txn.is_read_only(), "a transaction that writes enters the journal");
-    let plan = Plan::new(view, txn);
-    plan.check(view, &|_| false)?;
-    let mut reply = plan.reply();
-    for op in plan.ops {
-        if let Op::Range(query) = op {
-            reply.responses.push((view.revision(), range(view, query)));
-        }
-    }
-    Ok(reply)
 }

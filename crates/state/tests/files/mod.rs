@@ -3,6 +3,8 @@
 use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use state::{CheckpointLoader, IncrementalCheckpoint, KeyTable, Layout, Move, State, ValueFile};
@@ -11,6 +13,7 @@ struct MemoryFile {
     id: u64,
     values: Vec<u8>,
     table: Bytes,
+    reads: AtomicUsize,
 }
 
 impl ValueFile for MemoryFile {
@@ -19,6 +22,7 @@ impl ValueFile for MemoryFile {
     }
 
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
+        self.reads.fetch_add(1, Relaxed);
         Ok(self.values[offset as usize..][..len as usize].to_vec())
     }
 
@@ -52,6 +56,11 @@ impl Files {
         self.moving = (!run.is_empty()).then(|| layout.begin_move(run));
     }
 
+    /// The number of values that have been read from all files.
+    pub(crate) fn reads(&self) -> usize {
+        self.written.iter().map(|file| file.reads.load(Relaxed)).sum()
+    }
+
     /// The state as an incremental checkpoint restores it.
     pub(crate) fn reload(&mut self, state: &State) -> State {
         self.moving = None;
@@ -64,7 +73,11 @@ impl Files {
         assert_eq!(loaded.digest(), state.digest());
         assert_eq!(
             loaded.sizes(),
-            state::Sizes { allocated: loaded.sizes().allocated, ..state.sizes() }
+            state::Sizes {
+                allocated: loaded.sizes().allocated,
+                kept_deletions: 0,
+                ..state.sizes()
+            }
         );
         loaded
     }
@@ -75,7 +88,7 @@ impl Files {
             values.extend_from_slice(&value.read());
             Ok((values.len() - value.len()) as u32)
         });
-        self.written.push(Arc::new(MemoryFile { id, values, table }));
+        self.written.push(Arc::new(MemoryFile { id, values, table, reads: AtomicUsize::new(0) }));
         self.table(id)
     }
 

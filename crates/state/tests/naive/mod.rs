@@ -9,8 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use state::{
     Alarm, AlarmAction, AlarmType, ClusterVersion, Command, Entry, Epoch, KeyValue, LeaseId,
-    Member, MemberId, Op, Outcome, Refusal, Reply, Revision, Timestamp,
+    Member, MemberId, Op, Refusal, Reply, Revision, Timestamp,
 };
+
+use crate::responses::{Responded, Response};
 
 pub(crate) type Keys = BTreeMap<Bytes, KeyValue>;
 
@@ -82,27 +84,27 @@ impl Naive {
         self.keys(self.revision())
     }
 
-    pub(crate) fn apply(&mut self, entry: &Entry) -> Vec<Outcome> {
+    pub(crate) fn apply(&mut self, entry: &Entry) -> Vec<Responded> {
         if entry.epoch != self.epoch {
             let revision = Revision(self.revision());
-            let stale = |_| Outcome { revision, result: Ok(Reply::Void) };
+            let stale = |_| Responded { revision, result: Ok(Response::Other(Reply::Void)) };
             return entry.commands.iter().map(stale).collect();
         }
         self.clock = self.clock.max(entry.clock);
         entry.commands.iter().map(|command| self.command(command)).collect()
     }
 
-    fn command(&mut self, command: &Command) -> Outcome {
+    fn command(&mut self, command: &Command) -> Responded {
         self.work = self.newest().clone();
         let result = self.execute(command);
         if !self.pending.is_empty() {
             self.at.push(std::mem::take(&mut self.work));
             self.changes.push(std::mem::take(&mut self.pending));
         }
-        Outcome { revision: Revision(self.revision()), result }
+        Responded { revision: Revision(self.revision()), result }
     }
 
-    fn execute(&mut self, command: &Command) -> Result<Reply, Refusal> {
+    fn execute(&mut self, command: &Command) -> Result<Response, Refusal> {
         let on = |kind| self.alarms.iter().any(|alarm| alarm.alarm == kind);
         let exempt = !touches_keys_or_leases(command);
         if on(AlarmType::Corrupt) && !exempt {
@@ -114,21 +116,21 @@ impl Naive {
         match command {
             Command::Put(put) => {
                 self.check_put(put)?;
-                Ok(Reply::Put { prev_kv: self.put(put) })
+                Ok(Response::Put { prev_kv: self.put(put) })
             }
             Command::DeleteRange(delete) => {
                 let prev_kvs = self.delete(delete);
                 let deleted = prev_kvs.len() as i64;
                 let prev_kvs = if delete.prev_kv { prev_kvs } else { Vec::new() };
-                Ok(Reply::DeleteRange { deleted, prev_kvs })
+                Ok(Response::DeleteRange { deleted, prev_kvs })
             }
-            Command::Txn(txn) => self.txn(txn).map(Reply::Txn),
+            Command::Txn(txn) => self.txn(txn).map(Response::Txn),
             Command::LeaseRenew { ids } => {
                 let granted = ids.iter().map(|id| self.leases.get(id).copied().unwrap_or(0));
-                Ok(Reply::LeaseRenew(granted.collect()))
+                Ok(Response::Other(Reply::LeaseRenew(granted.collect())))
             }
-            Command::DigestDue | Command::DigestIs { .. } => Ok(Reply::Digest),
-            _ => self.administer(command),
+            Command::DigestDue | Command::DigestIs { .. } => Ok(Response::Other(Reply::Digest)),
+            _ => self.administer(command).map(Response::Other),
         }
     }
 

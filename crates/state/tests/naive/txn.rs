@@ -3,12 +3,12 @@
 use std::cmp::Ordering;
 
 use state::{
-    Compare, CompareResult, CompareTarget, KeyValue, Op, OpReply, RangeQuery, Refusal, Revision,
-    Txn, TxnReply,
+    Compare, CompareResult, CompareTarget, KeyValue, Op, RangeQuery, Refusal, Revision, Txn,
 };
 
 use super::keys::find;
 use super::{Keys, Naive};
+use crate::responses::{Response, TxnResponse};
 
 /// A transaction and its chosen branch.
 struct Decided<'a> {
@@ -22,7 +22,7 @@ enum Step<'a> {
 }
 
 impl Naive {
-    pub(super) fn txn(&mut self, txn: &Txn) -> Result<TxnReply, Refusal> {
+    pub(super) fn txn(&mut self, txn: &Txn) -> Result<TxnResponse, Refusal> {
         let decided = decide(txn, self.newest());
         self.check(&decided, &mut Vec::new())?;
         Ok(self.run(&decided))
@@ -62,11 +62,11 @@ impl Naive {
         }
     }
 
-    fn run(&mut self, txn: &Decided<'_>) -> TxnReply {
-        let mut reply = TxnReply { succeeded: txn.succeeded, responses: Vec::new() };
+    fn run(&mut self, txn: &Decided<'_>) -> TxnResponse {
+        let mut reply = TxnResponse { succeeded: txn.succeeded, responses: Vec::new() };
         for step in &txn.ops {
             let response = match step {
-                Step::Inner(inner) => (Revision(0), OpReply::Txn(self.run(inner))),
+                Step::Inner(inner) => (Revision(0), Response::Txn(self.run(inner))),
                 Step::Plain(op) => {
                     let response = self.op(op);
                     let changed = !self.pending.is_empty();
@@ -78,18 +78,18 @@ impl Naive {
         reply
     }
 
-    fn op(&mut self, op: &Op) -> OpReply {
+    fn op(&mut self, op: &Op) -> Response {
         match op {
             Op::Range(query) => {
                 let (kvs, more, count) = find(self.seen(query.revision), query);
-                OpReply::Range { kvs, more, count }
+                Response::Range { kvs, more, count }
             }
-            Op::Put(put) => OpReply::Put { prev_kv: self.put(put) },
+            Op::Put(put) => Response::Put { prev_kv: self.put(put) },
             Op::DeleteRange(delete) => {
                 let prev_kvs = self.delete(delete);
                 let deleted = prev_kvs.len() as i64;
                 let prev_kvs = if delete.prev_kv { prev_kvs } else { Vec::new() };
-                OpReply::DeleteRange { deleted, prev_kvs }
+                Response::DeleteRange { deleted, prev_kvs }
             }
             Op::Txn(_) => unreachable!("decided before"),
         }

@@ -2,12 +2,13 @@
 //! applied.
 
 use state::{
-    CheckpointLoader, Command, Entry, Epoch, LeaseId, Position, Revision, State, Timestamp, check,
-    txn_read_only,
+    Allowance, CheckpointLoader, Command, Entry, Epoch, LeaseId, Position, ReadOnlyTxn, Revision,
+    State, Timestamp, check,
 };
 
 use super::words::Words;
 use super::{parse, print};
+use crate::responses::{self, in_turns, respond};
 
 pub(crate) struct Machine {
     state: State,
@@ -49,7 +50,12 @@ impl Machine {
         let entry = Entry::decode(&entry.encode()).expect("an encoded entry");
         let position = Position(self.state.position().0 + 1);
         let outcomes = self.state.apply(position, &entry);
-        outcomes.iter().map(print::outcome).collect::<Vec<_>>().join("\n")
+        let view = self.state.view();
+        outcomes
+            .iter()
+            .map(|outcome| print::outcome(&respond(outcome, &[&view])))
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 
     fn read(&mut self, verb: &str, words: &mut Words<'_>) -> String {
@@ -111,8 +117,11 @@ impl Machine {
         if !txn.is_read_only() {
             return "not read-only".to_owned();
         }
-        match txn_read_only(&self.state.view(), &txn) {
-            Ok(reply) => print::txn(&reply, 0),
+        let view = self.state.view();
+        let mut txn = ReadOnlyTxn::new(txn, &view, Allowance::new(0));
+        let succeeded = in_turns(&[&view], |view, turn| txn.decide(view, turn));
+        match txn.reply(succeeded) {
+            Ok(reply) => print::txn(&responses::txn(reply, &[&view]), 0),
             Err(refusal) => format!("refused {refusal:?}"),
         }
     }

@@ -3,24 +3,39 @@
 use std::fmt::Write;
 
 use state::{
-    Alarm, AlarmType, Cluster, ClusterVersion, KeyValue, KvRef, Level, Member, MemberId, OpReply,
-    Outcome, Reply, TxnReply,
+    Alarm, AlarmType, Cluster, ClusterVersion, KeyValue, KvRef, Level, Member, MemberId, Reply,
 };
 
-pub(crate) fn outcome(outcome: &Outcome) -> String {
+use crate::responses::{Responded, Response, TxnResponse};
+
+pub(crate) fn outcome(outcome: &Responded) -> String {
     let mut out = format!("rev={} ", outcome.revision);
     match &outcome.result {
         Err(refusal) => write!(out, "refused {refusal:?}").unwrap_or_default(),
-        Ok(reply) => self::reply(&mut out, reply),
+        Ok(response) => out.push_str(&self::response(response, 0)),
     }
     out
 }
 
+fn response(response: &Response, depth: usize) -> String {
+    match response {
+        Response::Range { kvs, more, count } => range(kvs, *more, *count, depth),
+        Response::Put { prev_kv } => put(prev_kv.as_ref(), depth),
+        Response::DeleteRange { deleted, prev_kvs } => delete(*deleted, prev_kvs, depth),
+        Response::Txn(inner) => txn(inner, depth),
+        Response::Other(other) => {
+            let mut out = String::new();
+            reply(&mut out, other);
+            out
+        }
+    }
+}
+
 fn reply(out: &mut String, reply: &Reply) {
     match reply {
-        Reply::Put { prev_kv } => out.push_str(&put(prev_kv.as_ref(), 0)),
-        Reply::DeleteRange { deleted, prev_kvs } => out.push_str(&delete(*deleted, prev_kvs, 0)),
-        Reply::Txn(txn) => out.push_str(&self::txn(txn, 0)),
+        Reply::Put { .. } | Reply::DeleteRange { .. } | Reply::Txn(_) => {
+            unreachable!("has records")
+        }
         Reply::Compact => out.push_str("compacted"),
         Reply::LeaseGrant { id, ttl } => out.push_str(&format!("granted {id} ttl={ttl}")),
         Reply::LeaseRevoke => out.push_str("revoked"),
@@ -58,15 +73,10 @@ fn delete(deleted: i64, prev_kvs: &[KeyValue], depth: usize) -> String {
     out
 }
 
-pub(crate) fn txn(txn: &TxnReply, depth: usize) -> String {
+pub(crate) fn txn(txn: &TxnResponse, depth: usize) -> String {
     let mut out = if txn.succeeded { "succeeded" } else { "failed" }.to_owned();
     for (revision, op) in &txn.responses {
-        let text = match op {
-            OpReply::Range { kvs, more, count } => range(kvs, *more, *count, depth + 1),
-            OpReply::Put { prev_kv } => put(prev_kv.as_ref(), depth + 1),
-            OpReply::DeleteRange { deleted, prev_kvs } => delete(*deleted, prev_kvs, depth + 1),
-            OpReply::Txn(inner) => self::txn(inner, depth + 1),
-        };
+        let text = response(op, depth + 1);
         out.push_str(&line(depth, &format!("rev={revision} {text}")));
     }
     out

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use state::{KeyValue, Revision};
 
-use super::store::{Store, assert_quiet, created, events_of, on, recv};
-use crate::watch::{Create, Options, Response};
+use super::store::{Response, Store, assert_quiet, created, events_of, next, on, recv};
+use crate::watch::{Create, Options};
 
 fn put(key: &str, value: &str) -> (String, Option<String>) {
     (key.into(), Some(value.into()))
@@ -361,36 +361,47 @@ async fn cancel_stops_events() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fragments_follow_each_other_and_the_last_is_marked() {
-    let mut store = Store::start(Options { max_response_bytes: 1000, ..Options::default() });
+async fn a_revision_of_many_turns_is_one_response_and_a_late_watcher_gets_all_of_it() {
+    let mut store = Store::start(Options::default());
     let mut stream = store.hub.stream();
-    created(&mut stream, Create { fragment: true, ..on("a", "z") }).await;
-    created(&mut stream, on("a", "z")).await;
-    let value = [b'v'; 400];
-    let huge = [b'v'; 1400];
-    store.write(&[
-        (b"a", Some(&value)),
-        (b"b", Some(&value)),
-        (b"c", Some(&value)),
-        (b"d", Some(&huge)),
-        (b"e", Some(b"")),
-    ]);
+    created(&mut stream, on("0", "9")).await;
+    let keys: Vec<String> = (0..20_000).map(|key| format!("{key:05}")).collect();
+    store.write(&keys.iter().map(|key| (key.as_bytes(), Some(&b""[..]))).collect::<Vec<_>>());
     store.publish();
-    let mut pieces = Vec::new();
-    for _ in 0..5 {
-        let response = recv(&mut stream).await;
-        let keys: String = events_of(&response).into_iter().map(|(key, _)| key).collect();
-        pieces.push((response.watch_id, keys, response.fragment));
+
+    // The hub has begun the revision, and each of these comes while the one before reads it from history.
+    tokio::task::yield_now().await;
+    assert!(store.hub.seen() < store.revision());
+    let mut responses = Vec::new();
+    for end in ["8", "7", "6"] {
+        stream.create(on("0", end).start(2));
+        for _ in 0..3 {
+            responses.extend(futures::FutureExt::now_or_never(next(&mut stream)).flatten());
+        }
     }
-    let mut plain = pieces.iter().filter(|piece| piece.0 == 1);
-    assert_eq!(plain.next(), Some(&(1, "abcde".into(), false)));
-    let cut: Vec<_> = pieces.iter().filter(|piece| piece.0 == 0).collect();
-    let expected: Vec<(i64, String, bool)> = [("ab", true), ("c", true), ("d", true), ("e", false)]
-        .map(|(k, f)| (0, k.into(), f))
-        .into();
-    assert_eq!(cut, expected.iter().collect::<Vec<_>>());
-    let first = pieces.iter().position(|piece| piece.0 == 0).unwrap();
-    assert!(pieces[first..first + 4].iter().all(|piece| piece.0 == 0), "{pieces:?}");
+    while responses.len() < 7 {
+        responses.push(recv(&mut stream).await);
+    }
+
+    responses.retain(|response| !response.created);
+    responses.sort_by_key(|response| response.watch_id);
+    let sizes: Vec<_> = responses.iter().map(|one| (one.watch_id, one.events.len())).collect();
+    assert_eq!(sizes, [(0, 20_000), (1, 20_000), (2, 20_000), (3, 20_000)]);
+    assert_quiet(&mut stream).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn watchers_beyond_their_memory_are_refused_until_others_end() {
+    let store = Store::start(Options { max_watcher_bytes: Some(3000), ..Options::default() });
+    let mut stream = store.hub.stream();
+    let long = "k".repeat(2000);
+    let first = created(&mut stream, on(&long, "")).await;
+
+    stream.create(on(&long, ""));
+    assert!(recv(&mut stream).await.cancel_reason.contains("--memory-limit"));
+    stream.cancel(first);
+    assert!(recv(&mut stream).await.canceled);
+    created(&mut stream, on(&long, "")).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -402,8 +413,8 @@ async fn streams_end_when_the_engine_stops() {
     let hub = store.hub.clone();
     drop(store);
     assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
-    assert_eq!(stream.next().await, None);
-    assert_eq!(hub.stream().next().await, None);
+    assert_eq!(next(&mut stream).await, None);
+    assert_eq!(next(&mut hub.stream()).await, None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,8 +8,8 @@ use futures::FutureExt;
 use proptest::prelude::*;
 use state::{KeyRange, Revision};
 
-use super::store::{Store, Written, range};
-use crate::watch::{Create, Event, EventKind, Options, Response, Stream};
+use super::store::{Response, Store, Written, next, range};
+use crate::watch::{Create, Event, EventKind, Options, Stream};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -81,8 +81,6 @@ struct ModelWatcher {
     delivered: usize,
     /// The revision of the newest event or progress notification.
     newest: Revision,
-    /// The last response was a non-final fragment.
-    open: bool,
     /// Cancelled by compaction; the response to the client's own cancel is outstanding.
     ended: bool,
 }
@@ -90,7 +88,7 @@ struct ModelWatcher {
 impl ModelWatcher {
     fn new(create: Create) -> Self {
         let start = create.start_revision;
-        Self { create, start, delivered: 0, newest: Revision(0), open: false, ended: false }
+        Self { create, start, delivered: 0, newest: Revision(0), ended: false }
     }
 
     fn expected_events<'a>(&'a self, log: &'a [Written]) -> impl Iterator<Item = &'a Written> {
@@ -114,13 +112,9 @@ impl ModelWatcher {
         }
         let last = response.events.last().expect("events").kv.mod_revision;
         assert!(response.revision >= last, "the header covers the events");
-        if !response.fragment {
-            let next = expected_events.next().map(|written| written.revision);
-            assert_ne!(next, Some(last), "atomic: a revision is not split");
-        }
+        let next = expected_events.next().map(|written| written.revision);
+        assert_ne!(next, Some(last), "atomic: a revision is not split");
         drop(expected_events);
-        assert!(!response.fragment || self.create.fragment, "fragments were not requested");
-        self.open = response.fragment;
         self.delivered += response.events.len();
         self.newest = last;
     }
@@ -151,14 +145,12 @@ struct Client {
     stream: Stream,
     watchers: HashMap<i64, ModelWatcher>,
     pending_creates: VecDeque<ModelWatcher>,
-    /// The watcher whose next fragment must follow.
-    open: Option<i64>,
 }
 
 impl Client {
     fn new(store: &Store) -> Self {
         let stream = store.hub.stream();
-        Self { stream, watchers: HashMap::new(), pending_creates: VecDeque::new(), open: None }
+        Self { stream, watchers: HashMap::new(), pending_creates: VecDeque::new() }
     }
 
     fn create(&mut self, create: Create) {
@@ -174,10 +166,6 @@ impl Client {
     }
 
     fn receive(&mut self, response: &Response, store: &Store) {
-        if let Some(open) = self.open {
-            assert_eq!(response.watch_id, open, "fragments are contiguous");
-        }
-        self.open = response.fragment.then_some(response.watch_id);
         if response.created {
             let mut watcher =
                 self.pending_creates.pop_front().expect("created once for each create");
@@ -249,7 +237,7 @@ impl Harness {
             Step::Read { stream, times } => {
                 for _ in 0..times {
                     let client = &mut self.clients[stream];
-                    if let Some(response) = client.stream.next().now_or_never() {
+                    if let Some(response) = next(&mut client.stream).now_or_never() {
                         client.receive(&response.expect("a running engine"), &self.store);
                     }
                 }
@@ -301,7 +289,7 @@ impl Harness {
         }) else {
             return;
         };
-        if !watcher.open && watcher.newest.next() > watcher.start {
+        if watcher.newest.next() > watcher.start {
             let start_revision = watcher.newest.next();
             let create = Create { start_revision, ..watcher.create.clone() };
             let delivered = watcher.delivered;
@@ -332,8 +320,8 @@ impl Harness {
         self.store.wait_for_dispatch().await;
         for client in &mut self.clients {
             let pause = Duration::from_millis(1);
-            while let Ok(next) = tokio::time::timeout(pause, client.stream.next()).await {
-                client.receive(&next.expect("a running engine"), &self.store);
+            while let Ok(taken) = tokio::time::timeout(pause, next(&mut client.stream)).await {
+                client.receive(&taken.expect("a running engine"), &self.store);
             }
             assert!(client.pending_creates.is_empty(), "every create is answered");
             for watcher in client.watchers.values() {
@@ -343,7 +331,7 @@ impl Harness {
             let revision = self.store.revision();
             let started = client.watchers.values().all(|f| f.create.start_revision <= revision);
             client.stream.progress();
-            let progress = client.stream.next().now_or_never().flatten();
+            let progress = next(&mut client.stream).now_or_never().flatten();
             let expected = (started && !client.watchers.is_empty()).then_some(revision);
             assert_eq!(progress.as_ref().map(|p| p.revision), expected, "bookmarkable");
             progress.iter().for_each(|progress| client.receive(progress, &self.store));
@@ -411,7 +399,7 @@ async fn readers_on_other_threads_miss_nothing() {
 async fn read_until(mut stream: Stream, reader: u64, revisions: i64) {
     let mut next = [2, 2, 2];
     while next.iter().any(|next| *next <= revisions) {
-        let response = stream.next().await.expect("a running engine");
+        let response = super::store::recv(&mut stream).await;
         let watcher = usize::try_from(response.watch_id).expect("a watch id");
         for event in &response.events {
             let revision = event.kv.mod_revision.0;

@@ -9,7 +9,9 @@ use crate::watch::{Counts, Create, Options, Stream};
 
 /// Takes responses until there are none, and counts the events of each watcher.
 async fn drain(stream: &mut Stream, events: &mut [usize]) {
-    while let Ok(next) = tokio::time::timeout(Duration::from_millis(20), stream.next()).await {
+    while let Ok(next) =
+        tokio::time::timeout(Duration::from_millis(20), super::store::next(stream)).await
+    {
         let response = next.expect("a running engine");
         let watcher = usize::try_from(response.watch_id).expect("a watcher's response");
         events[watcher] += response.events.len();

@@ -7,7 +7,16 @@ use bytes::Bytes;
 use state::{KeyRange, LeaseId, Mvcc, Revision, View};
 use tokio::sync::watch;
 
-use crate::watch::{Create, Hub, Options, Response, Stream};
+use crate::held_views::HeldViews;
+use crate::watch::{Create, Event, Hub, Options, Stream};
+
+/// A response with copies of its events.
+pub(super) type Response = crate::watch::Response<Vec<Event>>;
+
+/// The next response; `None` once the engine has stopped. Cancel-safe.
+pub(super) async fn next(stream: &mut Stream) -> Option<Response> {
+    stream.next().await.map(|response| response.copied().expect("a view"))
+}
 
 /// One change as the tests expect to see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +40,7 @@ impl Store {
     pub(super) fn start(options: Options) -> Self {
         let mvcc = Mvcc::new();
         let (sender, receiver) = watch::channel(Arc::new(mvcc.view()));
-        let (hub, run) = Hub::new(receiver, options);
+        let (hub, run) = Hub::new(receiver, HeldViews::default(), options);
         tokio::spawn(run);
         Self { mvcc, sender, hub, log: Vec::new() }
     }
@@ -60,8 +69,8 @@ impl Store {
         self.mvcc.commit();
     }
 
-    pub(super) fn view(&self) -> View {
-        self.mvcc.view()
+    pub(super) fn view(&self) -> Arc<View> {
+        Arc::new(self.mvcc.view())
     }
 
     pub(super) fn publish(&self) {
@@ -117,7 +126,7 @@ pub(super) fn on(key: &str, end: &str) -> Create {
 
 /// Returns the next response; panics on timeout.
 pub(super) async fn recv(stream: &mut Stream) -> Response {
-    let next = tokio::time::timeout(Duration::from_secs(60), stream.next());
+    let next = tokio::time::timeout(Duration::from_secs(60), next(stream));
     next.await.expect("a response in time").expect("a running engine")
 }
 

@@ -7,7 +7,7 @@ use engine::EngineError;
 use engine::replication::Role;
 use journal::faulty::Odds;
 use journal::{Faulty, Journal, MemoryJournal};
-use state::{MemberId, Reply};
+use state::MemberId;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -23,10 +23,9 @@ fn clients(at: &TestMember, clients: usize, puts: i64) -> Vec<JoinHandle<i64>> {
             let key = format!("{member}-{n}");
             let (mut least, mut most) = (0, 0);
             for n in 0..puts {
-                match engine.commit(put(&key, &n.to_string())).await {
+                match engine.commit_for_response(put(&key, &n.to_string())).await {
                     Ok(outcome) => {
-                        let Ok(Reply::Put { prev_kv }) = outcome.result else { panic!("refused") };
-                        let before = prev_kv.map_or(0, |kv| kv.version);
+                        let before = crate::support::replaced_version(&outcome);
                         assert!(
                             (least..=most).contains(&before),
                             "{key}: {before} puts took effect"

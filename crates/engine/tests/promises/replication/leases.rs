@@ -27,7 +27,7 @@ async fn any_member_serves_keep_alive_and_time_to_live() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     let found = third.engine.leases().time_to_live(LeaseId(7), true).await.unwrap().unwrap();
     assert!((6..=7).contains(&found.ttl), "{found:?}");
-    assert_eq!(found.keys, ["key"]);
+    assert!(matches!(found.keys, engine::LeaseKeys::Copied(keys) if keys == ["key"]));
     assert_eq!(third.engine.leases().list().await, [LeaseId(7)]);
     assert_eq!(
         second.engine.leases().keep_alive(LeaseId(8)).await,

@@ -10,7 +10,7 @@ use engine::replication::{Role, held_back};
 use engine::{Engine, EngineError};
 use journal::{JournalError, MemoryJournal, Slot};
 use parking_lot::Mutex;
-use state::{ClusterVersion, Command, Entry, Level, MemberId, Position, Reply, State};
+use state::{ClusterVersion, Command, Entry, Level, MemberId, Position, State};
 use tokio::task::JoinHandle;
 
 use super::altered_journal::AlteredJournal;
@@ -94,10 +94,9 @@ async fn client(n: usize, engines: Arc<Mutex<Vec<Engine>>>, ended: Arc<AtomicBoo
     while !ended.load(Ordering::Acquire) {
         turn += 1;
         let engine = engines.lock()[turn % 3].clone();
-        match engine.commit(put(&key, &turn.to_string())).await {
+        match engine.commit_for_response(put(&key, &turn.to_string())).await {
             Ok(outcome) => {
-                let Ok(Reply::Put { prev_kv }) = outcome.result else { panic!("refused") };
-                let before = prev_kv.map_or(0, |kv| kv.version);
+                let before = crate::support::replaced_version(&outcome);
                 assert!((least..=most).contains(&before), "{key}: {before} puts took effect");
                 (least, most) = (before + 1, before + 1);
             }

@@ -70,7 +70,7 @@ async fn watches_on_all_members_deliver_the_same_events() {
         let mut events = Vec::new();
         while events.len() < 32 {
             let next = tokio::time::timeout(Duration::from_secs(5), stream.next()).await;
-            let next = next.expect("an event comes").expect("the stream goes on");
+            let next = next.expect("an event comes").expect("the stream goes on").copied().unwrap();
             events.extend(next.events.iter().map(|event| format!("{event:?}")));
         }
         seen.push(events);

@@ -97,10 +97,7 @@ fn read_fields<'a>(
 }
 
 /// Reads one value and advances `wire`.
-pub(super) fn read_value<'a>(
-    wire_type: WireType,
-    wire: &mut &'a [u8],
-) -> Result<WireValue<'a>, Malformed> {
+fn read_value<'a>(wire_type: WireType, wire: &mut &'a [u8]) -> Result<WireValue<'a>, Malformed> {
     let number = match wire_type {
         WireType::Varint | WireType::LengthDelimited => {
             decode_varint(wire).map_err(|_| Malformed)?

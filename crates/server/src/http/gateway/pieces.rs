@@ -1,134 +1,177 @@
-//! Streams a large unary response as JSON, field by field, while its protobuf encoding is still
-//! being produced.
+//! Transcodes a large response to JSON while its protobuf encoding is still being produced.
 
-use bytes::{Buf, Bytes, BytesMut};
-use prost::encoding::decode_key;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Buf, BytesMut};
+use prost::encoding::{WireType, decode_key, decode_varint};
 
-use super::encode::{self, Malformed, is_default, read_value};
-use super::schema::Schema;
-use crate::grpc::{PREFIX, Status};
-use crate::observe::metrics::Meter;
+use super::encode::{self, Malformed, WireValue, is_default};
+use super::schema::{Field, Kind, Schema};
+use crate::grpc::{PREFIX, message_length};
 
-/// An iterator of JSON chunks. It buffers at most one incomplete field and one input chunk.
-pub(super) struct Pieces {
+/// Turns the pieces of one message into pieces of JSON. It enters nested messages and fields of bytes that are not
+/// complete yet, so it keeps next to nothing between two pieces.
+pub(super) struct Transcoder {
     schema: &'static Schema,
-    message: usize,
-    wire: Option<Box<dyn Iterator<Item = Bytes> + Send>>,
-    rest: BytesMut,
-    prefix: usize,
-    /// The index of the last field written. The server encodes fields in declaration order.
-    last_field: Option<usize>,
-    meter: Meter,
+    /// The schema index of the message, until its first piece has come.
+    unopened: Option<usize>,
+    /// The messages that have been entered, the outermost first.
+    open: Vec<OpenMessage>,
+    /// The bytes that are still to come of a field that has been entered.
+    bytes_left: usize,
+    input: BytesMut,
 }
 
-impl Pieces {
-    /// `message` is a schema index. `wire` starts with the gRPC frame prefix.
-    pub(super) fn new(
-        schema: &'static Schema,
-        message: usize,
-        wire: Box<dyn Iterator<Item = Bytes> + Send>,
-        meter: Meter,
-    ) -> Self {
-        let rest = BytesMut::new();
-        Self { schema, message, wire: Some(wire), rest, prefix: PREFIX, last_field: None, meter }
-    }
+struct OpenMessage {
+    fields: &'static [Field],
+    /// Its bytes after the last field that was written or entered.
+    left: usize,
+    /// The index of that field. The server encodes fields in the order of their declaration.
+    last_field: Option<usize>,
+}
 
-    /// Writes the complete fields in the buffer.
-    fn write_fields(&mut self, json: &mut String) -> Result<(), Malformed> {
-        loop {
-            let mut wire = &self.rest[..];
-            let whole = wire.len();
-            let Ok((number, wire_type)) = decode_key(&mut wire) else { return Ok(()) };
-            // Wait for more input. A malformed field is detected at the end.
-            let Ok(raw) = read_value(wire_type, &mut wire) else { return Ok(()) };
-            let taken = whole - wire.len();
-            let fields = &self.schema.messages[self.message].fields;
-            let at = fields.iter().position(|field| field.number == number).ok_or(Malformed)?;
-            let field = &fields[at];
-            if self.last_field.is_some_and(|before| at < before) {
-                return Err(Malformed);
+impl OpenMessage {
+    /// Writes what stands between the last value and one of the field with the index `at`.
+    fn begin_value(&mut self, at: usize, json: &mut String) -> Result<(), Malformed> {
+        let field = &self.fields[at];
+        match self.last_field {
+            Some(last) if last == at && field.repeated => json.push(','),
+            Some(last) if last >= at => return Err(Malformed),
+            last => {
+                json.push_str(self.end_of_list());
+                json.push_str(if last.is_some() { "," } else { "" });
+                encode::key(field, json);
+                json.push_str(if field.repeated { "[" } else { "" });
             }
-            if field.repeated || !is_default(field.kind, raw) {
-                let continues_list = self.last_field == Some(at) && field.repeated;
-                json.push_str(if continues_list { "," } else { self.end_of_list() });
-                if !continues_list {
-                    json.push(if self.last_field.is_none() { '{' } else { ',' });
-                    encode::key(field, json);
-                    if field.repeated {
-                        json.push('[');
-                    }
-                }
-                encode::value(self.schema, field.kind, raw, json, 0)?;
-                self.last_field = Some(at);
-            }
-            self.rest.advance(taken);
         }
-    }
-
-    fn end_of_list(&self) -> &'static str {
-        let fields = &self.schema.messages[self.message].fields;
-        if self.last_field.is_some_and(|at| fields[at].repeated) { "]" } else { "" }
-    }
-
-    fn last(&mut self, json: &mut String) -> Result<(), Malformed> {
-        self.wire = None;
-        if !self.rest.is_empty() {
-            return Err(Malformed);
-        }
-        json.push_str(self.end_of_list());
-        json.push_str(if self.last_field.is_none() { "{}" } else { "}" });
-        self.meter.sent(0);
-        self.meter.ended(&Status::OK);
+        self.last_field = Some(at);
         Ok(())
     }
 
-    fn more(&mut self, json: &mut String) -> Result<(), Malformed> {
-        let Some(wire) = &mut self.wire else { return Ok(()) };
-        let Some(mut piece) = wire.next() else { return self.last(json) };
-        self.meter.sent_bytes(piece.len());
-        let prefix = self.prefix.min(piece.len());
-        self.prefix -= prefix;
-        piece.advance(prefix);
-        self.rest.extend_from_slice(&piece);
-        self.write_fields(json)
+    fn end_of_list(&self) -> &'static str {
+        if self.last_field.is_some_and(|at| self.fields[at].repeated) { "]" } else { "" }
     }
 }
 
-impl Iterator for Pieces {
-    type Item = Bytes;
+impl Transcoder {
+    /// `message` is a schema index.
+    pub(super) fn new(schema: &'static Schema, message: usize) -> Self {
+        let input = BytesMut::new();
+        Self { schema, unopened: Some(message), open: Vec::new(), bytes_left: 0, input }
+    }
 
-    fn next(&mut self) -> Option<Bytes> {
-        let mut json = String::new();
-        while self.wire.is_some() && json.is_empty() {
-            if self.more(&mut json).is_err() {
-                // The status is already sent. Truncated JSON is the only way to signal the error.
-                tracing::error!("truncated a response that does not match its descriptor");
-                self.wire = None;
-                return None;
-            }
+    /// Appends the JSON for the next piece. The first piece has gRPC's prefix.
+    pub(super) fn push(&mut self, mut piece: &[u8], json: &mut String) -> Result<(), Malformed> {
+        if let Some(message) = self.unopened.take() {
+            self.enter(message, message_length(piece), json);
+            piece = piece.get(PREFIX..).ok_or(Malformed)?;
         }
-        (!json.is_empty()).then(|| json.into())
+        self.input.extend_from_slice(piece);
+        json.reserve(piece.len() * 3 / 2);
+        while self.advance(json)? {}
+
+        // A client that stops reading must not keep the buffer of a whole piece.
+        self.input = BytesMut::from(&self.input[..]);
+        Ok(())
+    }
+
+    fn enter(&mut self, message: usize, length: usize, json: &mut String) {
+        let fields = &self.schema.messages[message].fields;
+        self.open.push(OpenMessage { fields, left: length, last_field: None });
+        json.push('{');
+    }
+
+    /// Writes a field, a part of one or the end of a message. False if that needs more input.
+    fn advance(&mut self, json: &mut String) -> Result<bool, Malformed> {
+        if self.bytes_left > 0 {
+            return Ok(self.continue_bytes(json));
+        }
+        if let Some(message) = self.open.pop_if(|message| message.left == 0) {
+            json.push_str(message.end_of_list());
+            json.push('}');
+            return Ok(true);
+        }
+        let Some(message) = self.open.last_mut() else {
+            return if self.input.is_empty() { Ok(false) } else { Err(Malformed) };
+        };
+
+        let mut wire = &self.input[..];
+        let Ok((number, wire_type)) = decode_key(&mut wire) else { return Ok(false) };
+        let Ok(varint) = decode_varint(&mut wire) else { return Ok(false) };
+        let head = self.input.len() - wire.len();
+        let (length, value) = match wire_type {
+            WireType::Varint => (0, Some(WireValue::Number(varint))),
+            WireType::LengthDelimited => {
+                let length = usize::try_from(varint).map_err(|_| Malformed)?;
+                (length, wire.get(..length).map(WireValue::Bytes))
+            }
+            _ => return Err(Malformed),
+        };
+        let at = message.fields.iter().position(|field| field.number == number).ok_or(Malformed)?;
+        let field = &message.fields[at];
+        if value.is_none() && !matches!(field.kind, Kind::Message(_) | Kind::Bytes) {
+            return Ok(false);
+        }
+
+        message.left = message.left.checked_sub(head + length).ok_or(Malformed)?;
+        if let Some(value) = value {
+            if field.repeated || field.oneof.is_some() || !is_default(field.kind, value) {
+                message.begin_value(at, json)?;
+                encode::value(self.schema, field.kind, value, json, 0)?;
+            }
+            self.input.advance(head + length);
+            return Ok(true);
+        }
+
+        message.begin_value(at, json)?;
+        self.input.advance(head);
+        if let Kind::Message(nested) = field.kind {
+            self.enter(nested, length, json);
+        } else {
+            self.bytes_left = length;
+            json.push('"');
+        }
+        Ok(true)
+    }
+
+    /// Base64 encodes three bytes at a time, so only the last part of a field may have another length.
+    fn continue_bytes(&mut self, json: &mut String) -> bool {
+        let is_complete = self.input.len() >= self.bytes_left;
+        let count = if is_complete { self.bytes_left } else { self.input.len() / 3 * 3 };
+        STANDARD.encode_string(&self.input[..count], json);
+        self.input.advance(count);
+        self.bytes_left -= count;
+        if is_complete {
+            json.push('"');
+        }
+        is_complete
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use prost::Message as _;
-
     use super::*;
     use crate::grpc::frame;
     use crate::http::gateway::schema::SCHEMA;
-    use crate::rpc::Services;
     use crate::wire::{etcdserverpb as pb, mvccpb};
-    use std::sync::Arc;
+    use pb::response_op::Response;
 
-    fn in_pieces(message: &impl prost::Message, size: usize) -> String {
+    fn assert_same_in_pieces(name: &str, message: &impl prost::Message) {
+        let index = SCHEMA.find(name).unwrap();
+        let mut whole = String::new();
+        encode::encode(&SCHEMA, index, &message.encode_to_vec(), &mut whole).unwrap();
+
         let framed = frame(message);
-        let pieces: Vec<_> = framed.chunks(size).map(Bytes::copy_from_slice).collect();
-        let index = SCHEMA.find("etcdserverpb.RangeResponse").unwrap();
-        let meter = Meter::start(&Arc::new(Services::metrics(Default::default())), 0);
-        let json = Pieces::new(&SCHEMA, index, Box::new(pieces.into_iter()), meter);
-        String::from_utf8(json.flatten().collect()).unwrap()
+        for size in 1..=framed.len() {
+            let mut transcoder = Transcoder::new(&SCHEMA, index);
+            let mut json = String::new();
+            let (first, rest) = framed.split_at(size.max(PREFIX));
+            for piece in [first].into_iter().chain(rest.chunks(size)) {
+                transcoder.push(piece, &mut json).unwrap();
+                assert!(transcoder.input.len() < 12, "only the head of a field waits");
+            }
+            assert_eq!(json, whole, "in pieces of {size}");
+        }
     }
 
     #[test]
@@ -141,18 +184,22 @@ mod tests {
         };
         let header = Some(pb::ResponseHeader { revision: 5, ..Default::default() });
         let kvs = vec![kv("a"), kv("b"), mvccpb::KeyValue::default()];
-        for reply in [
+        let ranges = [
             pb::RangeResponse { header, kvs, more: true, count: 7 },
             pb::RangeResponse { kvs: vec![kv("a")], ..Default::default() },
             pb::RangeResponse { count: 7, ..Default::default() },
             pb::RangeResponse::default(),
-        ] {
-            let mut whole = String::new();
-            let index = SCHEMA.find("etcdserverpb.RangeResponse").unwrap();
-            encode::encode(&SCHEMA, index, &reply.encode_to_vec(), &mut whole).unwrap();
-            for size in 1..=reply.encoded_len() + PREFIX {
-                assert_eq!(in_pieces(&reply, size), whole, "in pieces of {size}");
-            }
+        ];
+        for range in &ranges {
+            assert_same_in_pieces("etcdserverpb.RangeResponse", range);
         }
+
+        let op = |response| pb::ResponseOp { response: Some(response) };
+        let responses = ranges.map(Response::ResponseRange).map(op).to_vec();
+        let inner = pb::TxnResponse { header, succeeded: false, responses };
+        let responses =
+            vec![op(Response::ResponseTxn(inner)), op(Response::ResponsePut(Default::default()))];
+        let outer = pb::TxnResponse { header, succeeded: true, responses };
+        assert_same_in_pieces("etcdserverpb.TxnResponse", &outer);
     }
 }

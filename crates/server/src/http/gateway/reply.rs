@@ -1,14 +1,16 @@
 //! Builds the HTTP response of a call: one JSON message, or one line per message of a stream.
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{Stream, StreamExt, stream};
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use tokio::time::{Instant, timeout_at};
 
 use super::encode;
-use super::pieces::Pieces;
+use super::pieces::Transcoder;
 use super::schema::SCHEMA;
-use crate::grpc::{Chunks, Code, DEADLINE_EXCEEDED, Messages, PREFIX, Payload, ReplyBody, Status};
+use crate::grpc::{
+    Boundaries, Chunks, Code, DEADLINE_EXCEEDED, Messages, PREFIX, Payload, ReplyBody, Status,
+};
 use crate::observe::metrics::Meter;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -16,13 +18,20 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
+const MALFORMED: Status =
+    Status::fixed(Code::Internal, "internal error: response does not match its descriptor");
+
 /// Builds a unary response. `message` is the schema index of its type.
 pub(super) fn unary(message: usize, payload: Payload, mut meter: Meter) -> Response<ReplyBody> {
     let framed = match payload {
         Payload::Whole(framed) => framed,
         Payload::Pieces(pieces) => {
-            let parts = stream::iter(Pieces::new(&SCHEMA, message, pieces, meter));
-            return response(StatusCode::OK, ReplyBody::chunked(Box::pin(parts)), true);
+            let text = JsonText::new(message, pieces.stream, Form::Object, None, meter);
+            return response(
+                StatusCode::OK,
+                ReplyBody::chunked(Box::pin(text.into_chunks())),
+                true,
+            );
         }
     };
     match json(message, framed.get(PREFIX..).unwrap_or_default()) {
@@ -41,9 +50,7 @@ pub(super) fn unary(message: usize, payload: Payload, mut meter: Meter) -> Respo
 fn json(message: usize, wire: &[u8]) -> Result<String, Status> {
     // Base64 adds a third, and field names add some more.
     let mut json = String::with_capacity(wire.len() + wire.len() / 2 + 64);
-    encode::encode(&SCHEMA, message, wire, &mut json).map_err(|_| {
-        Status::fixed(Code::Internal, "internal error: response does not match its descriptor")
-    })?;
+    encode::encode(&SCHEMA, message, wire, &mut json).map_err(|_| MALFORMED)?;
     Ok(json)
 }
 
@@ -100,7 +107,7 @@ pub(super) async fn streamed(
     deadline: Option<Instant>,
     meter: Meter,
 ) -> Response<ReplyBody> {
-    let mut lines = Lines { message, messages, deadline, meter };
+    let mut lines = JsonText::new(message, messages, Form::Lines, deadline, meter);
     match lines.next().await {
         None => {
             let nothing: Chunks = Box::pin(stream::empty());
@@ -108,14 +115,8 @@ pub(super) async fn streamed(
         }
         Some(Ok(line)) => {
             let first = stream::once(std::future::ready(line));
-            let rest = stream::unfold(Some(lines), |lines| async move {
-                let mut lines = lines?;
-                match lines.next().await? {
-                    Ok(line) => Some((line, Some(lines))),
-                    Err(status) => Some((error_line(&status), None)),
-                }
-            });
-            response(StatusCode::OK, ReplyBody::chunked(Box::pin(first.chain(rest))), true)
+            let chunks = Box::pin(first.chain(lines.into_chunks()));
+            response(StatusCode::OK, ReplyBody::chunked(chunks), true)
         }
         Some(Err(status)) => stream_error(&status),
     }
@@ -127,29 +128,72 @@ pub(super) fn stream_error(status: &Status) -> Response<ReplyBody> {
     response(http_code(status.code), ReplyBody::chunked(Box::pin(line)), false)
 }
 
-/// The JSON lines of a stream. Dropping the response drops them and cancels the call.
-struct Lines {
-    message: usize,
-    messages: Messages,
-    deadline: Option<Instant>,
-    meter: Meter,
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    /// The one message of a unary call.
+    Object,
+    /// A line for each message of a stream.
+    Lines,
 }
 
-impl Lines {
-    /// Returns the next line. An error ends the stream.
+/// The JSON of a response that is made while it is sent. Dropping it cancels the call.
+struct JsonText {
+    message: usize,
+    messages: Messages,
+    form: Form,
+    deadline: Option<Instant>,
+    meter: Meter,
+    boundaries: Boundaries,
+    /// Present between the pieces of a message.
+    transcoder: Option<Transcoder>,
+}
+
+impl JsonText {
+    fn new(
+        message: usize,
+        messages: Messages,
+        form: Form,
+        deadline: Option<Instant>,
+        meter: Meter,
+    ) -> Self {
+        let boundaries = Boundaries::default();
+        Self { message, messages, form, deadline, meter, boundaries, transcoder: None }
+    }
+
+    /// The rest of the text. The HTTP status is sent by then, so an error is its last line. Inside a message that leaves
+    /// the JSON before it invalid, and no client can take it for complete.
+    fn into_chunks(self) -> impl Stream<Item = Bytes> + Send {
+        stream::unfold(Some(self), |text| async move {
+            let mut text = text?;
+            let is_in_message = text.transcoder.is_some();
+            if is_in_message {
+                // An HTTP/1 connection would otherwise keep its thread for as long as the socket takes data.
+                tokio::task::yield_now().await;
+            }
+            match text.next().await? {
+                Ok(chunk) => Some((chunk, Some(text))),
+                Err(status) if is_in_message => {
+                    Some(([b"\n", &error_line(&status)[..]].concat().into(), None))
+                }
+                Err(status) => Some((error_line(&status), None)),
+            }
+        })
+    }
+
+    /// Returns the JSON for the next piece. An error ends the text.
     async fn next(&mut self) -> Option<Result<Bytes, Status>> {
-        let line = match self.receive().await {
+        let chunk = match self.receive().await {
             None => {
                 self.meter.ended(&Status::OK);
                 return None;
             }
-            Some(Ok(framed)) => self.line(&framed),
+            Some(Ok(piece)) => self.transcode(&piece),
             Some(Err(status)) => Err(status),
         };
-        if let Err(status) = &line {
+        if let Err(status) = &chunk {
             self.meter.ended(status);
         }
-        Some(line)
+        Some(chunk)
     }
 
     async fn receive(&mut self) -> Option<Result<Bytes, Status>> {
@@ -161,11 +205,34 @@ impl Lines {
         }
     }
 
-    fn line(&self, framed: &[u8]) -> Result<Bytes, Status> {
-        let wire = framed.get(PREFIX..).unwrap_or_default();
-        let json = json(self.message, wire)?;
-        self.meter.sent(framed.len());
-        Ok(encode::escape_html(format!("{{\"result\":{json}}}\n")).into())
+    fn transcode(&mut self, piece: &[u8]) -> Result<Bytes, Status> {
+        let place = self.boundaries.place_of(piece);
+        let mut text = String::new();
+        if place.is_first && self.form == Form::Lines {
+            text.push_str("{\"result\":");
+        }
+
+        if place.is_whole() {
+            text.push_str(&json(self.message, piece.get(PREFIX..).unwrap_or_default())?);
+        } else {
+            let begin = || Transcoder::new(&SCHEMA, self.message);
+            self.transcoder
+                .get_or_insert_with(begin)
+                .push(piece, &mut text)
+                .map_err(|_| MALFORMED)?;
+        }
+        self.meter.sent_piece(piece.len(), place.is_last);
+        if place.is_last {
+            self.transcoder = None;
+        }
+
+        if self.form == Form::Object {
+            return Ok(text.into());
+        }
+        if place.is_last {
+            text.push_str("}\n");
+        }
+        Ok(encode::escape_html(text).into())
     }
 }
 

@@ -16,6 +16,8 @@ use std::pin::Pin;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::values::ObjectReader;
@@ -28,6 +30,9 @@ const HANDSHAKE_GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const QUEUE_CAPACITY: usize = 4;
 /// Bytes buffered before sending applies backpressure to the stream.
 const WRITE_BUFFER: usize = 64 << 10;
+
+/// The part of a line that is worth a frame of its own.
+const MIN_FRAME: usize = 16 << 10;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -180,9 +185,11 @@ async fn answer(
     }
 }
 
-/// Sends each line of the response as a message.
+/// Sends each line of the response as a message. A long one is sent in frames as it comes, so that it is never whole in
+/// memory.
 async fn send_lines(mut body: ReplyBody, to_client: &mut (impl futures::Sink<Message> + Unpin)) {
     let mut rest = BytesMut::new();
+    let mut next_frame = Data::Text;
     loop {
         let part = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
         let at_end = part.is_none();
@@ -190,8 +197,17 @@ async fn send_lines(mut body: ReplyBody, to_client: &mut (impl futures::Sink<Mes
             rest.extend_from_slice(&part);
         }
         while let Some(line) = line(&mut rest, at_end) {
-            let Ok(text) = String::from_utf8(line.to_vec()) else { return };
-            if !text.is_empty() && to_client.send(Message::text(text)).await.is_err() {
+            let kind = std::mem::replace(&mut next_frame, Data::Text);
+            let is_blank = line.is_empty() && kind == Data::Text;
+            let frame = Frame::message(line, OpCode::Data(kind), true);
+            if !is_blank && to_client.send(Message::Frame(frame)).await.is_err() {
+                return;
+            }
+        }
+        if rest.len() >= MIN_FRAME {
+            let kind = std::mem::replace(&mut next_frame, Data::Continue);
+            let frame = Frame::message(std::mem::take(&mut rest), OpCode::Data(kind), false);
+            if to_client.send(Message::Frame(frame)).await.is_err() {
                 return;
             }
         }

@@ -66,12 +66,12 @@ impl Meter {
 
     /// Counts a sent message.
     pub fn sent(&self, bytes: usize) {
-        self.counters().sent.fetch_add(1, Relaxed);
-        self.sent_bytes(bytes);
+        self.sent_piece(bytes, true);
     }
 
-    /// Counts the bytes of a partial message.
-    pub fn sent_bytes(&self, bytes: usize) {
+    /// Counts a piece of a message, and the message with its last one.
+    pub fn sent_piece(&self, bytes: usize, is_last: bool) {
+        self.counters().sent.fetch_add(u64::from(is_last), Relaxed);
         self.metrics.sent_bytes.fetch_add(bytes as u64, Relaxed);
     }
 

@@ -43,9 +43,7 @@ impl Auditor {
         let (start, result) = match handler.await {
             Ok(Payload::Whole(message)) => (Ok(message.clone()), Ok(Payload::Whole(message))),
             Ok(Payload::Pieces(pieces)) => {
-                let mut pieces = pieces.peekable();
-                let first = pieces.peek().cloned().unwrap_or_default();
-                (Ok(first), Ok(Payload::Pieces(Box::new(pieces))))
+                (Ok(pieces.outline.clone()), Ok(Payload::Pieces(pieces)))
             }
             Err(status) => (Err(status.clone()), Err(status)),
         };

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::pending::{Call, Pending};
 use super::request::{parse, watch_create};
-use crate::grpc::{Messages, PREFIX, Requests, Status};
+use crate::grpc::{Boundaries, Messages, PREFIX, Requests, Status};
 use crate::rpc::Method;
 use crate::wire::etcdserverpb as pb;
 
@@ -31,7 +31,14 @@ impl StreamAudit {
     }
 
     pub(super) fn wrap_responses(self: Arc<Self>, responses: Messages) -> Messages {
-        Box::pin(responses.then(move |response| Arc::clone(&self).on_response(response)))
+        let mut boundaries = Boundaries::default();
+        Box::pin(responses.then(move |response| {
+            // Only events come in pieces, and they answer no request.
+            let is_piece =
+                response.as_ref().is_ok_and(|bytes| !boundaries.place_of(bytes).is_whole());
+            let audit = Arc::clone(&self);
+            async move { if is_piece { response } else { audit.on_response(response).await } }
+        }))
     }
 
     async fn on_request(self: Arc<Self>, request: Result<Bytes, Status>) -> Result<Bytes, Status> {

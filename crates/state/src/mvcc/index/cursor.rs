@@ -3,7 +3,6 @@
 use super::inner::Inner;
 use super::leaf::Leaf;
 use super::{Counts, IndexEntry, Node};
-use crate::mvcc::segment::Segments;
 
 /// An iterator over the entries of an index in the order of their keys, tombstones included.
 pub(in crate::mvcc) struct Cursor<'a> {
@@ -14,39 +13,33 @@ pub(in crate::mvcc) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    pub(super) fn seek(root: &'a Node, key: &[u8], history: &Segments) -> Self {
-        let mut path = Vec::with_capacity(8);
-        let mut node = root;
-        loop {
-            match node {
-                Node::Inner(inner) => {
-                    let child = inner.child_of(key);
-                    path.push((&**inner, child + 1));
-                    node = &inner.children[child].node;
-                }
-                Node::Leaf(leaf) => {
-                    let slot = leaf.search(key, history).unwrap_or_else(|slot| slot);
-                    return Self { path, leaf, slot };
-                }
-            }
-        }
+    pub(super) fn seek_live(root: &'a Node, nth: u32) -> Self {
+        let mut cursor = Self::seek_counted(root, nth, |counts| counts.live);
+        cursor.slot = cursor.leaf.nth_live(cursor.slot as u32);
+        cursor
     }
 
-    pub(super) fn seek_live(root: &'a Node, mut nth: u32) -> Self {
+    pub(super) fn seek_entry(root: &'a Node, nth: u32) -> Self {
+        Self::seek_counted(root, nth, |counts| counts.entries)
+    }
+
+    /// Finds the leaf with the `nth` of the entries that `counted` counts. The slot is that entry's index among them.
+    fn seek_counted(root: &'a Node, mut nth: u32, counted: impl Fn(Counts) -> u32) -> Self {
         let mut path = Vec::with_capacity(8);
         let mut node = root;
         loop {
             match node {
                 Node::Inner(inner) => {
                     let mut child = 0;
-                    while child + 1 < inner.children.len() && nth >= live(inner, child) {
-                        nth -= live(inner, child);
+                    let count = |child: usize| counted(inner.children[child].counts);
+                    while child + 1 < inner.children.len() && nth >= count(child) {
+                        nth -= count(child);
                         child += 1;
                     }
                     path.push((&**inner, child + 1));
                     node = &inner.children[child].node;
                 }
-                Node::Leaf(leaf) => return Self { path, leaf, slot: leaf.nth_live(nth) },
+                Node::Leaf(leaf) => return Self { path, leaf, slot: nth as usize },
             }
         }
     }
@@ -97,8 +90,4 @@ impl Iterator for Cursor<'_> {
         self.slot += 1;
         Some(entry)
     }
-}
-
-fn live(inner: &Inner, child: usize) -> u32 {
-    inner.children[child].counts.live
 }

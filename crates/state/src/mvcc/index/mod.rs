@@ -190,9 +190,9 @@ impl Index {
         old
     }
 
-    /// A cursor before the first key that is not less than `key`.
-    pub(super) fn seek(&self, key: &[u8], history: &Segments) -> Cursor<'_> {
-        Cursor::seek(&self.root, key, history)
+    /// A cursor before the entry with the index `nth`, tombstones included.
+    pub(super) fn seek_entry(&self, nth: u32) -> Cursor<'_> {
+        Cursor::seek_entry(&self.root, nth)
     }
 
     /// A cursor before the existing key with the index `nth`.

@@ -86,7 +86,7 @@ impl Pair {
     fn check(&self) {
         let history = self.history.segments();
         self.index.root.check(history, b"", None);
-        let all: Vec<IndexEntry> = self.index.seek(b"", history).collect();
+        let all: Vec<IndexEntry> = self.index.seek_entry(0).collect();
         assert_eq!(all, self.model.values().copied().collect::<Vec<_>>());
         let mut before = Counts::default();
         let mut cursor = self.index.seek_live(0);
@@ -139,7 +139,7 @@ proptest! {
         pair.check();
         if let Some((index, history, entries)) = pinned {
             index.root.check(&history, b"", None);
-            prop_assert_eq!(index.seek(b"", &history).collect::<Vec<_>>(), entries);
+            prop_assert_eq!(index.seek_entry(0).collect::<Vec<_>>(), entries);
         }
         let all: Vec<Vec<u8>> = pair.model.keys().cloned().collect();
         for (nth, key) in all.iter().enumerate() {
@@ -236,7 +236,8 @@ fn a_seek_finds_the_next_key() {
     let history = pair.history.segments();
     for n in 0..3_998 {
         let wanted = format!("{:04}", (n + 1) / 2 * 2);
-        let found = pair.index.seek(format!("{n:04}").as_bytes(), history).next();
+        let before = pair.index.rank(format!("{n:04}").as_bytes(), history);
+        let found = pair.index.seek_entry(before.entries).next();
         assert_eq!(found, pair.model.get(wanted.as_bytes()).copied());
     }
 }

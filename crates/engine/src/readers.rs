@@ -1,0 +1,26 @@
+//! The memory that the readers of one store share.
+
+use state::Allowance;
+
+use crate::held_views::HeldViews;
+use crate::values::MemoryShares;
+
+/// What a response needs to be made piece by piece within the memory limit. Clones share it.
+#[derive(Clone)]
+pub struct Readers {
+    /// The division of the memory limit.
+    pub shares: MemoryShares,
+    /// For sorting, and for the parts of responses that wait for their clients.
+    pub allowance: Allowance,
+    /// Holds the view of a response that outlasts its first turn.
+    pub views: HeldViews,
+}
+
+impl Readers {
+    /// The readers of a store with this memory limit.
+    #[must_use]
+    pub fn new(memory_limit: Option<u64>) -> Self {
+        let shares = MemoryShares::of(memory_limit);
+        Self { shares, allowance: Allowance::new(shares.requests()), views: HeldViews::default() }
+    }
+}

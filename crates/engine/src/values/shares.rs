@@ -1,0 +1,67 @@
+//! Divides the memory beyond the data among those who ask for it.
+//!
+//! The limit itself covers keys, values and the program (`plan.rs`). The process may exceed it by a quarter. Requests,
+//! watchers and slow readers get a sixteenth each, and the last one is left for what the allocator has not returned yet.
+//! The deletions of a large range may take all four, since no other way leads out of a full store.
+
+use state::Sizes;
+
+const MIB: u64 = 1 << 20;
+/// The part of a memory limit that is left to the program and its connections.
+pub(super) const RESERVE: u64 = 32 * MIB;
+/// Values need at least this much of a memory limit.
+pub(super) const MIN_SPARE: u64 = 16 * MIB;
+/// Each share without a limit.
+const UNLIMITED_SHARE: u64 = 512 * MIB;
+/// The memory of one operation or condition of a transaction, from its decoding to its response.
+const OPERATION_BYTES: u64 = 512;
+
+/// The shares of one memory limit, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryShares {
+    limit: Option<u64>,
+}
+
+impl MemoryShares {
+    pub(crate) const fn of(limit: Option<u64>) -> Self {
+        Self { limit }
+    }
+
+    fn sixteenth(self) -> u64 {
+        self.limit.map_or(UNLIMITED_SHARE, |limit| limit / 16)
+    }
+
+    /// For sorting, and for the parts of responses that wait for their clients.
+    pub(crate) fn requests(self) -> usize {
+        usize::try_from(self.sixteenth()).unwrap_or(usize::MAX)
+    }
+
+    /// For all watchers together.
+    pub(crate) fn watchers(self) -> Option<usize> {
+        self.limit.map(|_| self.requests())
+    }
+
+    /// For the records that only the views of slow readers still need. They also have the half of the spare memory that
+    /// values leave.
+    pub(crate) fn held_views(self, sizes: Sizes) -> u64 {
+        match self.limit {
+            Some(limit) => {
+                let spare = limit.saturating_sub(RESERVE + sizes.keys).max(MIN_SPARE);
+                self.sixteenth() + spare / 2
+            }
+            None => self.sixteenth() + sizes.keys,
+        }
+    }
+
+    /// The number of operations and conditions that one transaction may have, nested ones included.
+    #[must_use]
+    pub fn operations(self) -> Option<u64> {
+        self.limit.map(|_| self.sixteenth() / OPERATION_BYTES)
+    }
+
+    /// The memory that the tombstones of one request may take, when keys and values in memory take `used`.
+    #[must_use]
+    pub fn deletions(self, used: u64) -> Option<u64> {
+        self.limit.map(|limit| (limit + limit / 4).saturating_sub(RESERVE + used))
+    }
+}
