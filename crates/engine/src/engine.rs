@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{FailureSignal, Journal};
-use state::{Auth, Command, Epoch, MemberId, Outcome, Revision, State, View};
+use state::{Auth, Command, Epoch, MemberId, Outcome, State, View};
 use tokio::sync::watch;
 
 use crate::checkpoint::{self, Checkpointer, Written};
@@ -77,7 +77,7 @@ impl Engine {
 
         // After a disk failure the outcome of the claim stays unknown, and the recovery would repeat it for ever.
         let mut opened = None;
-        let recovery = async { opened = Some(Self::recover(parts).await) };
+        let recovery = async { opened = Some(assemble(parts).await) };
         tokio::select! {
             biased;
             _ = failure.wait() => {}
@@ -89,76 +89,6 @@ impl Engine {
         tasks.watches = failure.guard_task("the watch hub", tasks.watches).boxed();
         tasks.compactor = failure.guard_task("the compactor", tasks.compactor).boxed();
         Ok((engine, tasks))
-    }
-
-    async fn recover(parts: Parts) -> Result<(Self, Tasks), OpenError> {
-        let Parts { journal, checkpoints, clock, spawner, member, cluster, observer, options } =
-            parts;
-        let began = clock.monotonic();
-        let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
-        let own = options.level;
-        let folder = checkpoints.as_deref();
-        let copies = folder.map(|folder| Copies::new(&journal, objects.clone(), folder, &options));
-        checkpoint::recycle_unfinished(folder, &options.reserve);
-        let found = recover::recover_member(
-            &*journal,
-            folder,
-            objects.as_deref(),
-            copies.as_ref(),
-            &*spawner,
-            &options,
-        )
-        .await?;
-        let mut state = found.state;
-        let member = match &cluster {
-            None => member,
-            Some(cluster) => join(&mut state, &journal, &*clock, cluster, own).await?,
-        };
-        let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
-        if claims && state::undecided(&state).is_none() {
-            recover::claim(&mut state, &journal, &*clock, member, own).await?;
-        }
-        let checkpoint = found.checkpoint;
-        let recovery = clock.monotonic().saturating_sub(began);
-        let status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
-        let alone = if cluster.is_none() { folder } else { None };
-        let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
-        let scrubber = Scrubber::new(&found.values, &options.encryption, copies, &spawner);
-        let checkpointer = Checkpointer::new(
-            checkpoints,
-            Arc::clone(&journal),
-            objects,
-            Arc::clone(&spawner),
-            &options,
-            checkpoint,
-            found.tail_bytes,
-        );
-        let mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
-        let shared = Arc::new(Shared::new(&state, status, admission, clock, options));
-        let (hub, watches) = start_hub(&shared);
-        let applier = Applier::new(
-            state,
-            Arc::clone(&shared),
-            hub.clone(),
-            observer,
-            checkpointer,
-            mover,
-            scrubber,
-        );
-        let mut node = Node::new(Arc::clone(&shared), Arc::clone(&journal), applier);
-        node.publish_status();
-        let (commit_loop, driver) = match cluster {
-            None => (commit::run(node, Standalone).boxed(), None),
-            Some(cluster) => {
-                let (driver, handle) = Driver::new(&mut node, member, cluster, journal, spawner);
-                (commit::run(node, driver).boxed(), Some(handle))
-            }
-        };
-        let compactor = compactor::run(Arc::clone(&shared)).boxed();
-        Ok((
-            Self { shared, driver, hub },
-            Tasks { commit_loop, watches: watches.boxed(), compactor },
-        ))
     }
 
     /// The newest applied state.
@@ -305,16 +235,10 @@ impl Engine {
         self.hub.stream()
     }
 
-    /// The numbers of streams, watchers and events.
+    /// The watches, for their statistics.
     #[must_use]
-    pub fn watch_counts(&self) -> crate::watch::Counts {
-        self.hub.counts()
-    }
-
-    /// The revision up to which events have been given to watchers.
-    #[must_use]
-    pub fn watched(&self) -> Revision {
-        self.hub.seen()
+    pub const fn hub(&self) -> &Hub {
+        &self.hub
     }
 
     /// Waits until compacted history has left the memory and the value files.
@@ -340,6 +264,73 @@ impl Engine {
     pub fn stopping(&self) -> bool {
         self.shared.inbox.is_closed()
     }
+}
+
+/// Recovers the state, and puts an engine together around it.
+async fn assemble(parts: Parts) -> Result<(Engine, Tasks), OpenError> {
+    let Parts { journal, checkpoints, clock, spawner, member, cluster, observer, options } = parts;
+    let began = clock.monotonic();
+    let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
+    let own = options.level;
+    let folder = checkpoints.as_deref();
+    let copies = folder.map(|folder| Copies::new(&journal, objects.clone(), folder, &options));
+    checkpoint::recycle_unfinished(folder, &options.reserve);
+    let found = recover::recover_member(
+        &*journal,
+        folder,
+        objects.as_deref(),
+        copies.as_ref(),
+        &*spawner,
+        &options,
+    )
+    .await?;
+    let mut state = found.state;
+    let member = match &cluster {
+        None => member,
+        Some(cluster) => join(&mut state, &journal, &*clock, cluster, own).await?,
+    };
+    let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
+    if claims && state::undecided(&state).is_none() {
+        recover::claim(&mut state, &journal, &*clock, member, own).await?;
+    }
+    let checkpoint = found.checkpoint;
+    let recovery = clock.monotonic().saturating_sub(began);
+    let status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
+    let alone = if cluster.is_none() { folder } else { None };
+    let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
+    let scrubber = Scrubber::new(&found.values, &options.encryption, copies, &spawner);
+    let checkpointer = Checkpointer::new(
+        checkpoints,
+        Arc::clone(&journal),
+        objects,
+        Arc::clone(&spawner),
+        &options,
+        checkpoint,
+        found.tail_bytes,
+    );
+    let mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
+    let shared = Arc::new(Shared::new(&state, status, admission, clock, options));
+    let (hub, watches) = start_hub(&shared);
+    let applier = Applier::new(
+        state,
+        Arc::clone(&shared),
+        hub.clone(),
+        observer,
+        checkpointer,
+        mover,
+        scrubber,
+    );
+    let mut node = Node::new(Arc::clone(&shared), Arc::clone(&journal), applier);
+    node.publish_status();
+    let (commit_loop, driver) = match cluster {
+        None => (commit::run(node, Standalone).boxed(), None),
+        Some(cluster) => {
+            let (driver, handle) = Driver::new(&mut node, member, cluster, journal, spawner);
+            (commit::run(node, driver).boxed(), Some(handle))
+        }
+    };
+    let compactor = compactor::run(Arc::clone(&shared)).boxed();
+    Ok((Engine { shared, driver, hub }, Tasks { commit_loop, watches: watches.boxed(), compactor }))
 }
 
 /// The status of a member that has recovered `state` from `checkpoint` and the journal.

@@ -34,7 +34,7 @@ pub(super) async fn checks(services: &Services, members: &[Member]) -> Vec<Value
     checks.extend(cluster(members));
     checks.extend(quota(&status));
     checks.extend(archive(services, &status));
-    checks.push(match services.engine.watch_counts().slow_watchers {
+    checks.push(match services.engine.hub().counts().slow_watchers {
         0 => ok("No watcher is behind"),
         count => warning(
             &format!("Watchers that are behind: {count}"),

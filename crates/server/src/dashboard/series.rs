@@ -35,7 +35,7 @@ impl Counters {
             at: Instant::now(),
             reads: CallTotals::read(&services.metrics, &READS),
             writes: CallTotals::read(&services.metrics, &WRITES),
-            events: services.engine.watch_counts().events_sent,
+            events: services.engine.hub().counts().events_sent,
             cpu_seconds: process::cpu_seconds(),
         }
     }

@@ -182,7 +182,7 @@ fn damage(report: &engine::DamageReport, out: &mut Exposition) {
 /// Exposes the backlog of apply, watch, compaction and checkpoints.
 fn lags(services: &Services, status: &Status, out: &mut Exposition) {
     let durable = status.durable.0.max(services.metrics.store.durable());
-    let seen = services.engine.watched();
+    let seen = services.engine.hub().seen();
     let revision = services.engine.view().revision();
     let gauges = [
         (
@@ -316,7 +316,7 @@ fn store(services: &Services, out: &mut Exposition) {
 }
 
 fn watches(services: &Services, out: &mut Exposition) {
-    let counts = services.engine.watch_counts();
+    let counts = services.engine.hub().counts();
     let gauges = [
         (
             "etcd_debugging_mvcc_watch_stream_total",

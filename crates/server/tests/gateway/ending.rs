@@ -16,7 +16,7 @@ async fn watching(server: &Server) -> Vec<Exchange> {
         watch.next().await;
         watches.push(watch);
     }
-    let counts = server.engine.watch_counts();
+    let counts = server.engine.hub().counts();
     assert_eq!((counts.streams, counts.watchers), (CLIENTS, CLIENTS));
     watches
 }
@@ -29,7 +29,7 @@ async fn watchers_end_with_their_clients() {
     let before = tasks.num_alive_tasks();
     drop(watching(&server).await);
     eventually("no stream, no watcher, no task is left", || {
-        let counts = server.engine.watch_counts();
+        let counts = server.engine.hub().counts();
         (counts.streams, counts.watchers) == (0, 0) && tasks.num_alive_tasks() <= before
     })
     .await;
@@ -43,7 +43,7 @@ async fn half_close_ends_a_watch() {
     for watch in &mut watches {
         watch.socket.get_mut().shutdown().await.unwrap();
     }
-    eventually("no watcher is left", || server.engine.watch_counts().watchers == 0).await;
+    eventually("no watcher is left", || server.engine.hub().counts().watchers == 0).await;
 }
 
 #[tokio::test]
@@ -53,9 +53,9 @@ async fn truncated_body_ends_the_call() {
     watch.chunk(r#"{"create_request":{"key":"YQ=="}}"#).await;
     watch.head().await;
     watch.next().await;
-    assert_eq!(server.engine.watch_counts().watchers, 1);
+    assert_eq!(server.engine.hub().counts().watchers, 1);
     drop(watch);
-    eventually("no watcher is left", || server.engine.watch_counts().watchers == 0).await;
+    eventually("no watcher is left", || server.engine.hub().counts().watchers == 0).await;
 }
 
 /// `printf | nc` closes its write side after the request.

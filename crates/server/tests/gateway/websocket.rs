@@ -46,9 +46,9 @@ async fn a_watch_over_a_websocket() {
     let more = r#"{"create_request":{"key":"Yg==","watch_id":"7"}}"#;
     socket.send(Message::binary(more.as_bytes().to_vec())).await.unwrap();
     assert!(receive(&mut socket).await.contains(r#""watch_id":"7","created":true"#));
-    assert_eq!(server.engine.watch_counts().watchers, 2);
+    assert_eq!(server.engine.hub().counts().watchers, 2);
     socket.close(None).await.unwrap();
-    eventually("no watcher is left", || server.engine.watch_counts().watchers == 0).await;
+    eventually("no watcher is left", || server.engine.hub().counts().watchers == 0).await;
 }
 
 #[tokio::test]
@@ -63,7 +63,7 @@ async fn a_websocket_ends_with_its_client_and_with_the_server() {
         drop(socket);
     }
     eventually("nothing is left", || {
-        server.engine.watch_counts().streams == 0 && tasks.num_alive_tasks() <= before
+        server.engine.hub().counts().streams == 0 && tasks.num_alive_tasks() <= before
     })
     .await;
     let mut socket = open(&server, "/v3/watch").await;
@@ -71,7 +71,7 @@ async fn a_websocket_ends_with_its_client_and_with_the_server() {
     receive(&mut socket).await;
     server.shut_down();
     assert!(!matches!(socket.next().await, Some(Ok(Message::Text(_)))));
-    assert_eq!(server.engine.watch_counts().watchers, 0);
+    assert_eq!(server.engine.hub().counts().watchers, 0);
 }
 
 #[tokio::test]

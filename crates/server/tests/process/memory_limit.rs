@@ -168,20 +168,10 @@ async fn read(response: &mut Incoming, bytes: u64) -> u64 {
     read
 }
 
-#[tokio::test]
-async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
-    let seed = std::env::var("SEED").map_or(31, |seed| seed.parse().unwrap());
-    let random = &mut StdRng::seed_from_u64(seed);
-    let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "64MiB");
-    let check = |after: &str| {
-        let peak = peak(&process);
-        assert!(peak <= LIMIT + LIMIT / 4, "seed {seed}: {} MiB after {after}", peak / MIB);
-    };
-
-    let mut client = process.client().await;
+/// Writes the large values, and keys with a lease.
+async fn load(client: &mut Client) {
     for first in (0..VALUES).step_by(4) {
-        put_large(&mut client, first).await;
+        put_large(client, first).await;
     }
     let grant = pb::LeaseGrantRequest { id: LEASE, ttl: 3600 };
     client
@@ -190,25 +180,11 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
         .unwrap();
     for batch in 0..8 {
         let keys = (0..1000).map(|key| format!("/leased/{batch}/{key:0100}").into());
-        put_all(&mut client, keys, pb::PutRequest { lease: LEASE, ..Default::default() })
-            .await
-            .unwrap();
+        put_all(client, keys, pb::PutRequest { lease: LEASE, ..Default::default() }).await.unwrap();
     }
-    check("the load");
+}
 
-    // Half of the clients stop reading and stay, while the values that were in memory at their start are replaced.
-    let mut caller = Caller::of(&process).await;
-    let mut stalled = Vec::new();
-    for round in 0..24 {
-        let mut response = caller.call_at_random(random).await;
-        read(&mut response, random.random_range(1..8 * MIB)).await;
-        stalled.extend(random.random_bool(0.5).then_some(response));
-        for _ in 0..4 {
-            put_large(&mut client, random.random_range(0..VALUES - 4)).await;
-        }
-        check(&format!("request {round}"));
-    }
-
+async fn assert_too_large_a_response_keeps_its_write(client: &mut Client) {
     let mut success = vec![
         op(Request::RequestRange(pb::RangeRequest {
             key: key(0),
@@ -227,6 +203,37 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
     let effect =
         client.range(pb::RangeRequest { key: "effect".into(), ..Default::default() }).await;
     assert_eq!(effect.unwrap().count, 1);
+}
+
+#[tokio::test]
+async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
+    let seed = std::env::var("SEED").map_or(31, |seed| seed.parse().unwrap());
+    let random = &mut StdRng::seed_from_u64(seed);
+    let dir = tempfile::tempdir().unwrap();
+    let process = start(dir.path(), "64MiB");
+    let check = |after: &str| {
+        let peak = peak(&process);
+        assert!(peak <= LIMIT + LIMIT / 4, "seed {seed}: {} MiB after {after}", peak / MIB);
+    };
+
+    let mut client = process.client().await;
+    load(&mut client).await;
+    check("the load");
+
+    // Half of the clients stop reading and stay, while the values that were in memory at their start are replaced.
+    let mut caller = Caller::of(&process).await;
+    let mut stalled = Vec::new();
+    for round in 0..24 {
+        let mut response = caller.call_at_random(random).await;
+        read(&mut response, random.random_range(1..8 * MIB)).await;
+        stalled.extend(random.random_bool(0.5).then_some(response));
+        for _ in 0..4 {
+            put_large(&mut client, random.random_range(0..VALUES - 4)).await;
+        }
+        check(&format!("request {round}"));
+    }
+
+    assert_too_large_a_response_keeps_its_write(&mut client).await;
 
     let mut watch = caller.watch(0, false).await;
     read(&mut watch, 1).await;

@@ -104,7 +104,7 @@ async fn disconnected_clients_leak_nothing() {
         })
         .collect();
     eventually("their puts wait", || engine.status().pending == 1 + CLIENTS).await;
-    let counts = engine.watch_counts();
+    let counts = engine.hub().counts();
     assert_eq!((counts.streams, counts.watchers), (CLIENTS, 2 * CLIENTS));
     assert!(tasks.num_alive_tasks() > before + CLIENTS);
 
@@ -114,7 +114,7 @@ async fn disconnected_clients_leak_nothing() {
     drop(future::join_all(puts).await);
     drop(clients);
     eventually("no stream, no watcher, no task is left", || {
-        let counts = engine.watch_counts();
+        let counts = engine.hub().counts();
         (counts.streams, counts.watchers) == (0, 0) && tasks.num_alive_tasks() <= before
     })
     .await;

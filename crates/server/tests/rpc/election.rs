@@ -65,9 +65,9 @@ async fn waiting(
     lease: i64,
 ) -> tokio::task::JoinHandle<Result<electionpb::CampaignResponse, Status>> {
     let (mut client, engine) = (server.client().await, server.engine.clone());
-    let before = engine.watch_counts().watchers;
+    let before = engine.hub().counts().watchers;
     let call = tokio::spawn(async move { soon(campaign(&mut client, lease, "next")).await });
-    eventually("it waits", || engine.watch_counts().watchers == before + 1).await;
+    eventually("it waits", || engine.hub().counts().watchers == before + 1).await;
     call
 }
 
@@ -127,7 +127,7 @@ async fn observer_sees_every_leader() {
     let request = electionpb::LeaderRequest { name: "e".into() };
     let mut early = observer.stream(OBSERVE, request.clone()).await.unwrap();
     let engine = server.engine.clone();
-    eventually("it watches", || engine.watch_counts().watchers == 1).await;
+    eventually("it watches", || engine.hub().counts().watchers == 1).await;
     let key = campaign(&mut client, 1, "one").await.unwrap().leader;
     assert_eq!(received(&mut early).await, (2, "e/1".to_owned(), "one".to_owned()));
     let mut late = observer.stream(OBSERVE, request).await.unwrap();
@@ -141,7 +141,7 @@ async fn observer_sees_every_leader() {
         assert_eq!(received(stream).await, (5, "e/2".to_owned(), "next".to_owned()));
     }
     drop((early, late));
-    eventually("no watch stream is left", || engine.watch_counts().streams == 0).await;
+    eventually("no watch stream is left", || engine.hub().counts().streams == 0).await;
 }
 
 #[tokio::test]

@@ -81,9 +81,9 @@ async fn waiting(
     lease: i64,
 ) -> tokio::task::JoinHandle<Result<LockResponse, Status>> {
     let (mut client, engine) = (server.client().await, server.engine.clone());
-    let before = engine.watch_counts().watchers;
+    let before = engine.hub().counts().watchers;
     let call = tokio::spawn(async move { soon(lock(&mut client, name, lease)).await });
-    eventually("it waits", || engine.watch_counts().watchers == before + 1).await;
+    eventually("it waits", || engine.hub().counts().watchers == before + 1).await;
     call
 }
 
@@ -127,7 +127,7 @@ async fn canceled_and_timed_out_waiters_are_removed() {
     eventually("their keys and watches are gone", || {
         let all = state::KeyRange { key: "\0".into(), range_end: "\0".into() };
         let left = engine.view().count(&all, state::Revision(0)).unwrap();
-        (left, engine.watch_counts().watchers) == (2, 1)
+        (left, engine.hub().counts().watchers) == (2, 1)
     })
     .await;
     unlock(&mut client, held.key).await;
@@ -218,7 +218,7 @@ async fn lock_is_exclusive_under_contention() {
     eventually("nothing is left", || {
         let all = state::KeyRange { key: "\0".into(), range_end: "\0".into() };
         let left = engine.view().count(&all, state::Revision(0)).unwrap();
-        (left, engine.watch_counts().streams, engine.status().pending) == (0, 0, 0)
+        (left, engine.hub().counts().streams, engine.status().pending) == (0, 0, 0)
     })
     .await;
 }

@@ -78,11 +78,11 @@ async fn disconnect_removes_watchers() {
     let (requests, mut responses) = client.talk::<pb::WatchRequest, pb::WatchResponse>(path).await;
     requests.send(super::watch::create(pb::WatchCreateRequest::default())).await.unwrap();
     assert!(responses.message().await.unwrap().unwrap().created);
-    assert_eq!(server.engine.watch_counts().watchers, 1);
+    assert_eq!(server.engine.hub().counts().watchers, 1);
     drop((requests, responses, client));
     let engine = server.engine.clone();
     super::support::eventually("no watcher is left", || {
-        let counts = engine.watch_counts();
+        let counts = engine.hub().counts();
         counts.watchers == 0 && counts.streams == 0
     })
     .await;

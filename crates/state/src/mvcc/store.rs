@@ -83,18 +83,6 @@ impl Mvcc {
         if self.changed() { self.revision.next() } else { self.revision }
     }
 
-    /// The number of keys.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.index.counts().live as usize
-    }
-
-    /// True if there are no keys.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// The newest version of `key`, committed or not.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<KvRef<'_>> {
