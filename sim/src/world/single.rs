@@ -216,8 +216,13 @@ impl SingleServer {
 
     /// Checks the recovered state against the replayed journal.
     pub(crate) async fn check(self, engine: Engine) {
-        let result = engine.inspect(|state| (state.position(), state.digest())).await;
+        let result =
+            engine.inspect(|state| (state.position(), state.checkpoint().try_digest())).await;
         let Ok((position, digest)) = result else { return };
+        // A state with a flipped bit has no digest. It is compared at the end, when the bit is put back.
+        let differs = |replayed| {
+            digest.as_ref().is_ok_and(|digest| pack_digest(*digest) != pack_digest(replayed))
+        };
         let bodies: Vec<_> = {
             let database = self.database.lock();
             let known = database.committed.iter().filter(|record| record.slot.0 <= position.0);
@@ -229,7 +234,7 @@ impl SingleServer {
                     "the state is at slot {position}, but not all earlier slots were committed"
                 ));
             }
-            Ok(replayed) if pack_digest(replayed.digest) != pack_digest(digest) => {
+            Ok(replayed) if differs(replayed.digest) => {
                 self.report(format!("the state at slot {position} is not the journal's"));
             }
             Ok(_) => {}
