@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use encryption::Encryption;
 use state::{
-    Command, CompareTarget, DamagedValue, KeyRange, KvRef, Op, Position, Put, RangeQuery, State,
-    Txn, Value, View,
+    Allowance, Command, CompareTarget, DamagedValue, KeyRange, KvRef, Op, Pause, Position, Put,
+    RangeQuery, Records, Selection, State, Turn, Txn, Value, Values, View,
 };
 use tokio::sync::{Semaphore, oneshot};
 
@@ -134,14 +134,32 @@ impl Reader {
             if range.is_point() {
                 self.view.get(&range.key).map_or(Ok(()), |kv| self.read_one(&kv))?;
             } else if !is_cancelled() && !ranges[..index].contains(range) {
-                let query = RangeQuery { range: range.clone(), ..RangeQuery::default() };
-                let Ok(page) = self.view.range(&query) else { continue };
-                page.iter()
-                    .take_while(|_| !is_cancelled())
-                    .try_for_each(|kv| self.read_one(&kv))?;
+                self.read_range(range, &is_cancelled)?;
             }
         }
         Ok(())
+    }
+
+    /// Reads in turns, so that a range of any size takes no memory and a cancelled check ends.
+    fn read_range(
+        &self,
+        range: &KeyRange,
+        is_cancelled: impl Fn() -> bool,
+    ) -> Result<(), DamagedValue> {
+        let query = RangeQuery { range: range.clone(), ..RangeQuery::default() };
+        let selection = Selection::range(query, self.view.revision());
+        let mut records = Records::new(selection, Allowance::new(0));
+        loop {
+            let visited = records.visit(&*self.view, Values::Read, &mut Turn::long(), |kv, _| {
+                self.read_one(kv).map_err(|damaged| Pause::Unreadable(Box::new(damaged)))?;
+                if is_cancelled() { Err(Pause::TurnOver) } else { Ok(()) }
+            });
+            match visited {
+                Err(Pause::Unreadable(damaged)) => return Err(*damaged),
+                Err(Pause::TurnOver) if !is_cancelled() => {}
+                Err(Pause::TurnOver) | Ok(()) => return Ok(()),
+            }
+        }
     }
 
     fn read_one(&self, kv: &KvRef<'_>) -> Result<(), DamagedValue> {
