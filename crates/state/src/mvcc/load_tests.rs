@@ -163,6 +163,6 @@ fn collisions_of_the_hash_lose_no_keys() {
 #[test]
 fn loading_no_records_gives_an_empty_store() {
     let loaded = load(&Mvcc::new().view(), weak);
-    assert!(loaded.is_empty());
+    assert!(loaded.view().is_empty());
     assert_same(&loaded, &Mvcc::new());
 }
