@@ -276,7 +276,13 @@ async fn delete_and_compact(client: &mut Client, end: &str) -> Result<(), tonic:
     let deleted: pb::DeleteRangeResponse = client.call(DELETE, delete).await?;
     let compact =
         pb::CompactionRequest { revision: deleted.header.unwrap().revision, physical: true };
-    client.call::<_, pb::CompactionResponse>("/etcdserverpb.KV/Compact", compact).await.map(drop)
+    match client.call::<_, pb::CompactionResponse>("/etcdserverpb.KV/Compact", compact).await {
+        // The leader may have come first, to free the deletions of the part before.
+        Err(refusal) if refusal.message().ends_with("required revision has been compacted") => {
+            Ok(())
+        }
+        result => result.map(drop),
+    }
 }
 
 async fn until_a_put_succeeds(client: &mut Client) {

@@ -77,9 +77,13 @@ struct Port {
 
 impl Port {
     async fn open(encryption: Encryption, refuses: Option<EngineError>) -> Self {
+        Self::timed(encryption, refuses, Timing::default()).await
+    }
+
+    async fn timed(encryption: Encryption, refuses: Option<EngineError>, timing: Timing) -> Self {
         let (sender, connections) = mpsc::unbounded_channel();
         let fake = Arc::new(FakeLeader { connections: sender, refuses });
-        let served = Served::peers(PeerService::new(CLUSTER, fake), encryption).await;
+        let served = Served::peers(PeerService::new(CLUSTER, fake).timed(timing), encryption).await;
         Self { served, connections }
     }
 
@@ -170,8 +174,11 @@ async fn members_exchange_messages_over_mutual_tls() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_entry_passes_in_both_directions() {
-    let mut port = Port::open(Encryption::Plaintext, None).await;
-    let mut connection = connect(&client(None), &[port.url()]).await.expect("a connection");
+    // On a busy machine the response to a ping can wait behind the entry for longer than the default allows.
+    let timing = Timing { election_timeout: Duration::from_secs(50), ..Timing::default() };
+    let mut port = Port::timed(Encryption::Plaintext, None, timing).await;
+    let mut connection =
+        connect(&client(None).timed(timing), &[port.url()]).await.expect("a connection");
     let ((_, mut from_follower, to_follower), _guard) = port.accepted().await;
     let body = Bytes::from(vec![1; 64 << 20]);
     within(to_follower.send(LeaderMessage::Entry {
