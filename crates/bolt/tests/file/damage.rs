@@ -154,22 +154,33 @@ fn keys_out_of_order_are_noticed() {
     }
 }
 
-/// The total size of a model.
-fn outline(model: &Model) -> usize {
-    model.values().map(|keys| keys.len()).sum()
+/// The number of keys in the largest bucket.
+fn most_keys(model: &Model) -> usize {
+    model.values().map(Keys::len).max().unwrap_or(0)
+}
+
+/// Nothing in the format ties a tree to its bucket, so only the checksum of a snapshot detects this.
+#[test]
+fn a_changed_root_can_lead_to_the_pages_of_another_bucket() {
+    let name = write_once().windows(5).position(|bytes| bytes == b"empty").unwrap();
+    let other = write_once().windows(4).position(|bytes| bytes == b"many").unwrap();
+    let other_root = &write_once()[other + 4..][..8];
+
+    let found = read(damaged(write_once(), name + 5, other_root)).unwrap();
+    assert!(found[&b"empty"[..]] == sample()[&b"many"[..]]);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     /// Pages of bbolt have no checksums. Only the checksum that etcd appends to a snapshot detects a change in a key or a
-    /// value. But reading always ends, and returns no more data than there was.
+    /// value. But reading always ends, and no bucket has more keys than the largest one had.
     #[test]
     fn a_changed_byte_causes_no_panic(at in 0usize..1 << 20, byte in any::<u8>()) {
         let bytes = write_once();
         let at = at % bytes.len();
         if let Ok(found) = read(damaged(bytes, at, &[byte])) {
-            prop_assert!(outline(&found) <= outline(&sample()));
+            prop_assert!(most_keys(&found) <= most_keys(&sample()));
         }
     }
 
