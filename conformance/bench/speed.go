@@ -16,11 +16,11 @@ import (
 	"conformance/pki"
 )
 
-// Speed is the area bench: the cost of requests on a small store, and of a large store. Mutual TLS, authentication, snapshots
-// and restore are measured only when named.
+// Speed is the area bench: the cost of requests on a small store, and of a large store. Mutual TLS, authentication, expensive
+// requests, snapshots and restore are measured only when named.
 func Speed(ctx context.Context) (err error) {
 	defer must.Return(&err)
-	keys := flag.Int("keys", 500_000, "keys in the large store; a snapshot has half as many, a restored one twice as many")
+	keys := flag.Int("keys", 500_000, "keys in the large store; expensive requests cover a fifth, a snapshot has half as many, a restored one twice as many")
 	o := Parse(3, 5*time.Second, map[string]string{"keys": "20000"})
 	dir := must.Get(os.MkdirTemp("", "bench-"))
 	defer os.RemoveAll(dir)
@@ -39,6 +39,7 @@ func Speed(ctx context.Context) (err error) {
 		{Name: "large store", Start: start(nil), Scenarios: largeStore(*keys)},
 		{Name: "tls", Apart: true, Start: start(authority), Scenarios: requests},
 		{Name: "auth", Apart: true, Start: start(authority), Scenarios: authenticated(requests)},
+		{Name: "expensive", Apart: true, Start: start(nil), Scenarios: expensiveRequests(*keys / 5)},
 		{Name: "snapshot", Apart: true, Start: start(nil), Scenarios: snapshots(*keys / 2)},
 		{Name: "restore", Apart: true, Start: start(nil), Scenarios: restores(o, *keys*2, dir)},
 	}}.Run(ctx)
