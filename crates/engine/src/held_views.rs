@@ -159,9 +159,8 @@ impl HeldViews {
 impl Reader {
     /// Gives the reader the newest view if that has all that it needs.
     fn move_to(&self, newest: &Arc<View>) -> bool {
-        let compacted = newest.compact_revision();
-        let has_all = |oldest| compacted <= oldest || compacted == self.view.compact_revision();
-        let moves = self.slot.oldest.is_some_and(has_all);
+        // The reader's own view may be compacted just as far and still have the records, because they are removed later.
+        let moves = self.slot.oldest.is_some_and(|oldest| newest.compact_revision() <= oldest);
         if moves {
             *self.slot.view.lock() = Some(Arc::clone(newest));
         }
@@ -242,6 +241,21 @@ mod tests {
         assert!(Arc::ptr_eq(&held.get().unwrap(), &old), "there is no need");
         limit(&views, &newest, 4);
         assert!(Arc::ptr_eq(&held.get().unwrap(), &newest));
+    }
+
+    #[test]
+    fn a_reader_keeps_records_that_are_compacted_but_not_yet_removed() {
+        let mut mvcc = Mvcc::new();
+        let views = HeldViews::default();
+        let needed = write(&mut mvcc, 1).revision();
+        let last = write(&mut mvcc, 9).revision();
+        mvcc.compact(last).unwrap();
+        let own = Arc::new(mvcc.view());
+        let held = views.hold(Arc::clone(&own), needed);
+
+        while mvcc.maintain(usize::MAX) {}
+        limit(&views, &Arc::new(mvcc.view()), 12);
+        assert!(Arc::ptr_eq(&held.get().unwrap(), &own));
     }
 
     #[test]

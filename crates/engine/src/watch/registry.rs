@@ -243,8 +243,8 @@ impl Registry {
             Some(revision) => revision.next,
             None => ModRevision { main: from, sub: 0 },
         };
-        // A change needs the revision before it for its previous version.
-        let before = Revision(first.main.0 - 1);
+        // A change needs the revision before it for its previous version, unless that is compacted.
+        let before = Revision(first.main.0 - 1).max(view.compact_revision());
         let mut held = None;
         let mut route = |registry: &mut Self, revision| {
             if !registry.index.has_pending() {

@@ -332,17 +332,16 @@ impl Stream {
     /// that.
     fn resync(&mut self, revision: Revision) {
         let shared = self.shared.clone();
-        for handles in self.unsynced.caught_up(revision).chunks(WATCHERS_AT_ONCE) {
+        for watchers in self.unsynced.caught_up(revision).chunks(WATCHERS_AT_ONCE) {
             let mut registry = shared.registry.lock();
-            for handle in handles {
-                if !registry.try_sync(*handle, revision.next()) {
+            for watcher in watchers {
+                if !registry.try_sync(watcher.handle, watcher.from) {
                     return;
                 }
-                let unsynced =
-                    self.unsynced.remove(*handle).expect("a caught-up watcher was unsynced");
-                let watch = self.watches.get_mut(&unsynced.watcher.spec.watch_id);
+                self.unsynced.remove(watcher.handle).expect("a caught-up watcher was unsynced");
+                let watch = self.watches.get_mut(&watcher.spec.watch_id);
                 let watch = watch.expect("an unsynced watcher belongs to the stream");
-                watch.progress_from = watch.progress_from.max(revision);
+                watch.progress_from = watch.progress_from.max(Revision(watcher.from.0 - 1));
             }
         }
     }

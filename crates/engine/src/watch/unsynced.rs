@@ -113,9 +113,11 @@ impl UnsyncedGroup {
         Some(UnsyncedWatcher { watcher, range })
     }
 
-    /// Returns the watchers that have received all events up to `revision`.
-    pub(super) fn caught_up(&self, revision: Revision) -> Vec<WatcherHandle> {
-        self.order.range((revision.next(), WatcherHandle(0))..).map(|(_, handle)| *handle).collect()
+    /// Returns the watchers that have received all events up to `revision`, or more: a scan may end on a newer view
+    /// than it has begun on.
+    pub(super) fn caught_up(&self, revision: Revision) -> Vec<Watcher> {
+        let caught_up = self.order.range((revision.next(), WatcherHandle(0))..);
+        caught_up.map(|(_, handle)| self.entries[handle].watcher).collect()
     }
 
     /// Goes on with a scan or begins one. At its end, advances the watchers that it covers.
@@ -124,9 +126,9 @@ impl UnsyncedGroup {
         let scan = self.scan.take().or_else(|| {
             round.compacted = self.take_compacted(newest);
             let from = self.choose_start(newest)?;
-            // A change needs the revision before it for its previous version.
+            // A change needs the revision before it for its previous version, unless that is compacted.
             let current = Revision(from.0 - 1);
-            let view = views.hold(Arc::clone(newest), current);
+            let view = views.hold(Arc::clone(newest), current.max(newest.compact_revision()));
             let next = ModRevision { main: from, sub: 0 };
             Some(Scan { view, from, next, current, matched: false, cost: ScanCost::default() })
         });

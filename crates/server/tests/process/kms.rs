@@ -47,7 +47,8 @@ async fn a_plugin_that_starts_later_is_waited_for() {
     process.says(&["waiting for the KMS plugin", "kms.sock"]);
 
     // A socket that the plugin's last run has left behind refuses connections.
-    drop(std::os::unix::net::UnixListener::bind(store.path("kms.sock")).expect("a socket"));
+    let left_behind = tokio::net::UnixSocket::new_stream().expect("a socket");
+    left_behind.bind(store.path("kms.sock")).expect("bound");
     tokio::time::sleep(Duration::from_millis(200)).await;
     std::fs::remove_file(store.path("kms.sock")).expect("removed");
 

@@ -176,6 +176,27 @@ async fn a_watcher_overtaken_while_it_catches_up_misses_nothing() {
     assert_eq!(events_of(&recv(&mut stream).await), [put("a", "3")]);
 }
 
+/// A scan that pauses can end on a view that is newer than the one that its stream has just taken.
+#[tokio::test(start_paused = true)]
+async fn a_watcher_that_has_read_ahead_of_the_hub_gets_no_event_twice() {
+    let mut store = Store::start(Options::default());
+    for _ in 0..3000 {
+        store.put("other", "");
+    }
+    store.wait_for_dispatch().await;
+    let mut stream = store.hub.stream();
+    stream.create(on("a", "").start(2));
+    let published = store.view();
+    store.write(&[(b"a", Some(b"1"))]);
+
+    stream.read_history(&store.view());
+    stream.read_history(&published);
+    store.put("a", "2");
+    assert!(recv(&mut stream).await.created);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
+    assert_eq!(events_of(&recv(&mut stream).await), [put("a", "2")]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn fully_filtered_responses_are_not_sent() {
     let mut store = Store::start(Options::default());
