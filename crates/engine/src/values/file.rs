@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use encryption::Encryption;
 use rustix::fs::{Advice, fadvise};
@@ -42,13 +42,21 @@ pub(super) struct OpenFile {
     file: Descriptor,
     codec: BlockCodec,
     damage: FailedReads,
+    is_suspect: AtomicBool,
     prefetches_left: AtomicU32,
 }
 
 impl OpenFile {
     pub(super) fn new(path: PathBuf, file: File, codec: BlockCodec, damage: FailedReads) -> Self {
         let file = Descriptor::new(&path, file);
-        Self { path, file, codec, damage, prefetches_left: AtomicU32::new(0) }
+        Self {
+            path,
+            file,
+            codec,
+            damage,
+            is_suspect: AtomicBool::new(false),
+            prefetches_left: AtomicU32::new(0),
+        }
     }
 
     /// Opens a file and loads its key table. Values are verified only when they are read.
@@ -120,8 +128,14 @@ impl ValueFile for OpenFile {
     }
 
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
-        self.block(offset, len as usize + self.codec.overhead())
-            .inspect_err(|_| self.damage.record(self.codec.id, offset))
+        self.block(offset, len as usize + self.codec.overhead()).inspect_err(|_| {
+            self.is_suspect.store(true, Relaxed);
+            self.damage.record(self.codec.id, offset);
+        })
+    }
+
+    fn is_suspect(&self) -> bool {
+        self.is_suspect.load(Relaxed)
     }
 
     fn read_cached(&self, offset: u32, len: u32) -> Option<Vec<u8>> {
@@ -150,6 +164,8 @@ impl ValueFile for OpenFile {
     }
 
     fn repair(&self, offset: u32, value: &[u8]) -> io::Result<()> {
+        self.is_suspect.store(false, Relaxed);
+
         // Encoding is deterministic, so these are the bytes that were there before, and an interrupted repair does no
         // further harm. A file that was removed gets its values back this way, and is then rewritten for its keys.
         let mut block = Vec::new();

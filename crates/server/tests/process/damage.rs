@@ -188,6 +188,24 @@ async fn hash(process: &Process) -> Option<u32> {
 }
 
 #[tokio::test]
+async fn a_large_response_fails_before_its_first_byte_if_a_later_value_is_known_to_be_damaged() {
+    let site = Site::new(&[]).await;
+    site.damage(0);
+    let process = site.start(false);
+    process.says(&["a value is damaged", "/k/0"]);
+
+    // The keys are /k/9 and /k/0.
+    let good = r#"{"request_range":{"key":"L2svOQ=="}},"#.repeat(100);
+    let body = format!(r#"{{"success":[{good}{{"request_range":{{"key":"L2svMA=="}}}}]}}"#);
+    let mut stream = std::net::TcpStream::connect(process.address).unwrap();
+    let head = format!("Host: localhost\r\nContent-Length: {}", body.len());
+    write!(stream, "POST /v3/kv/txn HTTP/1.0\r\n{head}\r\n\r\n{body}").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.0 500") && response.contains("/k/0"), "{response:.300}");
+}
+
+#[tokio::test]
 async fn values_without_a_copy_are_named_and_then_given_up() {
     let site = Site::new(&[]).await;
     site.damage(0);

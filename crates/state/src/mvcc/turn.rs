@@ -125,6 +125,18 @@ impl Turn {
         })
     }
 
+    /// Reads the value of a record if its file is known to be damaged somewhere. That tells whether a message can be
+    /// completed while it is still possible to send an error in its place.
+    ///
+    /// # Errors
+    /// As [`Turn::read`].
+    pub fn verify_if_suspect(&mut self, kv: &KvRef<'_>) -> Result<(), Pause> {
+        match kv.value {
+            Value::OnDisk { file, .. } if file.is_suspect() => self.read(kv).map(drop),
+            _ => Ok(()),
+        }
+    }
+
     /// An owned copy of a record.
     ///
     /// # Errors

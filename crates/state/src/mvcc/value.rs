@@ -28,6 +28,11 @@ pub trait ValueFile: Send + Sync {
         None
     }
 
+    /// True if a read has failed since the last repair.
+    fn is_suspect(&self) -> bool {
+        false
+    }
+
     /// Announces that these bytes will be read soon.
     fn prefetch(&self, bytes: Range<u32>);
 

@@ -56,10 +56,11 @@ impl RangeChunks {
     /// Goes on measuring the next chunk, and then begins its message.
     fn begin_chunk(&mut self, view: &View, turn: &mut Turn) -> Result<(), Halt> {
         let chunk = &mut self.chunk;
-        let visited = self.ahead.visit(view, Values::Skipped, turn, |kv, _| {
+        let visited = self.ahead.visit(view, Values::Skipped, turn, |kv, turn| {
             if chunk.keys == self.keys {
                 return Err(Stop::Full);
             }
+            turn.verify_if_suspect(kv)?;
             chunk.keys += 1;
             chunk.bytes += nested_length(key_value_length(kv));
             Ok(())

@@ -72,11 +72,13 @@ impl EventMessages {
     fn begin_message(&mut self, view: &View, turn: &mut Turn) -> Result<(), Halt> {
         let limit = self.ahead.fragment_bytes().unwrap_or(usize::MAX);
         let message = &mut self.message;
-        let visited = self.ahead.visit(view, turn, |event, _| {
+        let visited = self.ahead.visit(view, turn, |event, turn| {
             let bytes = message.bytes + nested_length(event_length(event));
             if message.events > 0 && FRAGMENT_OVERHEAD + bytes >= limit {
                 return Err(Stop::Full);
             }
+            turn.verify_if_suspect(&event.kv)?;
+            event.prev_kv.iter().try_for_each(|kv| turn.verify_if_suspect(kv))?;
             message.events += 1;
             message.bytes = bytes;
             Ok(())

@@ -75,5 +75,8 @@ pub(super) fn pieces(
             Err(failure) => (Err(failure), None),
         })
     });
-    Box::pin(pieces.map(move |piece| piece.map_err(&explain)))
+    // Go clients report any status that follows a part of a message as `unexpected EOF`.
+    let log =
+        |status: &Status| tracing::warn!(%status, "a response has ended before it was complete");
+    Box::pin(pieces.map(move |piece| piece.map_err(&explain).inspect_err(log)))
 }

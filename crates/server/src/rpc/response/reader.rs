@@ -73,7 +73,7 @@ impl From<Failure> for Status {
                 ),
             ),
             Failure::Unreadable(record) => Self::new(Code::DataLoss, format!("meridian: {record}")),
-            // etcd's clients repeat a read, and resume a watch, after this code.
+            // etcd's clients resume a watch after this code.
             Failure::ViewLost => Self::fixed(
                 Code::Unavailable,
                 "meridian: the response was read too slowly, and its revision has been compacted meanwhile",

@@ -106,7 +106,10 @@ impl UnaryResponse {
     /// Goes on finding the records and adding up their lengths.
     pub(in crate::rpc) fn measure(&mut self, view: &View, turn: &mut Turn) -> Result<Size, Halt> {
         while let Some(List { records, form, measured }) = self.lists.get_mut(self.measured) {
-            records.visit(view, Values::Skipped, turn, |kv, _| {
+            records.visit(view, Values::Skipped, turn, |kv, turn| {
+                if matches!(form, Form::KeyValue(_)) {
+                    turn.verify_if_suspect(kv)?;
+                }
                 measured.bytes += nested_length(match form {
                     Form::KeyValue(_) => key_value_length(kv),
                     Form::Key(_) => kv.key.len(),
