@@ -7,6 +7,9 @@ use std::time::Duration;
 pub struct Settings {
     /// Maximum open streams; further ones are refused.
     pub max_concurrent_streams: u32,
+    /// The bytes that a client may send on a stream before its handler reads them or
+    /// [widens the window](crate::RequestBody::widen_window). `None` is the most, 1 MiB.
+    pub stream_window: Option<u32>,
     /// Time limit for the client's preface and first SETTINGS frame.
     pub handshake_timeout: Duration,
     /// Time without input before the server pings the client; `None` disables pings.

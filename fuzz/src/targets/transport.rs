@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex, split};
 const HANDSHAKE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const SETTINGS: Settings = Settings {
     max_concurrent_streams: 4,
+    stream_window: None,
     handshake_timeout: Duration::from_secs(3600),
     keepalive_interval: None,
     keepalive_timeout: Duration::ZERO,

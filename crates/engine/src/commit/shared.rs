@@ -58,8 +58,10 @@ impl Shared {
         for (id, ttl) in state.leases().iter() {
             leases.start(id, ttl, now);
         }
+        let readers = Readers::new(options.values.memory_limit);
+        let max_waiting_bytes = options.max_waiting_bytes.min(readers.shares.waiting_commands());
         Self {
-            inbox: Inbox::new(options.max_waiting, options.max_waiting_bytes),
+            inbox: Inbox::new(options.max_waiting, max_waiting_bytes),
             leases,
             halted: status.damage.halted.clone(),
             admission,
@@ -70,7 +72,7 @@ impl Shared {
             alarm_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
-            readers: Readers::new(options.values.memory_limit),
+            readers,
             clock,
             options,
         }

@@ -2,7 +2,8 @@
 //!
 //! The limit itself covers keys, values and the program (`plan.rs`). The process may exceed it by a quarter. Requests,
 //! watchers and slow readers get a sixteenth each, and the last one is left for what the allocator has not returned yet.
-//! The deletions of a large range may take all four, since no other way leads out of a full store.
+//! The deletions of a large range may take all four, since no other way leads out of a full store. Requests that
+//! arrive or wait for the journal count as part of the program, and borrow from the spare half of the values' memory.
 
 use state::Sizes;
 
@@ -36,20 +37,33 @@ impl MemoryShares {
         usize::try_from(self.sixteenth()).unwrap_or(usize::MAX)
     }
 
+    /// For large requests, from their arrival until they are answered. They fit into what may wait for the journal, so
+    /// that they take turns instead of being refused there.
+    #[must_use]
+    pub fn large_requests(self) -> Option<u32> {
+        self.limit.map(|limit| (limit / 32).clamp(4 * MIB, 64 * MIB) as u32)
+    }
+
+    /// For the commands that wait for the journal, large and small.
+    pub(crate) fn waiting_commands(self) -> usize {
+        let bytes = self.limit.map_or(u64::MAX, |limit| (limit / 16).max(8 * MIB));
+        usize::try_from(bytes).unwrap_or(usize::MAX)
+    }
+
     /// For all watchers together.
     pub(crate) fn watchers(self) -> Option<usize> {
         self.limit.map(|_| self.requests())
     }
 
     /// For the records that only the views of slow readers still need. They also have the half of the spare memory that
-    /// values leave.
+    /// values leave. Without a limit they may keep a whole copy of the store, so that a snapshot outlasts a compaction.
     pub(crate) fn held_views(self, sizes: Sizes) -> u64 {
         match self.limit {
             Some(limit) => {
                 let spare = limit.saturating_sub(RESERVE + sizes.keys).max(MIN_SPARE);
                 self.sixteenth() + spare / 2
             }
-            None => self.sixteenth() + sizes.keys,
+            None => self.sixteenth() + sizes.keys + sizes.movable,
         }
     }
 

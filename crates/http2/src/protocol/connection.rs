@@ -12,7 +12,7 @@ use super::frame::{
 use super::pings::Strikes;
 use super::probes::{BULK_BYTES, PROBE, Probes};
 use super::streams::{Event, Streams};
-use super::window::{CONNECTION_WINDOW, DEFAULT_WINDOW, STREAM_WINDOW};
+use super::window::{CONNECTION_WINDOW, DEFAULT_WINDOW, MAX_STREAM_WINDOW};
 use crate::error::ErrorCode::{
     Compression, EnhanceYourCalm, FlowControl, NoError, Protocol, RefusedStream,
 };
@@ -60,17 +60,18 @@ pub(crate) struct Connection {
 impl Connection {
     /// A connection whose output starts with the server's settings.
     pub(crate) fn new(settings: &Settings) -> Self {
+        let stream_window = settings.stream_window.unwrap_or(u32::MAX).min(MAX_STREAM_WINDOW);
         let mut payload = Vec::new();
         for (setting, value) in [
             (MAX_CONCURRENT_STREAMS, settings.max_concurrent_streams),
-            (INITIAL_WINDOW_SIZE, STREAM_WINDOW),
+            (INITIAL_WINDOW_SIZE, stream_window),
             (MAX_FRAME_SIZE, MAX_PAYLOAD as u32),
             (MAX_HEADER_LIST_SIZE, MAX_HEADER_LIST),
         ] {
             payload.put_u16(setting);
             payload.put_u32(value);
         }
-        let mut streams = Streams::new(settings.max_concurrent_streams);
+        let mut streams = Streams::new(settings.max_concurrent_streams, stream_window);
         streams.output.frame(SETTINGS, 0, StreamId::CONNECTION, &payload);
         let increment = CONNECTION_WINDOW - DEFAULT_WINDOW;
         streams.output.frame(WINDOW_UPDATE, 0, StreamId::CONNECTION, &increment.to_be_bytes());

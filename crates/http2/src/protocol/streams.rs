@@ -89,14 +89,14 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    pub(super) fn new(max_open: u32) -> Self {
+    pub(super) fn new(max_open: u32, stream_window: u32) -> Self {
         Self {
             output: Output::default(),
             open: Slab::new(),
             keys: BTreeMap::new(),
             max_open: max_open as usize,
             recent_resets: VecDeque::new(),
-            intake: Intake::new(),
+            intake: Intake::new(stream_window),
             send_window: DEFAULT_WINDOW.into(),
             initial_send_window: DEFAULT_WINDOW.into(),
         }
@@ -193,6 +193,13 @@ impl Streams {
         };
         stream.receive_window.release(bytes, &mut self.intake);
         stream.receive_window.update(id, &self.intake, &mut self.output);
+    }
+
+    /// Gives a stream the largest window. It may have closed since it asked.
+    pub(crate) fn widen_window(&mut self, key: Key, id: StreamId) {
+        if let Some(stream) = self.open.get_mut(key.0).filter(|stream| stream.id == id) {
+            stream.receive_window.widen(id, &self.intake, &mut self.output);
+        }
     }
 
     /// Keeps the unread request data within its limits. Returns the streams that it has reset.

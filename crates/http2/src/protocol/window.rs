@@ -10,8 +10,8 @@ use super::output::Output;
 
 /// The size of every window until a frame changes it.
 pub(super) const DEFAULT_WINDOW: u32 = 65_535;
-/// The bytes that a client may send on a stream before its handler reads them.
-pub(super) const STREAM_WINDOW: u32 = 1 << 20;
+/// The most bytes that a client may send on a stream before its handler reads them.
+pub(super) const MAX_STREAM_WINDOW: u32 = 1 << 20;
 /// The same on a connection that holds much unread data.
 const NARROW_STREAM_WINDOW: u32 = 32 << 10;
 /// The bytes that may be on their way to the server.
@@ -37,11 +37,13 @@ pub(super) struct Intake {
     pub(super) unread: usize,
     /// The initial window of streams, as last announced.
     stream_window: u32,
+    /// The initial window while little is unread.
+    wide_window: u32,
 }
 
 impl Intake {
-    pub(super) fn new() -> Self {
-        Self { received: 0, uncredited: 0, unread: 0, stream_window: STREAM_WINDOW }
+    pub(super) fn new(stream_window: u32) -> Self {
+        Self { received: 0, uncredited: 0, unread: 0, stream_window, wide_window: stream_window }
     }
 
     /// Counts a DATA frame of any stream, and credits the connection's window if that is due.
@@ -56,12 +58,12 @@ impl Intake {
     /// Adapts the window of streams to the unread bytes. Returns a new size, which the caller must
     /// announce.
     pub(super) fn resize(&mut self) -> Option<u32> {
-        self.stream_window = match self.stream_window {
-            STREAM_WINDOW if self.unread > NARROW_ABOVE => NARROW_STREAM_WINDOW,
-            NARROW_STREAM_WINDOW if self.unread < WIDEN_BELOW => STREAM_WINDOW,
-            _ => return None,
+        let window = match self.unread {
+            ..WIDEN_BELOW => self.wide_window,
+            WIDEN_BELOW..=NARROW_ABOVE => return None,
+            _ => self.wide_window.min(NARROW_STREAM_WINDOW),
         };
-        Some(self.stream_window)
+        (std::mem::replace(&mut self.stream_window, window) != window).then_some(window)
     }
 }
 
@@ -72,15 +74,17 @@ pub(super) struct ReceiveWindow {
     pub(super) unread: usize,
     /// Bytes that were read and not yet credited to the client.
     released: usize,
+    /// What the stream was given beyond the initial window.
+    extra: u32,
     /// The connection's received bytes when the handler last read, or had nothing to read.
     pub(super) waiting_since: u64,
 }
 
 impl ReceiveWindow {
-    /// Returns false, and changes nothing, if the bytes exceed the window. That is always the wide
-    /// one, because the client may have sent them before it learned of the narrow one.
+    /// Returns false, and changes nothing, if the bytes exceed the window. That is always the largest
+    /// one, because the client may have sent them before it learned of a smaller one.
     pub(super) fn take(&mut self, bytes: usize, intake: &mut Intake) -> bool {
-        if self.unread + self.released + bytes > STREAM_WINDOW as usize {
+        if self.unread + self.released + bytes > MAX_STREAM_WINDOW as usize {
             return false;
         }
 
@@ -102,9 +106,19 @@ impl ReceiveWindow {
         self.released += bytes;
     }
 
+    /// Raises the window to the largest size, once.
+    pub(super) fn widen(&mut self, id: StreamId, intake: &Intake, output: &mut Output) {
+        let missing = MAX_STREAM_WINDOW - intake.wide_window - self.extra;
+        if missing > 0 {
+            self.extra += missing;
+            credit(id, &mut (missing as usize), output);
+        }
+    }
+
     /// Sends WINDOW_UPDATE if one is due.
     pub(super) fn update(&mut self, id: StreamId, intake: &Intake, output: &mut Output) {
-        let available = (intake.stream_window as usize).saturating_sub(self.unread + self.released);
+        let window = (intake.stream_window + self.extra) as usize;
+        let available = window.saturating_sub(self.unread + self.released);
         if self.released > MIN_INCREMENT.min(available) {
             credit(id, &mut self.released, output);
         }

@@ -18,6 +18,8 @@ pub(super) enum Notice {
     Control,
     /// A handler has read request data.
     Read(Read),
+    /// A handler wants the rest of a large request.
+    Widen(Key, StreamId),
 }
 
 #[derive(Clone, Copy)]
@@ -37,6 +39,7 @@ struct Notices {
     calls: Queue,
     control: bool,
     reads: Vec<Read>,
+    widenings: Vec<(Key, StreamId)>,
     parked: Option<Waker>,
 }
 
@@ -47,6 +50,7 @@ impl Mailbox {
             Notice::Call(key) => notices.calls.push(key),
             Notice::Control => notices.control = true,
             Notice::Read(read) => notices.reads.push(read),
+            Notice::Widen(key, id) => notices.widenings.push((key, id)),
         }
         let parked = notices.parked.take();
         drop(notices);
@@ -67,17 +71,21 @@ impl Mailbox {
         std::mem::take(&mut notices.control)
     }
 
-    /// Passes the woken calls to `woken`, and releases the data that was read.
+    /// Passes the woken calls to `woken`, and updates the windows.
     pub(super) fn collect(&self, woken: impl FnMut(Key), streams: &mut Streams) {
         let mut notices = self.0.lock();
         std::iter::from_fn(|| notices.calls.pop()).for_each(woken);
         notices.reads.drain(..).for_each(|read| streams.release(read.key, read.id, read.bytes));
+        notices.widenings.drain(..).for_each(|(key, id)| streams.widen_window(key, id));
     }
 
     /// Registers `task` for the next notice. Returns false if one is already waiting.
     pub(super) fn park(&self, task: &Waker) -> bool {
         let mut notices = self.0.lock();
-        let is_empty = notices.calls.is_empty() && notices.reads.is_empty() && !notices.control;
+        let is_empty = notices.calls.is_empty()
+            && notices.reads.is_empty()
+            && notices.widenings.is_empty()
+            && !notices.control;
         notices.parked = is_empty.then(|| task.clone());
         is_empty
     }

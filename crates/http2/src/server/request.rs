@@ -64,6 +64,13 @@ impl RequestBody {
         (Self(Source::Streamed(Arc::clone(&pipe))), BodyWriter(pipe))
     }
 
+    /// Lets the client send as much at a time as any stream may, so that a large request needs few round trips.
+    pub fn widen_window(&self) {
+        if let Source::Streamed(pipe) = &self.0 {
+            pipe.mailbox.post(Notice::Widen(pipe.key, pipe.id));
+        }
+    }
+
     /// Takes all data that has arrived; `None` at the end of the body.
     pub fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Canceled>> {
         let pipe = match &mut self.0 {

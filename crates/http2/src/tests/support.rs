@@ -21,6 +21,7 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_millis(1);
 pub(super) const LIMITS: Settings = Settings {
     max_concurrent_streams: 100,
+    stream_window: None,
     handshake_timeout: Duration::from_secs(60),
     keepalive_interval: None,
     keepalive_timeout: Duration::from_secs(20),
@@ -79,6 +80,10 @@ async fn handle(head: Head, body: RequestBody, produced: Arc<AtomicUsize>) -> Re
         "/work" => Some(TestBody::Working(produced, Slice::Empty)),
         "/yield" => Some(TestBody::Working(produced, Slice::Pending)),
         "/hang" => pending().await,
+        "/widen" => {
+            body.widen_window();
+            pending().await
+        }
         "/sleep" => {
             sleep(SECOND).await;
             None

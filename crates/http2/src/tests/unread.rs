@@ -22,7 +22,11 @@ struct Sender {
 
 impl Sender {
     async fn connect() -> (Server, Self) {
-        let settings = Settings { max_concurrent_streams: u32::MAX, ..LIMITS };
+        Self::connect_with(None).await
+    }
+
+    async fn connect_with(stream_window: Option<u32>) -> (Server, Self) {
+        let settings = Settings { max_concurrent_streams: u32::MAX, stream_window, ..LIMITS };
         let (server, io) = Server::start(settings, 64 << 10);
         let mut sender = Self {
             client: Client(io),
@@ -124,4 +128,17 @@ async fn beyond_16_mib_of_unread_requests_the_oldest_are_reset() {
     assert_eq!(sender.reset.first(), Some(&3));
     assert!(sender.reset.last() < unread.keys().next());
     assert_eq!(sender.echoed, 600 * 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_window_holds_until_the_handler_widens_it() {
+    let (_server, mut sender) = Sender::connect_with(Some(8 << 10)).await;
+    assert_eq!(sender.stall(1).await, 8 << 10);
+
+    sender.exchange(&open(3, "/widen")).await;
+    assert_eq!(sender.send(3, usize::MAX).await, MIB);
+
+    sender.exchange(&open(5, "/echo")).await;
+    assert_eq!(sender.send(5, MIB).await, MIB);
+    assert!(sender.reset.is_empty());
 }

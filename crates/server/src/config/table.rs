@@ -89,7 +89,12 @@ const MERIDIAN: &[Flag] = &[
         "Journal backend: 'file' (in --data-dir), postgres://USER@HOST/DATABASE, \
          cosmos://ACCOUNT/DATABASE/CONTAINER, or s3://, az:// or gs://BUCKET/PREFIX.",
     ),
-    used("memory-limit", Text, "", "Memory for keys and recent values, such as 4GiB."),
+    used(
+        "memory-limit",
+        Text,
+        "",
+        "Memory for keys and recent values, such as 4GiB; in a container, 4/5 of its limit.",
+    ),
     used("values-in-memory", Bool, "false", "Write no value files, to allow a rollback."),
     used("encryption-config", Path, "", "Encrypt stored data with this EncryptionConfiguration."),
     used(

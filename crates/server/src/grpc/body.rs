@@ -31,6 +31,13 @@ impl Body for RequestBody {
             Self::Http2(body) => body.poll_data(cx).map(Result::transpose).map_ok(Frame::data),
         }
     }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Http1(body) => body.size_hint(),
+            Self::Http2(_) => SizeHint::default(),
+        }
+    }
 }
 
 /// The chunks of a streamed body. Dropped when the client disconnects.

@@ -15,6 +15,7 @@ use super::deadline::{self, with_deadline};
 use super::decoder::Decoder;
 use super::handler::HttpHandler;
 use super::receive::Receiver;
+use super::room::RequestRoom;
 use super::send::{ResponseBody, Streaming};
 use super::settings::Settings;
 use super::{Context, Kind, Messages, Payload, Peer, Service};
@@ -34,6 +35,7 @@ pub(super) struct Shared<S, W> {
     pub(super) http: W,
     pub(super) settings: Settings,
     pub(super) peer: Peer,
+    pub(super) room: Option<RequestRoom>,
 }
 
 /// Everything but a unary call is boxed, because this future is allocated for every request.
@@ -55,7 +57,8 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
         Ok(options) => options,
         Err(status) => return failed(meter, &status),
     };
-    let mut receiver = Receiver::new(body, Decoder::new(shared.settings.max_message, gzip));
+    let decoder = Decoder::new(shared.settings.max_message, gzip);
+    let mut receiver = Receiver::new(body, decoder, shared.room.clone());
     let context = Context { metadata: head.fields, peer: shared.peer.clone(), gateway: false };
     let call = Call { service: &shared.service, method, meter: &meter };
     let body = if kind == Kind::Unary {
@@ -97,6 +100,9 @@ struct Call<'a, S: Service> {
 impl<S: Service> Call<'_, S> {
     async fn unary(&self, context: Context, receiver: &mut Receiver) -> Result<Payload, Status> {
         let message = self.single_request(&context, receiver).await?;
+        if self.service.waits_for_others(self.method) {
+            receiver.leave_seat();
+        }
         let work = pin!(self.service.unary(self.method, context, message));
         spans::within(self.meter.span(), work).await
     }

@@ -20,11 +20,15 @@ use super::call::{Shared, handle};
 use super::half_close::{HalfClose, HalfCloseStream};
 use super::handler::{HttpHandler, UpgradeTask};
 use super::io::PrefixedStream;
+use super::room::RequestRoom;
 use super::settings::Settings;
 use super::{Peer, Service};
 
 /// The start of the HTTP/2 preface. No HTTP/1 method is called PRI.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0";
+
+/// The request headers of HTTP/1 that are accepted under every memory limit, as in HTTP/2.
+const MAX_HTTP1_HEAD: usize = 64 << 10;
 
 /// The reason a connection ended abnormally.
 #[derive(Debug)]
@@ -90,12 +94,14 @@ where
         Some(_) => {}
     }
     let io = PrefixedStream::new(first, io);
-    let shared = Arc::new(Shared { service, http, settings, peer });
+    let room = service.request_room().map(RequestRoom::for_connection);
+    let http2_settings = http2_settings(&settings, room.as_ref());
+    let shared = Arc::new(Shared { service, http, settings, peer, room });
     if !is_http2 {
         return Box::pin(serve_http1(io, shared, shutdown)).await;
     }
     let handler = move |head, body| handle(Arc::clone(&shared), head, body);
-    let served = http2::serve(io, http2_settings(&settings), handler, shutdown).await;
+    let served = http2::serve(io, http2_settings, handler, shutdown).await;
     served.map_err(|error| ConnectionError::Other(error.into()))
 }
 
@@ -104,7 +110,7 @@ async fn serve_http1<S: Service, W: HttpHandler>(
     shared: Arc<Shared<S, W>>,
     mut shutdown: impl Future<Output = ()> + Unpin,
 ) -> Result<(), ConnectionError> {
-    let settings = shared.settings;
+    let builder = http1_builder(&shared.settings, shared.room.as_ref());
     let half_close = HalfClose::default();
     let io = TokioIo::new(HalfCloseStream::new(io, half_close.clone()));
     let upgrade = UpgradeTask::default();
@@ -112,7 +118,7 @@ async fn serve_http1<S: Service, W: HttpHandler>(
     let service = service_fn(move |request| {
         infallible(handle_http1(Arc::clone(&shared), request, half_close.clone(), next.clone()))
     });
-    let connection = http1_builder(&settings).serve_connection(io, service).with_upgrades();
+    let connection = builder.serve_connection(io, service).with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
         result = connection.as_mut() => result?,
@@ -155,8 +161,9 @@ async fn infallible<T>(future: impl Future<Output = T>) -> Result<T, Infallible>
     Ok(future.await)
 }
 
-fn http2_settings(settings: &Settings) -> http2::Settings {
+fn http2_settings(settings: &Settings, room: Option<&RequestRoom>) -> http2::Settings {
     http2::Settings {
+        stream_window: room.map(|room| room.window() as u32),
         max_concurrent_streams: settings.max_concurrent_streams,
         handshake_timeout: settings.header_timeout,
         keepalive_interval: settings.keepalive_interval,
@@ -165,9 +172,13 @@ fn http2_settings(settings: &Settings) -> http2::Settings {
     }
 }
 
-fn http1_builder(settings: &Settings) -> http1::Builder {
+fn http1_builder(settings: &Settings, room: Option<&RequestRoom>) -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(settings.header_timeout).half_close(false);
+    if let Some(room) = room {
+        // A connection keeps the buffer that its largest request has grown.
+        builder.max_buf_size(room.window().max(MAX_HTTP1_HEAD));
+    }
     builder
 }
 

@@ -5,6 +5,15 @@ use bytes::{Buf, Bytes, BytesMut};
 use super::compression::decompressed;
 use crate::wire::grpc::{Code, PREFIX, Status};
 
+/// No input of deflate expands by more than this.
+const MAX_DEFLATE_RATIO: usize = 1032;
+
+/// What the five bytes before a message say.
+struct Prefix {
+    length: usize,
+    is_compressed: bool,
+}
+
 /// An incremental decoder of gRPC frames. Buffers at most one message and the rest of the last
 /// chunk.
 #[derive(Debug)]
@@ -40,14 +49,8 @@ impl Decoder {
     /// grpc-go's errors for a message that is too large, corrupt, or compressed without an
     /// encoding.
     pub fn message(&mut self) -> Result<Option<Bytes>, Status> {
-        let head: &[u8] = if self.buffer.is_empty() { &self.chunk } else { &self.buffer };
-        if head.len() < PREFIX {
-            return Ok(None);
-        }
-        let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-        let complete = head.len() - PREFIX >= length;
-        let is_compressed = self.is_compressed(head[0], length)?;
-        if !complete {
+        let Some(Prefix { length, is_compressed }) = self.prefix()? else { return Ok(None) };
+        if self.buffered() < PREFIX + length {
             self.buffer.reserve((PREFIX + length).saturating_sub(self.buffer.len()));
             return Ok(None);
         }
@@ -60,6 +63,38 @@ impl Decoder {
             return decompressed(&message, self.limit).map(Some);
         }
         Ok(Some(message))
+    }
+
+    /// The memory that the next message will take, once its prefix is there.
+    pub(super) fn next_size(&self) -> Result<Option<usize>, Status> {
+        let Some(Prefix { length, is_compressed }) = self.prefix()? else { return Ok(None) };
+        if !is_compressed {
+            return Ok(Some(length));
+        }
+
+        // gzip ends with the size of its content (RFC 1952, 2.3.1).
+        let content = match self.input().get(PREFIX..PREFIX + length) {
+            Some([.., a, b, c, d]) => u32::from_le_bytes([*a, *b, *c, *d]) as usize,
+            _ => length.saturating_mul(MAX_DEFLATE_RATIO),
+        };
+        Ok(Some(length + content.min(self.limit)))
+    }
+
+    /// The bytes that are there and not yet part of a returned message.
+    pub(super) fn buffered(&self) -> usize {
+        self.input().len()
+    }
+
+    fn input(&self) -> &[u8] {
+        if self.buffer.is_empty() { &self.chunk } else { &self.buffer }
+    }
+
+    fn prefix(&self) -> Result<Option<Prefix>, Status> {
+        let Some([flag, length @ ..]) = self.input().first_chunk::<PREFIX>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(*length) as usize;
+        Ok(Some(Prefix { length, is_compressed: self.is_compressed(*flag, length)? }))
     }
 
     /// Returns true if no partial message is buffered.
@@ -128,6 +163,18 @@ mod tests {
         let status = decoder.message().unwrap_err();
         assert_eq!(status.code, Code::ResourceExhausted);
         assert_eq!(status.message, "grpc: received message larger than max (2097153 vs. 2097152)");
+    }
+
+    #[test]
+    fn the_size_of_a_message_is_known_before_it_is_decoded() {
+        let mut decoder = Decoder::new(1 << 20, true);
+        decoder.push(framed(&[0; 100_000]).slice(..PREFIX));
+        assert_eq!(decoder.next_size(), Ok(Some(100_000)));
+
+        let packed = crate::grpc::compression::compressed(framed(&[0; 100_000]));
+        let mut decoder = Decoder::new(1 << 20, true);
+        decoder.push(packed.clone());
+        assert_eq!(decoder.next_size(), Ok(Some(packed.len() - PREFIX + 100_000)));
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod handler;
 mod io;
 mod pieces;
 mod receive;
+mod room;
 mod send;
 mod settings;
 
@@ -34,6 +35,8 @@ pub use io::ByteStream;
 pub(crate) use io::PrefixedStream;
 pub(crate) use pieces::message_length;
 pub use pieces::{Boundaries, Pieces, Place};
+pub use room::RequestRoom;
+pub(crate) use room::Seat;
 pub use settings::Settings;
 
 pub(crate) use crate::wire::grpc::put_prefix;
@@ -104,6 +107,17 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Returns true if the method's responses go on for as long as the client likes. A shutdown does
     /// not wait for a client that has stopped reading them.
     fn is_endless(&self, _: Self::Method) -> bool {
+        false
+    }
+
+    /// The memory for large requests. Without one, they are read as fast as they arrive.
+    fn request_room(&self) -> Option<&RequestRoom> {
+        None
+    }
+
+    /// Returns true if a call of the method may wait for another client without limit. It must not keep a seat in the
+    /// [`RequestRoom`] meanwhile, because that client may need it.
+    fn waits_for_others(&self, _: Self::Method) -> bool {
         false
     }
 

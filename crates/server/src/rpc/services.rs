@@ -18,7 +18,7 @@ use super::{
 };
 use crate::audit::AuditLog;
 use crate::config::Config;
-use crate::grpc::{Context, Kind, Messages, Payload, Peer, Requests, Service, Status};
+use crate::grpc::{Context, Kind, Messages, Payload, Peer, RequestRoom, Requests, Service, Status};
 use crate::observe::metrics::{Meter, Metrics, Settings};
 use crate::observe::spans::CallSpan;
 use crate::wire::etcdserverpb as pb;
@@ -30,6 +30,7 @@ pub struct Services {
     server: Arc<ServerState>,
     snapshots: SnapshotLimit,
     shutdown: Shutdown,
+    request_room: Option<RequestRoom>,
     auditor: Option<Arc<Auditor>>,
     config: Option<Arc<tokio::sync::Mutex<Config>>>,
 }
@@ -48,6 +49,7 @@ impl Services {
     #[must_use]
     pub fn of(server: ServerState) -> Self {
         Self {
+            request_room: server.engine.readers().shares.large_requests().map(RequestRoom::new),
             server: Arc::new(server),
             snapshots: SnapshotLimit::default(),
             shutdown: Shutdown::default(),
@@ -314,6 +316,14 @@ impl Service for Services {
             method,
             Method::Watch | Method::LeaseKeepAlive | Method::Observe | Method::HealthWatch
         )
+    }
+
+    fn request_room(&self) -> Option<&RequestRoom> {
+        self.request_room.as_ref()
+    }
+
+    fn waits_for_others(&self, method: Method) -> bool {
+        matches!(method, Method::Lock | Method::Campaign)
     }
 
     fn start_span(&self, method: Method, headers: &Fields) -> Option<Arc<CallSpan>> {

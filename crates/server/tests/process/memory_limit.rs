@@ -11,6 +11,7 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use meridian::grpc::{PREFIX, frame};
 use meridian::wire::etcdserverpb as pb;
+use meridian::wire::v3electionpb::CampaignRequest;
 use pb::request_op::Request;
 use prost::Message;
 use rand::rngs::StdRng;
@@ -259,11 +260,84 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
     assert_eq!(left.unwrap().count, 0);
 }
 
-/// Writes keys of 1,000 bytes until they fill the limit.
+/// Puts a mebibyte on a connection of its own, through gRPC or the gateway, until the server takes it.
+async fn put_until_taken(process: &Process, number: usize) {
+    let value = Bytes::from(vec![b'v'; MIB as usize]);
+    if !number.is_multiple_of(8) {
+        let mut client = process.client().await;
+        let like = pb::PutRequest { value, ..Default::default() };
+        while let Err(refusal) = put_all(&mut client, [key(number)].into_iter(), like.clone()).await
+        {
+            let is_passing = matches!(refusal.code(), Code::ResourceExhausted | Code::Unavailable);
+            assert!(is_passing, "{refusal}");
+        }
+        return;
+    }
+
+    let [key, value] = [key(number), value].map(|bytes| STANDARD.encode(bytes));
+    let put = Bytes::from(format!(r#"{{"key":"{key}","value":"{value}"}}"#));
+    let mut caller = Caller::of(process).await;
+    loop {
+        let response = caller.send("/v3/kv/put", "application/json", put.clone()).await;
+        let body = response.collect().await.map(|body| body.to_bytes());
+        if body.is_ok_and(|body| body.starts_with(br#"{"header""#)) {
+            return;
+        }
+    }
+}
+
+#[tokio::test]
+async fn large_writes_of_many_clients_take_turns_within_the_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let process = start(dir.path(), "64MiB");
+    futures::future::join_all((0..96).map(|number| put_until_taken(&process, number))).await;
+
+    let peak = peak(&process);
+    assert!(peak <= LIMIT + LIMIT / 4, "{} MiB", peak / MIB);
+    let count = pb::RangeRequest { count_only: true, ..everything() };
+    assert_eq!(process.client().await.range(count).await.unwrap().count, 96);
+}
+
+#[tokio::test]
+async fn large_campaigns_that_wait_leave_room_for_other_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let process = start(dir.path(), "64MiB");
+    let mut client = process.client().await;
+
+    // Together they are larger than the room, and only the first one is answered.
+    let mut campaigns = Vec::new();
+    for lease in 1..=6 {
+        let grant = pb::LeaseGrantRequest { id: lease, ttl: 3600 };
+        let granted = client.call("/etcdserverpb.Lease/LeaseGrant", grant).await;
+        let _: pb::LeaseGrantResponse = granted.unwrap();
+        let value = vec![0; MIB as usize].into();
+        let request = CampaignRequest { name: "election".into(), lease, value };
+        let mut caller = Caller::of(&process).await;
+        let campaign =
+            async move { caller.call("/v3electionpb.Election/Campaign", &request).await };
+        campaigns.push(tokio::spawn(campaign));
+    }
+
+    let count = pb::RangeRequest { count_only: true, ..everything() };
+    for _ in 0..3000 {
+        if client.range(count.clone()).await.unwrap().count == 6 {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+    panic!("some campaigns never got their keys");
+}
+
+/// Writes a thousand keys of 1,000 bytes.
+async fn put_keys(client: &mut Client, batch: usize) -> Result<pb::TxnResponse, tonic::Status> {
+    let keys = (0..1000).map(|key| format!("{batch:04}/{key:0995}").into());
+    put_all(client, keys, pb::PutRequest::default()).await
+}
+
+/// Writes keys until they fill the limit.
 async fn fill_with_keys(client: &mut Client) {
     for batch in 0.. {
-        let keys = (0..1000).map(|key| format!("{batch:04}/{key:0995}").into());
-        if let Err(refusal) = put_all(client, keys, pb::PutRequest::default()).await {
+        if let Err(refusal) = put_keys(client, batch).await {
             return assert_eq!(refusal.message(), "etcdserver: mvcc: database space exceeded");
         }
     }
@@ -298,9 +372,12 @@ async fn until_a_put_succeeds(client: &mut Client) {
 #[tokio::test]
 async fn a_store_that_its_keys_filled_takes_writes_again_after_delete_and_compact() {
     let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "64MiB");
+    // Under this limit, the keys fit together with their deletions. Under the next, the deletions alone do not.
+    let process = start(dir.path(), "128MiB");
     let mut client = process.client().await;
-    fill_with_keys(&mut client).await;
+    for batch in 0..30 {
+        put_keys(&mut client, batch).await.unwrap();
+    }
     delete_and_compact(&mut client, "1").await.unwrap();
 
     drop(process);

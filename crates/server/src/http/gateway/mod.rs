@@ -141,6 +141,7 @@ impl Gateway {
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let context =
             Context { metadata: (&metadata).into(), peer: self.peer.clone(), gateway: true };
+        let values = values.within(self.services.request_room());
         Ok(Call { target, context, deadline, values, keeps_sending: false })
     }
 
@@ -160,6 +161,11 @@ impl Gateway {
             .inspect_err(|status| self.report(call.target, &call.context, status))?;
         if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(DEADLINE_EXCEEDED);
+        }
+        if call.target.method.name().kind != Kind::Unary
+            || self.services.waits_for_others(call.target.method)
+        {
+            call.values.leave_seat();
         }
         Ok(message)
     }
@@ -275,6 +281,7 @@ impl RequestStream {
             Ok(value) => value?,
             Err(error) => return Some(Err(body_status(error, self.max_message))),
         };
+        self.values.leave_seat();
         let message = decode(self.target, &value).and_then(|message| {
             check_size(self.max_message, message.len())?;
             self.meter.received(message.len());
@@ -310,6 +317,7 @@ fn body_status(error: BodyError, max_message: usize) -> Status {
             Status::new(Code::ResourceExhausted, format!("JSON request is larger than {max} bytes"))
         }
         BodyError::Disconnected => Status::fixed(Code::Canceled, "context canceled"),
+        BodyError::NoRoom(status) => status,
     }
 }
 

@@ -8,8 +8,12 @@ use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 use http_body::Body;
 
+use crate::grpc::{RequestRoom, Seat, Status};
+
 /// The nesting limit of etcd's JSON parser.
 const MAX_DEPTH: usize = 10_000;
+/// The memory of a request for each byte of its JSON: the text, its parsed form and the message.
+const MEMORY_PER_BYTE: usize = 3;
 
 /// The JSON objects of one body. Buffers at most one object of the maximum length and one chunk.
 pub(super) struct ObjectReader {
@@ -19,6 +23,12 @@ pub(super) struct ObjectReader {
     scanner: Scanner,
     scanned: usize,
     max_len: usize,
+    /// The length of the whole body, if the client has declared it.
+    declared_len: Option<usize>,
+    /// Present under a memory limit.
+    room: Option<RequestRoom>,
+    /// Held for a large object, until it has been handled.
+    seat: Option<Seat>,
 }
 
 /// Finds the end of one object. serde_json cannot resume on partial input, and parsing again after
@@ -63,20 +73,32 @@ pub(super) enum BodyError {
     Invalid(&'static str),
     TooLong,
     Disconnected,
+    /// A large object got no seat, or lost it.
+    NoRoom(Status),
 }
 
 type Chunks = Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>;
 
 impl ObjectReader {
     pub(super) fn new(body: Chunks, max_len: usize) -> Self {
-        let (buffer, scanner) = (BytesMut::new(), Scanner::default());
-        Self { body, at_end: false, buffer, scanner, scanned: 0, max_len }
+        Self {
+            body,
+            at_end: false,
+            buffer: BytesMut::new(),
+            scanner: Scanner::default(),
+            scanned: 0,
+            max_len,
+            declared_len: None,
+            room: None,
+            seat: None,
+        }
     }
 
     pub(super) fn from_body<B>(mut body: B, max_len: usize) -> Self
     where
         B: Body<Data = Bytes> + Send + Unpin + 'static,
     {
+        let declared_len = body.size_hint().exact().and_then(|len| usize::try_from(len).ok());
         let parts = stream::poll_fn(move |cx| {
             loop {
                 match ready!(Pin::new(&mut body).poll_frame(cx)) {
@@ -90,7 +112,17 @@ impl ObjectReader {
                 }
             }
         });
-        Self::new(Box::pin(parts), max_len)
+        Self { declared_len, ..Self::new(Box::pin(parts), max_len) }
+    }
+
+    /// Has large objects wait for a seat in `room`, if there is one.
+    pub(super) fn within(self, room: Option<&RequestRoom>) -> Self {
+        Self { room: room.map(RequestRoom::for_connection), ..self }
+    }
+
+    /// Gives back the memory that was set aside for the last object.
+    pub(super) fn leave_seat(&mut self) {
+        self.seat = None;
     }
 
     /// Treats the body as already consumed.
@@ -115,8 +147,19 @@ impl ObjectReader {
             if self.buffer.len() > self.max_len {
                 return Err(BodyError::TooLong);
             }
+            self.take_seat_if_large().await?;
             self.receive().await?;
         }
+    }
+
+    async fn take_seat_if_large(&mut self) -> Result<(), BodyError> {
+        let (Some(room), None) = (&self.room, &self.seat) else { return Ok(()) };
+        if self.buffer.len() > room.window() {
+            let len = self.declared_len.unwrap_or(usize::MAX).min(self.max_len);
+            let seat = room.enter(len.saturating_mul(MEMORY_PER_BYTE)).await;
+            self.seat = Some(seat.map_err(BodyError::NoRoom)?);
+        }
+        Ok(())
     }
 
     /// Drains the body, up to the length limit. Some clients read the response only after sending
@@ -130,10 +173,17 @@ impl ObjectReader {
             }
             left = left.saturating_sub(self.buffer.len().max(1));
         }
+        // The buffer shares its allocation with the last object.
+        self.buffer = BytesMut::new();
     }
 
     async fn receive(&mut self) -> Result<(), BodyError> {
-        match self.body.next().await {
+        let more = self.body.next();
+        let part = match &mut self.seat {
+            Some(seat) => seat.receive(self.buffer.len(), more).await.map_err(BodyError::NoRoom)?,
+            None => more.await,
+        };
+        match part {
             Some(part) => self.buffer.extend_from_slice(&part?),
             None => self.at_end = true,
         }
