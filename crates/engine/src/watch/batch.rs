@@ -1,6 +1,9 @@
 //! The changes that form one response. A batch says where they are in history and copies none, so its size does not
 //! depend on theirs, and making one reads no value.
 
+use std::sync::OnceLock;
+
+use bytes::Bytes;
 use state::{KvRef, ModRevision, Revision, View};
 
 use super::watcher::WatchSpec;
@@ -8,6 +11,8 @@ use crate::held_views::HeldView;
 
 /// The share of an event in a batch's size, besides its key and values.
 const EVENT_BYTES: usize = 200;
+/// Each watcher encodes a larger batch by itself, piece by piece.
+const MAX_SHARED_BYTES: usize = 16 << 10;
 
 /// Changes that follow each other in history. A range delete or the end of a lease is one run for each watched range,
 /// because both delete in the order of the keys.
@@ -68,9 +73,29 @@ pub(super) struct Batch {
     /// Has the changes.
     pub(super) view: HeldView,
     pub(super) changes: Changes,
+    /// Present if several watchers get the changes.
+    pub(super) encodings: Option<Box<Encodings>>,
+}
+
+/// The events of a batch as the first of its watchers has encoded them, for the others.
+#[derive(Debug, Default)]
+pub(super) struct Encodings {
+    pub(super) with_prev_kv: OnceLock<Bytes>,
+    pub(super) without_prev_kv: OnceLock<Bytes>,
 }
 
 impl Batch {
+    /// A batch for this number of `watchers`.
+    pub(super) fn new(
+        revision: Revision,
+        view: HeldView,
+        changes: Changes,
+        watchers: usize,
+    ) -> Self {
+        let is_shared = watchers > 1 && changes.size <= MAX_SHARED_BYTES;
+        Self { revision, view, changes, encodings: is_shared.then(Box::default) }
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.changes.puts + self.changes.deletes
     }
@@ -102,7 +127,7 @@ impl Batch {
                 *changes.counter(&record) -= 1;
             }
         }
-        Self { revision: self.revision, view: self.view.clone(), changes }
+        Self::new(self.revision, self.view.clone(), changes, 1)
     }
 
     /// The number of changes that pass the watcher's filters.

@@ -1,8 +1,9 @@
 //! The events of one response, read from history by the stream that sends them.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use state::{DamagedValue, KeyValue, KvRef, Pause, Turn, View};
 
 use super::batch::{Batch, Run};
@@ -87,6 +88,17 @@ impl Events {
     #[must_use]
     pub const fn fragment_bytes(&self) -> Option<usize> {
         self.fragment_bytes
+    }
+
+    /// The place for the encoding of all events, if they are few and other watchers get exactly the same.
+    #[must_use]
+    pub fn shared_encoding(&self) -> Option<&OnceLock<Bytes>> {
+        let encodings = self.batch.encodings.as_ref()?;
+        let may_be_split = self.fragment_bytes.is_some_and(|bytes| bytes <= self.batch.size());
+        if may_be_split || self.count() < self.batch.len() {
+            return None;
+        }
+        Some(if self.spec.prev_kv { &encodings.with_prev_kv } else { &encodings.without_prev_kv })
     }
 
     /// The source of the views for [`Events::visit`].

@@ -138,7 +138,7 @@ impl Index {
             let Some(group) = self.groups.get_mut(touched as usize) else { continue };
             let changes = std::mem::take(&mut group.pending);
             if !changes.is_empty() {
-                let batch = Batch { revision, view: view.clone(), changes };
+                let batch = Batch::new(revision, view.clone(), changes, group.watchers.len());
                 deliver(Arc::new(batch), &group.watchers);
             }
         }

@@ -104,8 +104,17 @@ impl WatchCall {
             };
 
             let watch_id = response.watch_id;
-            let reader = Reader::Held(events.view().clone());
+            if self.was_revoked(watch_id) {
+                continue;
+            }
             let allowance = &self.server.engine.readers().allowance;
+            if let Some(message) =
+                response::with_shared_events(&header, watch_id, &events, allowance)
+            {
+                return Ok(message);
+            }
+
+            let reader = Reader::Held(events.view().clone());
             let messages = EventMessages::new(header, watch_id, events, allowance);
             let sending = Sending { watch_id, reader, messages, remainder: Remainder::Messages };
             if let Some(piece) = self.next_piece(sending).await? {
@@ -119,11 +128,7 @@ impl WatchCall {
     async fn next_piece(&mut self, sending: Sending) -> Result<Option<Bytes>, Status> {
         let Sending { watch_id, mut reader, messages, remainder } = sending;
         let is_between_messages = remainder == Remainder::Messages;
-        // Permission changes are published before later events.
-        if is_between_messages
-            && self.permissions.changes.has_changed().unwrap_or(false)
-            && self.reauthorize().contains(&watch_id)
-        {
+        if is_between_messages && self.was_revoked(watch_id) {
             return Ok(None);
         }
 
@@ -145,6 +150,13 @@ impl WatchCall {
             }
             Err(failure) => Err(failure.into()),
         }
+    }
+
+    /// Applies a change of permissions, and returns true if that has ended this watcher. Call it before each message
+    /// with events: a change is published before the events that follow it.
+    fn was_revoked(&mut self, watch_id: i64) -> bool {
+        self.permissions.changes.has_changed().unwrap_or(false)
+            && self.reauthorize().contains(&watch_id)
     }
 
     /// Takes a response without registering for requests and permission changes, which takes locks

@@ -52,6 +52,33 @@ async fn events_match_the_watch_request() {
 }
 
 #[tokio::test]
+async fn watchers_of_one_key_each_get_the_events_that_they_asked_for() {
+    let server = Server::start().await;
+    let mut client = server.client().await;
+    client.put("a", "old").await;
+    let (requests, mut responses) = open(&mut client).await;
+    let no_put = pb::watch_create_request::FilterType::Noput as i32;
+    for id in 0..6 {
+        let filters = if id < 4 { vec![] } else { vec![no_put] };
+        let request = pb::WatchCreateRequest { prev_kv: id % 2 == 1, filters, ..key("a") };
+        requests.send(create(request)).await.unwrap();
+        assert!(responses.message().await.unwrap().unwrap().created);
+    }
+
+    client.put("a", "new").await;
+    let mut seen = Vec::new();
+    for _ in 0..4 {
+        let response = responses.message().await.unwrap().unwrap();
+        let [event] = &response.events[..] else { panic!("{response:?}") };
+        assert_eq!(event.kv.as_ref().unwrap().value, "new");
+        seen.push((response.watch_id, event.prev_kv.clone().map(|kv| kv.value)));
+    }
+    seen.sort();
+    let old = || Some("old".into());
+    assert_eq!(seen, [(0, None), (1, old()), (2, None), (3, old())]);
+}
+
+#[tokio::test]
 async fn cancel_and_progress_and_half_close() {
     let server = Server::start().await;
     let mut client = server.client().await;

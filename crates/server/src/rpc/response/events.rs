@@ -1,16 +1,17 @@
 //! The responses of a watch.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use engine::watch::{EventRef, Events, Response};
 use prost::Message;
-use state::{Allowance, Turn, View};
+use state::{Allowance, Pause, Turn, View};
 
 use super::protobuf::{
-    key_value_length, nested_length, number_length, put_message, put_nested, put_number,
+    key_value_length, nested_length, number_length, put_after_value, put_before_value, put_message,
+    put_nested, put_number,
 };
 use super::reader::Halt;
-use super::writer::{Encoder, Piece, Remainder, Stop, Writer};
-use crate::grpc::frame;
+use super::writer::{Encoder, Piece, Remainder, Stop, Writer, reserved};
+use crate::grpc::{frame, frame_with};
 use crate::wire::etcdserverpb::{ResponseHeader, WatchResponse};
 
 /// The size that a fragment is taken to have besides its events: a typical header and the watch id.
@@ -27,6 +28,53 @@ pub(in crate::rpc) fn without_events(header: ResponseHeader, response: Response)
         cancel_reason: response.cancel_reason.into_owned(),
         ..WatchResponse::default()
     })
+}
+
+/// A small response whose events go to several watchers, and are encoded only once for all of them. `None` if it has to
+/// be made by [`EventMessages`].
+pub(in crate::rpc) fn with_shared_events(
+    header: &ResponseHeader,
+    watch_id: i64,
+    events: &Events,
+    memory: &Allowance,
+) -> Option<Bytes> {
+    let shared = events.shared_encoding()?;
+    let encoded = match shared.get() {
+        Some(encoded) => encoded,
+        None => {
+            let encoded = encode_at_once(events, memory)?;
+            shared.get_or_init(|| encoded)
+        }
+    };
+
+    let length = nested_length(header.encoded_len()) + number_length(watch_id) + encoded.len();
+    Some(frame_with(length, |out| {
+        put_message(out, 1, header);
+        put_number(out, 2, watch_id);
+        out.put_slice(encoded);
+    }))
+}
+
+/// Encodes events if that needs no wait. The result takes from the allowance, because it lives until the slowest of the
+/// watchers has got it.
+fn encode_at_once(events: &Events, memory: &Allowance) -> Option<Bytes> {
+    let view = events.view().get()?;
+    let mut out = BytesMut::new();
+    let visited = events.clone().visit(&view, &mut Turn::inline(), |event, turn| {
+        out.reserve(nested_length(event_length(event)));
+        put_event_head(&mut out, event);
+        for (field, kv) in [(2, Some(event.kv)), (3, event.prev_kv)] {
+            let Some(kv) = kv else { continue };
+            put_before_value(&mut out, field, &kv);
+            out.put_slice(&turn.read(&kv)?);
+            put_after_value(&mut out, &kv);
+        }
+        Ok::<_, Pause>(())
+    });
+    visited.ok()?;
+
+    let memory = memory.reserve(out.capacity())?;
+    Some(reserved(out, memory))
 }
 
 /// The events of one response: one message, or several fragments if the watcher allows that. Fragments end between

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use futures::{StreamExt, stream};
 
 pub(super) use chunks::RangeChunks;
-pub(super) use events::{EventMessages, without_events};
+pub(super) use events::{EventMessages, with_shared_events, without_events};
 pub(super) use reader::{Failure, Halt, Reader, run_blocking, run_waiting};
 pub(super) use shape::Shape;
 pub(super) use unary::{Size, UnaryResponse, single_key, without_records};

@@ -85,6 +85,11 @@ impl AsRef<[u8]> for ReservedPiece {
     }
 }
 
+/// Ties `memory` to `bytes`.
+pub(super) fn reserved(bytes: BytesMut, memory: Reservation) -> Bytes {
+    Bytes::from_owner(ReservedPiece { bytes, _memory: memory })
+}
+
 impl Writer {
     pub(super) fn new(allowance: Allowance) -> Self {
         Self { allowance, out: BytesMut::new(), size: 0, memory: None, left: 0, split: None }
@@ -205,7 +210,7 @@ impl Writer {
         self.left = self.left.checked_sub(bytes.len()).expect("a message ends with its length");
         self.size = 0;
         match self.memory.take() {
-            Some(memory) => Bytes::from_owner(ReservedPiece { bytes, _memory: memory }),
+            Some(memory) => reserved(bytes, memory),
             None => bytes.freeze(),
         }
     }
