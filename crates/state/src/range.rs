@@ -45,6 +45,24 @@ impl KeyRange {
         Self { key: copy(&self.key), range_end: copy(&self.range_end) }
     }
 
+    /// The same keys as `ranges`, none of which is a single key, in ranges that are sorted and do not overlap.
+    #[must_use]
+    pub fn union(mut ranges: Vec<Self>) -> Vec<Self> {
+        ranges.retain(|range| range.is_open() || range.key < range.range_end);
+        ranges.sort_unstable();
+        ranges.dedup_by(|next, merged| {
+            let overlaps = merged.contains(&next.key);
+            if overlaps
+                && !merged.is_open()
+                && (next.is_open() || next.range_end > merged.range_end)
+            {
+                merged.range_end = next.range_end.clone();
+            }
+            overlaps
+        });
+        ranges
+    }
+
     /// True if the range contains `key`.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {

@@ -100,6 +100,10 @@ impl Shared {
 
     /// Refuses a command if a value in `ranges`, which it may need, is damaged.
     async fn check_values(&self, ranges: Vec<KeyRange>) -> Result<(), EngineError> {
+        // Conditions may cover the same keys many times.
+        let (mut ranges, wide): (Vec<_>, Vec<_>) = ranges.into_iter().partition(KeyRange::is_point);
+        ranges.extend(KeyRange::union(wide));
+
         let view = self.view();
         let applied = self.status.lock().applied;
         let Some(damaged) = self.admission.check(ranges, view, applied).await? else {

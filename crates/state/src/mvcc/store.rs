@@ -153,7 +153,11 @@ impl Mvcc {
     }
 
     /// True if `holds` for each key of a range, committed or not; `None` if it has no keys.
-    pub(crate) fn all(&self, range: &KeyRange, holds: impl Fn(&KvRef<'_>) -> bool) -> Option<bool> {
+    pub(crate) fn all(
+        &self,
+        range: &KeyRange,
+        mut holds: impl FnMut(&KvRef<'_>) -> bool,
+    ) -> Option<bool> {
         let versions = self.versions();
         let mut keys = Lookup::new(&versions, range, versions.revision).keys().peekable();
         keys.peek()?;

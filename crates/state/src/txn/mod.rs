@@ -6,8 +6,10 @@
 
 mod compare;
 mod read_only;
+mod sweep;
 
 pub use read_only::ReadOnlyTxn;
+use sweep::Conditions;
 
 use crate::command::{DeleteRange, Op, Put, Txn};
 use crate::ids::{LeaseId, Revision};
@@ -25,14 +27,14 @@ struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     /// Evaluates the conditions. Fails if one needs a value that cannot be read.
-    fn new(keyspace: &Keyspace, txn: &'a Txn) -> Result<Self, Refusal> {
-        let mut results = txn.compare.iter().map(|compare| compare::holds(compare, &keyspace.mvcc));
+    fn new(conditions: &Conditions<'_>, txn: &'a Txn) -> Result<Self, Refusal> {
+        let mut results = txn.compare.iter().map(|compare| conditions.holds(compare));
         let succeeded = results.find(|holds| *holds != Ok(true)).unwrap_or(Ok(true))?;
         let ops = if succeeded { &txn.success } else { &txn.failure };
         let inner = ops
             .iter()
             .filter_map(|op| match op {
-                Op::Txn(txn) => Some(Plan::new(keyspace, txn)),
+                Op::Txn(txn) => Some(Plan::new(conditions, txn)),
                 _ => None,
             })
             .collect::<Result<_, _>>()?;
@@ -104,7 +106,7 @@ impl<'a> Check<'a> {
 
 /// Runs a transaction that is part of the journal.
 pub(crate) fn run(keyspace: &mut Keyspace, txn: &Txn) -> Result<TxnReply, Refusal> {
-    let plan = Plan::new(keyspace, txn)?;
+    let plan = Plan::new(&Conditions::of(txn, &keyspace.mvcc), txn)?;
     Check { keyspace, deleted: Vec::new() }.plan(&plan)?;
     Ok(plan.run(keyspace))
 }
