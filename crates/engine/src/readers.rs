@@ -1,6 +1,9 @@
 //! The memory that the readers of one store share.
 
+use std::sync::Arc;
+
 use state::Allowance;
+use tokio::sync::Semaphore;
 
 use crate::held_views::HeldViews;
 use crate::values::MemoryShares;
@@ -14,6 +17,8 @@ pub struct Readers {
     pub allowance: Allowance,
     /// Holds the view of a response that outlasts its first turn.
     pub views: HeldViews,
+    /// A permit for each byte of stored values that puts with `ignore_value` may be about to copy.
+    pub copies: Arc<Semaphore>,
 }
 
 impl Readers {
@@ -21,6 +26,11 @@ impl Readers {
     #[must_use]
     pub fn new(memory_limit: Option<u64>) -> Self {
         let shares = MemoryShares::of(memory_limit);
-        Self { shares, allowance: Allowance::new(shares.requests()), views: HeldViews::default() }
+        Self {
+            shares,
+            allowance: Allowance::new(shares.requests()),
+            views: HeldViews::default(),
+            copies: Arc::new(Semaphore::new(shares.copies() as usize)),
+        }
     }
 }

@@ -50,6 +50,12 @@ impl MemoryShares {
         usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 
+    /// For the stored values that puts with `ignore_value` write again.
+    #[must_use]
+    pub fn copies(self) -> u32 {
+        self.sixteenth().min(UNLIMITED_SHARE) as u32
+    }
+
     /// For all watchers together.
     pub(crate) fn watchers(self) -> Option<usize> {
         self.limit.map(|_| self.requests())

@@ -5,8 +5,9 @@
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use state::{
-    Command, KeyRange, Op, Pause, RangeQuery, Records, Selection, Turn, Txn, Values, View,
+    Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
 };
+use tokio::sync::SemaphorePermit;
 
 use super::ServerState;
 use super::response::{Halt, Reader};
@@ -74,6 +75,64 @@ fn nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
             return Some((field, bytes));
         }
     })
+}
+
+/// Sets memory aside for the values that a command keeps with `ignore_value`. Apply writes each of them again, so a
+/// request of a few bytes adds as much data as a put of those values. Hold the result until the command is applied.
+pub(super) async fn reserve_copies<'a>(
+    server: &'a ServerState,
+    command: &Command,
+) -> Result<Option<SemaphorePermit<'a>>, Status> {
+    let mut puts = Vec::new();
+    match command.bare() {
+        Command::Put(put) if put.ignore_value => puts.push(put),
+        Command::Txn(txn) => puts_that_keep_values(txn, &mut puts),
+        _ => {}
+    }
+    if puts.is_empty() {
+        return Ok(None);
+    }
+    // Boxed, because this future is part of that of every write.
+    Box::pin(wait_for_copies(server, puts)).await.map(Some)
+}
+
+fn puts_that_keep_values<'a>(txn: &'a Txn, puts: &mut Vec<&'a Put>) {
+    for op in txn.success.iter().chain(&txn.failure) {
+        match op {
+            Op::Put(put) if put.ignore_value => puts.push(put),
+            Op::Txn(nested) => puts_that_keep_values(nested, puts),
+            _ => {}
+        }
+    }
+}
+
+async fn wait_for_copies<'a>(
+    server: &'a ServerState,
+    mut puts: Vec<&Put>,
+) -> Result<SemaphorePermit<'a>, Status> {
+    // Both branches may name a key, but only one of them runs.
+    puts.sort_unstable_by_key(|put| &put.key);
+    puts.dedup_by(|a, b| a.key == b.key);
+    let bytes: usize = {
+        let view = server.engine.view();
+        puts.iter().filter_map(|put| view.get(&put.key)).map(|kv| kv.value.len()).sum()
+    };
+
+    // One value has been written before, so it may be written again whatever its size.
+    let readers = server.engine.readers();
+    let most = readers.shares.copies() as usize;
+    if bytes > most && puts.len() > 1 {
+        let text = format!(
+            "meridian: the puts with ignore_value would copy {bytes} bytes of values, and one \
+             transaction may copy {most}; split it"
+        );
+        return Err(Status::new(Code::ResourceExhausted, text));
+    }
+
+    let permit = readers.copies.acquire_many(bytes.min(most) as u32).await;
+    // The copies that were made during the wait may have used up the memory for values.
+    server.check_quota(1).await?;
+    Ok(permit.expect("nothing closes the semaphore"))
 }
 
 /// Checks that there is memory for the tombstones of the ranges that a command may delete.

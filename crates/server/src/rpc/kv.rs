@@ -76,7 +76,10 @@ pub(super) async fn put(
         Command::Put(translate::put(request)?),
         size,
     )?;
-    Executed::of(server.commit_for_response(command).await?)?.respond(server).await
+    let copies = admission::reserve_copies(server, &command).await?;
+    let committed = server.commit_for_response(command).await?;
+    drop(copies);
+    Executed::of(committed)?.respond(server).await
 }
 
 pub(super) async fn delete_range(
@@ -126,6 +129,7 @@ pub(super) async fn transact(
     }
     let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
     admission::check_deletions(server, &command).await?;
+    let _copies = admission::reserve_copies(server, &command).await?;
     Executed::of(server.commit_for_response(command).await?)
 }
 

@@ -299,6 +299,32 @@ async fn large_writes_of_many_clients_take_turns_within_the_limit() {
 }
 
 #[tokio::test]
+async fn puts_that_keep_their_values_copy_them_within_the_limit() {
+    const KEYS: usize = 400;
+    let dir = tempfile::tempdir().unwrap();
+    let process = start(dir.path(), "64MiB");
+    let mut client = process.client().await;
+    for first in (0..KEYS).step_by(4) {
+        put_large(&mut client, first).await;
+    }
+
+    let keep = pb::PutRequest { ignore_value: true, ..Default::default() };
+    let refusal = put_all(&mut client, (0..KEYS).map(key), keep.clone()).await.unwrap_err();
+    assert!(refusal.message().ends_with("may copy 4194304; split it"), "{refusal}");
+
+    let parts = (0..KEYS).step_by(16).map(async |first| {
+        let mut client = process.client().await;
+        let keys = (first..first + 16).map(key);
+        while let Err(refusal) = put_all(&mut client, keys.clone(), keep.clone()).await {
+            assert_eq!(refusal.message(), "etcdserver: too many requests");
+        }
+    });
+    futures::future::join_all(parts).await;
+    let peak = peak(&process);
+    assert!(peak <= LIMIT + LIMIT / 4, "{} MiB", peak / MIB);
+}
+
+#[tokio::test]
 async fn large_campaigns_that_wait_leave_room_for_other_writes() {
     let dir = tempfile::tempdir().unwrap();
     let process = start(dir.path(), "64MiB");
