@@ -2,18 +2,17 @@
 //! gap.
 
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::executor::block_on;
-use journal::file::{Disk, DiskFile, FileJournal, FileOptions, Lock, RealDisk};
+use journal::file::{DiskFaults, FaultyDisk, FileJournal, FileOptions, Operation, RealDisk};
 use journal::{Append, Journal, Nonce, Slot};
 
-/// A disk that fails the next removal or directory sync.
+/// Fails the next removal or directory sync.
 #[derive(Default)]
-struct FailingDisk {
+struct Failures {
     removal: AtomicBool,
     sync: AtomicBool,
 }
@@ -26,43 +25,13 @@ fn fail_once(once: &AtomicBool) -> io::Result<()> {
     }
 }
 
-impl Disk for FailingDisk {
-    fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        RealDisk.create_dir(dir)
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        RealDisk.list(dir)
-    }
-
-    fn exists(&self, path: &Path) -> bool {
-        RealDisk.exists(path)
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Lock> {
-        RealDisk.lock(path)
-    }
-
-    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        RealDisk.create(path)
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        RealDisk.open(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealDisk.rename(from, to)
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        fail_once(&self.removal)?;
-        RealDisk.remove(path)
-    }
-
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        fail_once(&self.sync)?;
-        RealDisk.sync_dir(dir)
+impl DiskFaults for Failures {
+    fn check(&self, operation: Operation<'_>) -> io::Result<()> {
+        match operation {
+            Operation::Remove => fail_once(&self.removal),
+            Operation::SyncDir(_) => fail_once(&self.sync),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -74,15 +43,15 @@ fn options() -> FileOptions {
 fn failed_removal_is_retried_before_later_segments() {
     for at_sync in [false, true] {
         let dir = tempfile::tempdir().expect("a directory");
-        let disk = Arc::new(FailingDisk::default());
-        let shared: Arc<dyn Disk> = Arc::<FailingDisk>::clone(&disk);
-        let (journal, _) = FileJournal::open_on(shared, dir.path(), options()).expect("opened");
+        let failures = Arc::new(Failures::default());
+        let disk = Arc::new(FaultyDisk::new(RealDisk, failures.clone()));
+        let (journal, _) = FileJournal::open_on(disk, dir.path(), options()).expect("opened");
         for slot in 1..=30 {
             let body = Bytes::from(vec![7; 6 << 10]);
             let done = block_on(journal.append(Slot(slot), Nonce(slot.into()), body));
             assert!(matches!(done, Append::Committed), "{slot}: {done:?}");
         }
-        let once = if at_sync { &disk.sync } else { &disk.removal };
+        let once = if at_sync { &failures.sync } else { &failures.removal };
         once.store(true, Ordering::Relaxed);
         assert!(block_on(journal.trim(Slot(10))).is_err(), "it was refused");
         block_on(journal.trim(Slot(20))).expect("trimmed");

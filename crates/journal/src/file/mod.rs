@@ -6,6 +6,7 @@
 
 mod closed;
 mod disk;
+mod faulty;
 mod flush;
 mod frame;
 mod layout;
@@ -38,6 +39,7 @@ use futures::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 
 pub use disk::{Disk, DiskFile, Lock, SyncDir, is_full, lacks_descriptors};
+pub use faulty::{DiskFaults, FaultyDisk, Operation};
 pub use flush::{Flush, OnFlush};
 pub use layout::Damage;
 pub use manual::ManualDriver;

@@ -25,17 +25,7 @@ pub struct RealDisk;
 
 impl Disk for RealDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        if dir.as_os_str().is_empty() || dir.is_dir() {
-            return Ok(());
-        }
-        let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let parent = parent.unwrap_or(Path::new("."));
-        self.create_dir(parent)?;
-
-        // Opened first: a later call would find the folder and take it for durable.
-        let sync_parent = self.prepare_sync_dir(parent)?;
-        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        sync_parent()
+        create_dir(self, dir)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -95,6 +85,21 @@ impl Disk for RealDisk {
         let stats = statvfs(dir).ok().filter(|stats| stats.f_blocks > 0)?;
         Some(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
+}
+
+/// Creates `dir` and its parents, and has `disk` sync the parent of each.
+pub(super) fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    if dir.as_os_str().is_empty() || dir.is_dir() {
+        return Ok(());
+    }
+    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = parent.unwrap_or(Path::new("."));
+    create_dir(disk, parent)?;
+
+    // Opened first: a later call would find the folder and take it for durable.
+    let sync_parent = disk.prepare_sync_dir(parent)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    sync_parent()
 }
 
 /// Options that create a file accessible only to its owner.

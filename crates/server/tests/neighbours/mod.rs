@@ -28,7 +28,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use self::disk::{BreakableDisk, Syncs};
+use self::disk::{Breaker, Syncs};
 use crate::process::running::free_address;
 use crate::support::{Client, eventually, soon};
 
@@ -38,7 +38,7 @@ const VALUE: &str = "a value that is easily found";
 struct Place {
     dir: TempDir,
     address: SocketAddr,
-    disk: Arc<BreakableDisk>,
+    breaker: Arc<Breaker>,
     config: Box<Config>,
 }
 
@@ -57,13 +57,13 @@ impl Place {
         else {
             panic!("not the flags of a server");
         };
-        Self { dir, address, disk: Arc::default(), config }
+        Self { dir, address, breaker: Arc::default(), config }
     }
 
     async fn member(&self) -> Result<Member, MemberError> {
         let start = async {
             loop {
-                let disk = Arc::<BreakableDisk>::clone(&self.disk);
+                let disk = self.breaker.disk();
                 match start_on(disk, &self.config, &Default::default()).await {
                     // A child that another test is starting holds copies of the socket and the lock until it calls exec.
                     Err(MemberError::Refused(why)) if why.contains("in use") => {}
@@ -80,7 +80,7 @@ impl Place {
     }
 
     fn set_syncs(&self, syncs: Syncs) {
-        *self.disk.syncs.lock() = syncs;
+        *self.breaker.syncs.lock() = syncs;
     }
 }
 
@@ -145,7 +145,7 @@ async fn fail_one_of_two(
     let error = failing.failure().await;
     other.assert_serves().await;
     // The journal's threads hold the disk for as long as they run.
-    eventually("the journal is closed", || Arc::strong_count(&place.disk) == 1).await;
+    eventually("the journal is closed", || Arc::strong_count(&place.breaker) == 1).await;
 
     place.set_syncs(Syncs::Work);
     let mut again = place.start().await;
@@ -213,7 +213,7 @@ async fn a_store_that_fails_while_it_starts_leaves_its_place_free() {
     for syncs in [Syncs::Fail, Syncs::Panic] {
         place.set_syncs(syncs);
         assert!(place.member().await.is_err());
-        eventually("the journal is closed", || Arc::strong_count(&place.disk) == 1).await;
+        eventually("the journal is closed", || Arc::strong_count(&place.breaker) == 1).await;
     }
 
     place.set_syncs(Syncs::Work);

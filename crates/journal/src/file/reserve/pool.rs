@@ -84,9 +84,21 @@ impl Pool {
         self.needs.is_some_and(|needs| self.bytes() >= needs.pieces().iter().sum())
     }
 
+    /// True if somebody has deleted a piece, as an operator may who looks for space.
+    pub(super) fn has_lost_pieces(&self) -> bool {
+        self.pieces.iter().any(|piece| !self.disk.exists(&self.path(piece.number)))
+    }
+
+    fn forget_lost_pieces(&mut self) {
+        let mut pieces = std::mem::take(&mut self.pieces);
+        pieces.retain(|piece| self.disk.exists(&self.path(piece.number)));
+        self.pieces = pieces;
+    }
+
     /// Gives the pieces the sizes that `needs` asks for.
     pub(super) fn reshape(&mut self, needs: Needs) -> io::Result<()> {
         self.needs = Some(needs);
+        self.forget_lost_pieces();
         for _ in 1..RESHAPE_TURNS {
             // Growing comes first, so that only a true surplus is ever freed.
             let grown = self.grow();
@@ -171,6 +183,7 @@ impl Pool {
 
     /// Renames a piece to `path`. False if there is none for `purpose`.
     pub(super) fn lend(&mut self, path: &Path, bytes: u64, purpose: Purpose) -> io::Result<bool> {
+        self.forget_lost_pieces();
         let sizes = self.sizes();
         let usable = choice::usable(&sizes, self.needs, purpose);
         let Some(index) = choice::best_fit(&sizes, &usable, bytes) else { return Ok(false) };
@@ -178,13 +191,8 @@ impl Pool {
         let disk = Arc::clone(&self.disk);
         let dir = self.dir.clone();
         let sync_dir = disk.prepare_sync_dir(&dir)?;
-        let renamed = self.disk.rename(&self.path(self.pieces[index].number), path);
-        match renamed {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            // A piece that somebody has deleted is forgotten too.
-            _ => self.pieces.remove(index),
-        };
-        renamed?;
+        self.disk.rename(&self.path(self.pieces[index].number), path)?;
+        self.pieces.remove(index);
         // If the old name came back after a crash, the file would be lent and overwritten again.
         sync_dir().map(|()| true)
     }
