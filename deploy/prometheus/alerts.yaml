@@ -26,8 +26,8 @@ groups:
         expr: meridian_writes_refused{job="meridian", reason!="quota"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses writes that add data, for lack of {{ $labels.reason }}"
-          description: "/readyz?verbose has the remedy. Deletes and compaction go on, and writes return by themselves."
+          summary: "{{ $labels.instance }} refuses writes that add data; reason: {{ $labels.reason }}"
+          description: "/readyz?verbose has the remedy. Writes return by themselves once there is room."
       - alert: MeridianQuotaNearlyUsed
         expr: etcd_mvcc_db_total_size_in_use_in_bytes{job="meridian"} / (etcd_server_quota_backend_bytes{job="meridian"} > 0) > 0.8
         for: 10m

@@ -219,7 +219,9 @@ impl Engine {
     #[must_use]
     pub fn status(&self) -> Status {
         let reserve = &self.shared.options.reserve;
-        let status = self.shared.status.lock().clone();
+        let mut status = self.shared.status.lock().clone();
+        let now = self.shared.clock.monotonic();
+        status.journal_is_full = self.shared.journal_room.is_full(status.applied, now);
         Status { shortage: reserve.shortage(), reserved_bytes: reserve.held_bytes(), ..status }
     }
 

@@ -13,6 +13,8 @@ pub enum WritesRefused {
     Disk,
     /// No file descriptor is left.
     Descriptors,
+    /// The database or bucket of a shared journal has no room. That stops deletes and compaction too.
+    Journal,
     /// The memory limit is reached, and moving values to disk does not help.
     Memory,
     /// The NOSPACE alarm is raised.
@@ -21,7 +23,8 @@ pub enum WritesRefused {
 
 impl WritesRefused {
     /// All reasons.
-    pub const ALL: [Self; 4] = [Self::Disk, Self::Descriptors, Self::Memory, Self::Quota];
+    pub const ALL: [Self; 5] =
+        [Self::Disk, Self::Descriptors, Self::Journal, Self::Memory, Self::Quota];
 
     /// The first reason that holds.
     #[must_use]
@@ -35,6 +38,7 @@ impl WritesRefused {
         match self {
             Self::Disk => status.shortage == Some(Shortage::Space),
             Self::Descriptors => status.shortage == Some(Shortage::Descriptors),
+            Self::Journal => status.journal_is_full,
             Self::Memory => {
                 matches!(status.values.pressure, Pressure::FailingDisk | Pressure::TooManyKeys)
             }
@@ -48,6 +52,7 @@ impl WritesRefused {
         match self {
             Self::Disk => "disk",
             Self::Descriptors => "descriptors",
+            Self::Journal => "journal",
             Self::Memory => "memory",
             Self::Quota => "quota",
         }
@@ -59,6 +64,7 @@ impl WritesRefused {
         match self {
             Self::Disk => "the disk of --data-dir is full",
             Self::Descriptors => "no file descriptor is left",
+            Self::Journal => "the database or bucket of --journal is full",
             Self::Memory => "the memory limit is reached",
             Self::Quota => "the NOSPACE alarm is raised",
         }
@@ -70,6 +76,7 @@ impl WritesRefused {
         match self {
             Self::Disk => "Free disk space, or delete keys and compact.",
             Self::Descriptors => "Raise the limit of open files, of the process or of the machine.",
+            Self::Journal => "Give it more space; until then, deletes can be refused too.",
             Self::Memory => "Raise --memory-limit, or delete keys and compact.",
             Self::Quota => "Raise --quota-backend-bytes, or delete keys and compact.",
         }
@@ -78,8 +85,10 @@ impl WritesRefused {
     /// What is refused, why, and what to do.
     #[must_use]
     pub fn describe(self) -> String {
+        let going_on =
+            if self == Self::Journal { "reads" } else { "reads, deletes and compaction" };
         format!(
-            "writes that add data are refused, because {}; reads, deletes and compaction go on. {}",
+            "writes that add data are refused, because {}; {going_on} go on. {}",
             self.cause(),
             self.remedy()
         )

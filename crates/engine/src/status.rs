@@ -68,6 +68,8 @@ pub struct Status {
     pub damage: Arc<DamageReport>,
     /// What the member lacks to write more data.
     pub shortage: Option<Shortage>,
+    /// The journal has refused the last append for lack of room.
+    pub journal_is_full: bool,
     /// The disk space that is held back for deletes.
     pub reserved_bytes: u64,
     /// At how many bytes writes are refused; `None` is never.

@@ -8,6 +8,7 @@ mod backlog;
 mod coordinator;
 mod deletions;
 mod inbox;
+mod journal_room;
 mod lease_clock;
 mod node;
 mod pipeline;

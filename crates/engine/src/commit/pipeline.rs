@@ -109,6 +109,9 @@ impl Pipeline {
     /// Waits for the outcome of the oldest append; `None` if there is none. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<(InFlight, AppendOutcome)> {
         let outcome = self.outcomes.next().await?;
+        if matches!(outcome, AppendOutcome::Refused(JournalError::Full(_))) {
+            self.shared.note_full_journal();
+        }
         Some((self.appends.pop_front()?, outcome))
     }
 

@@ -8,6 +8,7 @@ use state::{Auth, Command, Identity, KeyRange, Level, Outcome, State, View};
 use tokio::sync::{oneshot, watch};
 
 use super::inbox::{Committed, Inbox};
+use super::journal_room::JournalRoom;
 use super::lease_clock::LeaseClock;
 use crate::clock::Clock;
 use crate::damage::Admission;
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     /// so only serializable reads are served.
     halted: Option<String>,
     pub(super) admission: Admission,
+    pub(crate) journal_room: JournalRoom,
     pub(crate) readers: Readers,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) options: Options,
@@ -73,6 +75,7 @@ impl Shared {
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
             readers,
+            journal_room: JournalRoom::default(),
             clock,
             options,
         }
@@ -139,7 +142,20 @@ impl Shared {
             Box::pin(self.check_values(needed)).await?;
         }
         let outcome = self.inbox.push(command, self.clock.monotonic(), times)?;
-        outcome.await.unwrap_or_else(|_| Err(EngineError::outcome_unknown()))
+        let result = outcome.await.unwrap_or_else(|_| Err(EngineError::outcome_unknown()));
+        if matches!(result, Err(EngineError::NoSpace)) {
+            // A follower hears of a full journal in no other way.
+            self.note_full_journal();
+        }
+        result
+    }
+
+    /// Notes a refusal for lack of room, unless this member's own disk explains it.
+    pub(super) fn note_full_journal(&self) {
+        if self.options.reserve.shortage().is_none() {
+            let applied = self.status.lock().applied;
+            self.journal_room.refused(applied, self.clock.monotonic());
+        }
     }
 
     pub(crate) async fn commit_internal(&self, command: Command) -> Result<Outcome, EngineError> {

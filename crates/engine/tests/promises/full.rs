@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use engine::{EngineError, Options};
+use engine::{EngineError, Options, WritesRefused};
 use futures::FutureExt;
 use journal::faulty::{AppendFault, Effect, Reported};
 use journal::{Faulty, Journal, MemoryJournal, Successor};
@@ -28,6 +28,28 @@ async fn a_full_journal_refuses_writes_until_there_is_room() {
     assert_eq!(node.put("a", "3").await.unwrap().revision.0, 3);
     let (position, digest) = node.digest().await;
     assert_eq!(replay(&*backend.inner, position).await.digest(), digest);
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_journal_is_reported_until_it_takes_an_entry_or_nobody_has_tried_for_a_while() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
+    let refused = || WritesRefused::of(&node.engine.status());
+    let fill = async || {
+        backend.full.store(true, Ordering::SeqCst);
+        assert_eq!(node.put("a", "1").await, Err(EngineError::NoSpace));
+        assert_eq!(refused(), Some(WritesRefused::Journal));
+        backend.full.store(false, Ordering::SeqCst);
+    };
+
+    fill().await;
+    node.put("a", "1").await.unwrap();
+    assert_eq!(refused(), None);
+
+    fill().await;
+    node.clock.advance(Duration::from_secs(60));
+    assert_eq!(refused(), None);
     node.stop().await;
 }
 

@@ -21,7 +21,7 @@ pub(super) fn check_member(runtime: &Runtime, journal: &Journal, out: &mut Findi
     let gauges = &runtime.gauges;
     check_appends(gauges, journal, out);
     check_archive(gauges, out);
-    for refused in [WritesRefused::Disk, WritesRefused::Descriptors] {
+    for refused in [WritesRefused::Disk, WritesRefused::Descriptors, WritesRefused::Journal] {
         if refused.holds(&runtime.status) {
             let problem = format!("Writes that add data are refused, because {}.", refused.cause());
             out.add(Critical, "writes", problem, refused.remedy());
