@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use journal::{Journal, JournalError, Nonce, Record, Slot};
-use state::{DecodeError, Entry, Level, Outcome, Reply};
+use state::{DecodeError, Entry, Level, Outcome, Position, Reply, State};
 
-use crate::error::{NEWER, OpenError};
+use crate::error::{NEWER, OpenError, REPLACE};
 use crate::level::check_stored;
 
 /// The attempts of a read and the pause between them, which doubles up to the maximum: about six seconds in all.
@@ -49,6 +49,19 @@ pub(crate) fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, Open
     })?;
     check_stored(entry.level(), own, format_args!("the journal's entry at slot {slot}"))?;
     Ok(entry)
+}
+
+/// Fails if `entry` is the first of a restored store's journal, and `state` is not the restored one.
+///
+/// Such a journal begins at slot 1 like that of a new store, but in the epoch of its source. Applied to the empty state,
+/// all its entries would be void, and the result an empty store.
+pub(crate) fn check_origin(state: &State, entry: &Entry) -> Result<(), OpenError> {
+    if state.position() > Position(0) || entry.epoch <= state.epoch() {
+        return Ok(());
+    }
+    Err(OpenError::Checkpoint(format!(
+        "the journal continues a restored store, whose checkpoint is missing or damaged; {REPLACE}"
+    )))
 }
 
 /// True if these are the outcomes of an entry that had no effect because its epoch was over.

@@ -5,6 +5,15 @@ use std::fmt;
 /// The remedy for data that a newer version wrote.
 pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or a later one";
 
+/// The remedy for a file that is damaged beyond repair.
+pub(crate) const REPLACE: &str = "put the file back from a backup, or use `meridian restore` to \
+     make a new data directory from the archive or a snapshot";
+
+/// The message of an [`OpenError`] without its remedy, for a caller that has a better one.
+pub(crate) fn without_remedy(message: &str) -> &str {
+    message.split_once("; ").map_or(message, |(cause, _)| cause)
+}
+
 /// A request has no outcome. A command that the state machine refuses is not an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineError {
@@ -54,7 +63,7 @@ impl std::error::Error for EngineError {}
 pub enum OpenError {
     /// The journal refused.
     Journal(journal::JournalError),
-    /// A checkpoint is damaged.
+    /// A checkpoint or one of its value files is damaged or missing.
     Checkpoint(String),
     /// A checkpoint was written by a newer version.
     Newer(String),

@@ -5,17 +5,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use encryption::Encryption;
+use journal::file::{Disk, RealDisk};
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, Position, State};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_apply;
-use crate::checkpoint::{self, Written};
+use crate::checkpoint::{self, Repair, Written, salvaged};
 use crate::clock::{Clock, timestamp};
 use crate::damage::{Copies, spare};
-use crate::entries::{decode, read, tail};
-use crate::error::OpenError;
+use crate::entries::{check_origin, decode, read, tail};
+use crate::error::{OpenError, REPLACE, without_remedy};
 use crate::level::check_stored;
 use crate::options::Options;
 use crate::progress::ProgressLog;
@@ -38,8 +39,8 @@ pub(crate) struct Recovered {
 
 /// Recovers a member that is to serve. Damaged files are replaced from a shared journal or from `copies`.
 ///
-/// If the replay needs a damaged value of which there is no copy, a standalone member gets the
-/// [undecided](state::undecided) state before that command.
+/// Without a copy, a member whose keys are all known starts with damaged values. If the replay needs one of them, a
+/// standalone member gets the [undecided](state::undecided) state before that command.
 pub(crate) async fn recover_member(
     journal: &dyn Journal,
     folder: Option<&Path>,
@@ -54,6 +55,7 @@ pub(crate) async fn recover_member(
     copies.inspect(|copies| copies.clear_scratch());
     if let Some(marker) = folder.map(|folder| folder.join(DAMAGED))
         && let Ok(damage) = std::fs::read_to_string(&marker)
+        && folder.is_some_and(has_room_for_copy)
     {
         discard(journal, folder, objects, damage.trim_end()).await?;
     }
@@ -67,26 +69,30 @@ pub(crate) async fn recover_member(
         result = attempt().await;
     }
 
+    let has_second_source = objects.is_some() || options.archive.is_some();
     let damage = match &result {
-        Ok(found) => state::undecided(&found.state).map(ToString::to_string),
+        Ok(found) => match state::undecided(&found.state) {
+            Some(undecided) => Some(undecided.to_string()),
+            // A whole file of values is better replaced now than healed while clients ask for them.
+            None if has_second_source && folder.is_some_and(has_room_for_copy) => {
+                found.values.failed_reads().broken().into_values().next()
+            }
+            None => None,
+        },
         Err(OpenError::Checkpoint(damage)) => Some(damage.clone()),
         Err(_) => None,
     };
-    if let Some(damage) = damage {
-        if objects.is_some() {
-            drop(result);
-            if !discard(journal, folder, objects, &damage).await? {
-                return Err(OpenError::Checkpoint(damage));
-            }
-            result = attempt().await;
-        } else if let Some(copies) = copies
-            && (result.is_ok() || options.archive.is_some())
-        {
-            // The memory may not hold two states.
-            drop(result);
-            replace_checkpoint(copies, spawner, &damage).await;
-            result = attempt().await;
-        }
+    if let (Some(damage), Some(copies)) = (damage, copies) {
+        // The memory may not hold two states.
+        let error = result.err();
+        let is_replaced = match objects {
+            Some(_) => discard(journal, folder, objects, &damage).await?,
+            None => replace_checkpoint(copies, spawner, &damage).await,
+        };
+        result = match error {
+            Some(error) if !is_replaced => Err(error),
+            _ => attempt().await,
+        };
     }
 
     let mut recovered = result?;
@@ -95,24 +101,36 @@ pub(crate) async fn recover_member(
     }
     recovered.values.remove_orphans()?;
     recovered.values.resume_checks();
+    if let Some(path) = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten()) {
+        checkpoint::protect(&path, &options.reserve);
+    }
     Ok(recovered)
 }
 
-/// Replaces a standalone member's damaged files by a copy. If there is none, they stay as they are.
-async fn replace_checkpoint(copies: &Copies, spawner: &dyn Spawner, damage: &str) {
-    // The advice after the semicolon is for a member without another copy.
-    let damage = damage.split("; ").next();
+/// True unless the disk is known to be too small for a second copy of the files in `folder`. A member that can start
+/// with damaged values must not give up its files for a download that then does not fit.
+fn has_room_for_copy(folder: &Path) -> bool {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let bytes: u64 = entries.flat_map(|entry| entry.metadata()).map(|file| file.len()).sum();
+    RealDisk.available(folder).is_none_or(|available| available >= bytes)
+}
+
+/// Replaces a standalone member's damaged files by a copy. If there is none, they stay and the result is false.
+async fn replace_checkpoint(copies: &Copies, spawner: &dyn Spawner, damage: &str) -> bool {
+    let damage = without_remedy(damage);
     tracing::warn!(damage, "looking for a copy of the state because a local file is damaged");
 
     let (done, result) = oneshot::channel();
     let copies = copies.clone();
     // A failed spawn drops `done`.
     drop(spawner.run("heal", Box::new(move || drop(done.send(copies.replace_checkpoint())))));
-    match result.await {
+    let result = result.await;
+    match &result {
         Ok(Ok(())) => tracing::info!("replaced the damaged files by a copy"),
         Ok(Err(error)) => tracing::warn!(%error, "cannot fetch a copy of the state"),
         Err(_) => tracing::warn!("the thread that fetches a copy of the state has failed"),
     }
+    matches!(result, Ok(Ok(())))
 }
 
 /// Removes the member's damaged files if the cluster has everything that they hold. Returns true if so.
@@ -126,9 +144,8 @@ async fn discard(
     compare(journal, Some(folder), newest_position(Some(folder))).await?;
     let discarded = checkpoint::discard_local(folder, journal, objects).await?;
     if discarded {
-        // The advice after the semicolon is for a member without another copy.
         tracing::warn!(
-            damage = damage.split("; ").next(),
+            damage = without_remedy(damage),
             "fetching the state again because a local file is damaged"
         );
     }
@@ -161,6 +178,13 @@ pub(crate) async fn recover(
                     && checkpoint::fetch(objects, folder, begun, no_values.reserve()).await? => {}
             Err(OpenError::Journal(JournalError::Trimmed { first })) if objects.is_some() => {
                 return Err(checkpoint::unreachable(first, begun));
+            }
+            Err(OpenError::Journal(JournalError::Trimmed { first })) => {
+                return Err(OpenError::Checkpoint(format!(
+                    "the journal begins at slot {first}, and the checkpoint that reaches it is \
+                     missing from {}; {REPLACE}",
+                    folder.unwrap_or(Path::new("the data directory")).display()
+                )));
             }
             done => return done,
         }
@@ -214,6 +238,7 @@ pub(crate) async fn replay(
     while next < tail {
         for record in read(journal, next, READ_BYTES).await? {
             let entry = decode(record.slot, &record.body, own)?;
+            check_origin(&state, &entry)?;
             tail_bytes += record.body.len() as u64;
             state.apply(Position(record.slot.0), &entry);
             if state::undecided(&state).is_some() {
@@ -247,6 +272,7 @@ pub(crate) fn from_checkpoint(
     loaded: &mut dyn FnMut(u64, u64),
 ) -> Result<(State, Written), OpenError> {
     let Some(folder) = folder else { return Ok((State::new(), Written::default())) };
+    salvaged::check_none_waits(folder)?;
     let failed = |error| OpenError::Io(format!("cannot list {}: {error}", folder.display()));
     let Some(path) = checkpoint::newest(folder).map_err(failed)? else {
         return Ok((State::new(), Written::default()));
@@ -258,7 +284,15 @@ pub(crate) fn from_checkpoint(
         progress.update(file.len().saturating_sub(done));
         loaded(done, file.len());
     })?;
-    let (state, full_due_in) = (loaded.state, loaded.manifest.map(|manifest| manifest.full_due_in));
+    if let Some(Repair { damage, pages }) = loaded.repair {
+        tracing::warn!(damage, "mended the checkpoint from its parity");
+        if let Err(error) = pages.write_to(&path) {
+            tracing::warn!(%error, "cannot write the mended pages of the checkpoint back");
+        }
+    }
+
+    let state = loaded.state;
+    let full_due_in = loaded.manifest.map(|manifest| manifest.full_due_in);
     let written = Written {
         position: state.position(),
         bytes: file.len(),

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use encryption::Encryption;
-use journal::file::Reserve;
 use journal::{FileJournal, FileOptions, Journal, Record, Slot};
 use state::{
     Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
@@ -18,14 +17,17 @@ use state::{
 };
 
 use crate::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
-use crate::checkpoint;
+use crate::checkpoint::salvaged;
 use crate::clock::SystemClock;
 use crate::damage::spare;
+use crate::error::{OpenError, REPLACE, without_remedy};
 use crate::level::check_stored;
 use crate::recover;
 use crate::restore::{StoreError, is_directory_of_ours};
-use crate::values::{DAMAGED, ValueFolder};
+use crate::values::{DAMAGED, FailedReads, ValueFolder};
 
+/// Where a data directory has its checkpoints.
+const CHECKPOINTS: &str = "checkpoints";
 /// The keys that one entry deletes. So many keys of the greatest usual length still fit into it.
 const KEYS_PER_ENTRY: usize = 32;
 
@@ -52,6 +54,7 @@ pub struct Salvage {
     folder: PathBuf,
     encryption: Encryption,
     state: State,
+    failed_reads: FailedReads,
     /// A revision above all that the store can have given out, whatever the outcome of the replayed commands was.
     unused: Revision,
     loss: Loss,
@@ -73,19 +76,22 @@ impl Salvage {
         }
         let opened = FileJournal::open(dir, FileOptions::default());
         let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
+        finish_interrupted(dir, &journal).await?;
+
         encryption.adopt_stored_key();
         let files: Arc<dyn Journal> = Arc::new(journal);
         let mut salvage = Self {
             journal: encryption.journal(Arc::clone(&files)),
             files,
-            folder: dir.join("checkpoints"),
+            folder: dir.join(CHECKPOINTS),
             encryption: encryption.clone(),
             state: State::new(),
+            failed_reads: FailedReads::default(),
             unused: Revision::FIRST,
             loss: Loss::default(),
         };
 
-        salvage.replay(None).await?;
+        salvage.replay(None).await.map_err(beyond_salvage)?;
         if spare::repair(&salvage.folder, encryption, &salvage.state.view()) > 0 {
             salvage.replay(None).await?;
         }
@@ -94,14 +100,15 @@ impl Salvage {
             salvage.replay(Some(Assumption { comparisons_hold, emptied: Vec::new() })).await?;
         }
 
-        salvage.find_loss();
+        salvage.find_loss()?;
         Ok(salvage)
     }
 
-    async fn replay(&mut self, assumption: Option<Assumption>) -> Result<(), StoreError> {
+    async fn replay(&mut self, assumption: Option<Assumption>) -> Result<(), OpenError> {
         // The memory may not hold two states.
         self.state = State::new();
         let mut values = ValueFolder::temporary();
+        self.failed_reads = values.failed_reads().clone();
         let folder = Some(self.folder.as_path());
         let (mut state, written) =
             recover::from_checkpoint(folder, &self.encryption, &mut values, &mut |_, _| {})?;
@@ -120,10 +127,13 @@ impl Salvage {
         Ok(())
     }
 
-    fn find_loss(&mut self) {
+    fn find_loss(&mut self) -> Result<(), StoreError> {
         let view = self.state.view();
         let stored = StoredValues::of(&view);
         for value in stored.damaged() {
+            if !stored.retained(value.at).is_some_and(|kv| self.failed_reads.is_damage(&kv)) {
+                return Err(StoreError(format!("{value}; raise the limit of open files")));
+            }
             match stored.replaced_at(&value.key, value.at) {
                 Some(replaced) => {
                     self.loss.compact = self.loss.compact.max(Some(replaced));
@@ -144,6 +154,7 @@ impl Salvage {
         } else if deletions > 0 {
             self.loss.compact = Some(Revision(view.revision().0 + deletions));
         }
+        Ok(())
     }
 
     /// What is lost.
@@ -206,12 +217,9 @@ impl Salvage {
         let by = revision.0.abs_diff(state.revision().0);
         state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
 
-        checkpoint::write_at_once(&self.folder, &state.checkpoint(), &mut |_| {}, &self.encryption)
-            .and_then(|_| checkpoint::remove_before(&self.folder, position, &Reserve::default()))
-            .map_err(|error| StoreError::io(&self.folder, &error))?;
-        // An archive that no longer finds its last entry in the journal begins a new timeline. The encrypting journal
-        // would keep earlier entries that have an envelope, and this process's one entry needs none of them.
-        self.files.trim(Slot(position.0)).await.map_err(|error| StoreError(error.to_string()))
+        // An archive that no longer finds its last entry in the journal begins a new timeline.
+        salvaged::write(&self.folder, &state.checkpoint(), &self.encryption)?;
+        Ok(salvaged::install(&self.folder, &*self.files).await?)
     }
 
     /// The transactions that delete the keys without a value. Each takes one revision.
@@ -239,6 +247,25 @@ impl Salvage {
         let taken = || StoreError("another process writes to the journal".to_owned());
         check(&appended.await?.ok_or_else(taken)?)
     }
+}
+
+/// Completes a [`Salvage::give_up`] that was interrupted after it had decided on a new history, if there was one in
+/// `dir`. The store does not open before.
+///
+/// # Errors
+/// If the directory cannot be written.
+pub async fn finish_interrupted(dir: &Path, journal: &FileJournal) -> Result<(), OpenError> {
+    salvaged::install(&dir.join(CHECKPOINTS), journal).await
+}
+
+/// Explains damage after which the store's keys are not known.
+fn beyond_salvage(error: OpenError) -> StoreError {
+    let OpenError::Checkpoint(damage) = error else { return error.into() };
+    StoreError(format!(
+        "{}; this command cannot tell which keys that loses. Start the server, which rebuilds the \
+         file if its journal or its --archive still has everything. If it cannot, {REPLACE}",
+        without_remedy(&damage)
+    ))
 }
 
 fn check(outcomes: &[Outcome]) -> Result<(), StoreError> {

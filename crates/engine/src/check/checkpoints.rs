@@ -8,18 +8,19 @@ use state::State;
 
 use super::{Checkpoint, Finding, Progress, Report, Severity};
 use crate::checkpoint::{self, Loaded};
-use crate::error::OpenError;
+use crate::error::{OpenError, REPLACE, without_remedy};
 use crate::restore::StoreError;
 use crate::values::ValueFolder;
 
 /// Returns the state of the newest intact checkpoint. Fails for one that cannot be verified,
-/// because a newer version wrote it or its key is missing.
+/// because a newer version wrote it, its key is missing, or it may not be read.
 pub(super) fn read(
     folder: &Path,
     encryption: &Encryption,
     report: &mut Report,
     progress: Progress<'_>,
 ) -> Result<Option<State>, StoreError> {
+    checkpoint::salvaged::check_none_waits(folder)?;
     let listing = checkpoint::list(folder).map_err(|error| StoreError::io(folder, &error))?;
     let mut base: Option<State> = None;
     let sizes = listing.checkpoints.iter().map(|path| path.metadata().map_or(0, |file| file.len()));
@@ -30,19 +31,33 @@ pub(super) fn read(
         let mut read = |offset| progress("reading checkpoints", done + offset, of);
         let mut values = ValueFolder::temporary();
         match checkpoint::load(path, encryption, &mut values, &mut read) {
-            Ok(Loaded { state, end, .. }) => {
+            Ok(Loaded { state, end, repair, .. }) => {
+                if let Some(repair) = &repair {
+                    report.findings.push(mended(path, &repair.damage));
+                }
+                // A file that was cut off is longer once it is mended.
+                let bytes = if repair.is_some() { end } else { bytes };
                 if base.is_none() {
                     super::values::note_frail(folder, &state, &values, report);
                 }
                 note(path, bytes, end, &state, report);
                 base.get_or_insert(state);
             }
-            Err(error @ (OpenError::Newer(_) | OpenError::Journal(JournalError::Encrypted(_)))) => {
+            Err(
+                error @ (OpenError::Newer(_)
+                | OpenError::Io(_)
+                | OpenError::Journal(JournalError::Encrypted(_))),
+            ) => {
                 return Err(error.into());
             }
             Err(error) => {
                 let newest = age == 0;
-                report.findings.push(damaged(path, newest, base.as_ref(), &error.to_string()));
+                report.findings.push(damaged(
+                    path,
+                    newest,
+                    base.as_ref(),
+                    without_remedy(&error.to_string()),
+                ));
             }
         }
         done += bytes;
@@ -82,8 +97,30 @@ fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Findi
     } else {
         "it cannot replace the newer checkpoint"
     };
-    let advice = "keep the directory and check the disk; a server with --archive replaces the file \
-     when it starts, otherwise restore from a backup; if the replay \
-     reached the newest slot without this file, moving it away is enough";
+    let advice = format!(
+        "keep the directory and check the disk. A server with --archive replaces the file when it \
+         starts. Otherwise {REPLACE}"
+    );
     Finding::new(Severity::Damage, path, what).means(means).advice(advice)
+}
+
+fn mended(path: &Path, what: &str) -> Finding {
+    Finding::new(Severity::Harmless, path, what)
+        .means("nothing: its parity has the right bytes")
+        .advice("check the disk; the server mends the file when it starts")
+}
+
+/// Takes back the verdict on damaged checkpoints that the replay has got past without them, as a start will.
+pub(super) fn excuse_replayed(report: &mut Report) {
+    let Some(reached) = report.reached else { return };
+    let intact: Vec<&Path> = report.checkpoints.iter().map(|intact| &*intact.file).collect();
+    for finding in &mut report.findings {
+        let is_replayed = checkpoint::position_of(&finding.file)
+            .is_some_and(|position| reached.from < position && position <= reached.position);
+        if is_replayed && !intact.contains(&&*finding.file) {
+            finding.severity = Severity::Harmless;
+            finding.means = "nothing: the journal still has the entries that lead to it".to_owned();
+            finding.advice = "check the disk; the server replaces it when it starts".to_owned();
+        }
+    }
 }

@@ -72,6 +72,9 @@ pub(super) async fn verify(
         Err(OpenError::Journal(JournalError::Damaged(what))) => {
             report.findings.push(altered(survey, replay.next, Severity::Damage, &what));
         }
+        Err(OpenError::Checkpoint(what)) => {
+            report.findings.push(Finding::new(Severity::Damage, dir, what));
+        }
         Err(error) => report.findings.push(undecoded(survey, replay.next, &error.to_string())),
     }
     report.findings.extend(replay.wrong.into_iter().map(|(slot, what)| {

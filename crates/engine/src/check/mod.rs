@@ -121,6 +121,7 @@ pub async fn check(
     let covered = base.as_ref().map_or(Slot(0), |state| Slot(state.position().0));
     log::verify(dir, &survey, covered, &mut report);
     history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
+    checkpoints::excuse_replayed(&mut report);
     finding::unexpected_files(dir, &mut report)?;
     Ok(report)
 }

@@ -65,15 +65,24 @@ pub(super) fn undecided(folder: &Path, undecided: &Undecided, encryption: &Encry
         .advice("start the server with its --archive; without one, run `meridian salvage DATA-DIR`")
 }
 
-/// Reports the value files that could be loaded only from the second copy of their header and key table.
+/// Reports the value files that could be loaded only from another copy of their header and key table.
 pub(super) fn note_frail(folder: &Path, state: &State, values: &ValueFolder, report: &mut Report) {
     let view = state.view();
-    for file in StoredValues::of(&view).files().filter(|id| values.failed_reads().is_frail(*id)) {
-        let what = "its header or key table is damaged";
-        report.findings.push(
-            Finding::new(Severity::Harmless, &values::path_of(folder, file), what)
-                .means("nothing: the file has a second copy of both")
+    let stored = StoredValues::of(&view);
+    let broken = values.failed_reads().broken();
+    for file in stored.files().filter(|id| values.failed_reads().is_frail(*id)) {
+        let path = values::path_of(folder, file);
+        let finding = match broken.get(&file) {
+            // Whether these values are still needed is known only after the replay.
+            Some(fault) if stored.in_file(file).any(|kv| kv.read_value().is_err()) => {
+                Finding::new(Severity::Note, &path, fault).means(
+                    "its keys have a copy beside it; values that are lost are named separately",
+                )
+            }
+            _ => Finding::new(Severity::Harmless, &path, "its header or key table is damaged")
+                .means("nothing: there is another copy of both")
                 .advice("check the disk; the server writes the file again when it starts"),
-        );
+        };
+        report.findings.push(finding);
     }
 }

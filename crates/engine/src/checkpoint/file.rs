@@ -13,7 +13,8 @@ use journal::file::{Purpose, Reserve};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use state::{DamagedValue, Position};
 
-use crate::space::{self, ReservedFile};
+use super::parity::Parity;
+use crate::space::{self, ReservedFile, companion};
 use crate::values;
 
 /// The last byte is the version.
@@ -63,10 +64,26 @@ pub(crate) fn write(
 /// the journal needs the space.
 pub(super) struct Unfinished {
     file: ReservedFile,
+    parity: Parity,
     reserve: Reserve,
     path: PathBuf,
     named: PathBuf,
     finished: bool,
+}
+
+/// Writes to a checkpoint file and to its parity.
+struct Output<'a>(&'a mut Unfinished);
+
+impl Write for Output<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.0.file.write(bytes)?;
+        self.0.parity.add(&bytes[..written]);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.file.flush()
+    }
 }
 
 impl Drop for Unfinished {
@@ -87,7 +104,7 @@ impl Unfinished {
         room: &Room,
     ) -> io::Result<Self> {
         let mut unfinished = Self::create(folder, position, room)?;
-        write_start(&mut unfinished.file, header)?;
+        write_start(&mut Output(&mut unfinished), header)?;
         Ok(unfinished)
     }
 
@@ -96,12 +113,13 @@ impl Unfinished {
         let named = folder.join(format!("{:020}{SUFFIX}", position.0));
         let path = named.with_extension("unfinished");
         let file = ReservedFile::create(&room.reserve, &path, room.bytes, Purpose::Checkpoint)?;
-        Ok(Self { file, reserve: room.reserve.clone(), path, named, finished: false })
+        let reserve = room.reserve.clone();
+        Ok(Self { file, parity: Parity::default(), reserve, path, named, finished: false })
     }
 
     /// Writes bytes of a copy.
     pub(super) fn copy(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all(bytes)
+        Output(self).write_all(bytes)
     }
 
     pub(super) fn file(&self) -> &File {
@@ -111,7 +129,7 @@ impl Unfinished {
     /// Writes a block, which is not empty.
     pub(super) fn write(&mut self, block: &[u8]) -> io::Result<()> {
         assert!(!block.is_empty(), "an empty block is the end");
-        write_block(&mut self.file, block)
+        write_block(&mut Output(self), block)
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -120,7 +138,7 @@ impl Unfinished {
 
     /// Writes the end, then does [`Unfinished::install`].
     pub(super) fn finish(mut self) -> io::Result<(u64, Duration)> {
-        write_block(&mut self.file, &[])?;
+        write_block(&mut Output(&mut self), &[])?;
         self.install()
     }
 
@@ -132,6 +150,9 @@ impl Unfinished {
         let sync = begun.elapsed();
         let bytes = self.file.metadata()?.len();
 
+        // The parity of an earlier checkpoint of the same slot does not fit this one.
+        companion::remove(&self.named)?;
+
         // A rename over a checkpoint of the same slot would free its blocks. After an exchange, dropping this value
         // gives them to the reserve.
         let is_exchanged = self.reserve.is_disk_full()
@@ -142,6 +163,8 @@ impl Unfinished {
             self.finished = true;
         }
         sync_folder(&self.named)?;
+
+        self.parity.save(&self.named, &self.reserve);
         Ok((bytes, sync))
     }
 }
@@ -172,6 +195,8 @@ pub(crate) struct Listing {
     /// Temporary files of interrupted writes.
     pub(crate) unfinished: Vec<PathBuf>,
     pub(crate) values: Vec<PathBuf>,
+    /// The checkpoints that have a parity, whether they still exist or not.
+    with_parity: Vec<PathBuf>,
     /// All other files.
     pub(crate) foreign: Vec<PathBuf>,
 }
@@ -190,6 +215,8 @@ pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
             listing.checkpoints.push(path);
         } else if values::id_of(&path).is_some() {
             listing.values.push(path);
+        } else if let Some(owner) = companion::owner(&path) {
+            listing.with_parity.extend(position_of(&owner).map(|_| owner));
         } else if !path.ends_with(values::DAMAGED)
             && path.extension().is_none_or(|end| end != SPARE)
         {
@@ -226,7 +253,8 @@ pub(crate) fn remove_before(
     position: Position,
     reserve: &Reserve,
 ) -> io::Result<()> {
-    for path in list(folder)?.checkpoints {
+    let listing = list(folder)?;
+    for path in listing.checkpoints.into_iter().chain(listing.with_parity) {
         if position_of(&path).is_some_and(|older| older < position) {
             space::remove(reserve, &path)?;
         }

@@ -8,7 +8,9 @@ mod file;
 mod job;
 mod keys;
 mod parallel;
+mod parity;
 mod reader;
+pub(crate) mod salvaged;
 mod shared;
 
 use std::path::PathBuf;
@@ -27,7 +29,8 @@ pub(crate) use file::{SPARE, list, newest, position_of, recycle_unfinished, remo
 pub(crate) use job::Written;
 pub use keys::CheckpointKeys;
 pub(crate) use parallel::{ParallelWriter, write_at_once};
-pub(crate) use reader::{Loaded, load, read, unforeseeable_hash, verified};
+pub(crate) use parity::protect;
+pub(crate) use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
 pub(crate) use shared::{discard_local, fetch, replace, unreachable};
 
 use self::applied::AppliedFile;

@@ -2,7 +2,8 @@
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, Read};
+use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread;
@@ -10,12 +11,14 @@ use std::thread;
 use bytes::BytesMut;
 use encryption::{BlockCipher, Encryption};
 use journal::JournalError;
+use journal::file::lacks_descriptors;
 use state::{
     CheckpointError, CheckpointLoader, DecodeError, KeyHash, Manifest, State, StoredValues,
 };
 
 use super::file::{BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
-use crate::error::{NEWER, OpenError};
+use super::parity::Mended;
+use crate::error::{NEWER, OpenError, REPLACE, without_remedy};
 use crate::values::ValueFolder;
 
 /// A longer block is damage.
@@ -48,16 +51,39 @@ pub(crate) struct Loaded {
     pub(crate) end: u64,
     /// Present for an incremental checkpoint.
     pub(crate) manifest: Option<Manifest>,
+    /// Present if the file is damaged, and was read with the help of its parity.
+    pub(crate) repair: Option<Repair>,
 }
 
-/// As [`read`]. `values` gets the state's value files, and `progress` the bytes read so far.
+/// The damage to a checkpoint, and the pages that would end it.
+pub(crate) struct Repair {
+    pub(crate) damage: String,
+    pub(crate) pages: Mended,
+}
+
+/// As [`read`]. `values` gets the state's value files, and `progress` the bytes read so far. Does not change the file.
 pub(crate) fn load(
     path: &Path,
     encryption: &Encryption,
     values: &mut ValueFolder,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Loaded, OpenError> {
-    let (loader, end) = read_blocks(path, encryption, values, progress)?;
+    let no_values = values.clone();
+    let mut read = |mended: Option<&Mended>, values: &mut ValueFolder| {
+        read_blocks(BlockReader::open(path, mended, encryption)?, values, progress)
+    };
+    let mut repair = None;
+    let (loader, end) = match read(None, values) {
+        Err(OpenError::Checkpoint(damage)) => {
+            let Some(pages) = Mended::of(path) else { return Err(OpenError::Checkpoint(damage)) };
+            // The files of the first attempt belong to no state.
+            *values = no_values;
+            let damage = without_remedy(&damage).to_owned();
+            read(Some(&repair.insert(Repair { damage, pages }).pages), values)?
+        }
+        result => result?,
+    };
+
     let manifest = loader.manifest().cloned();
     let state = match &manifest {
         Some(manifest) => loader.finish_incremental(values.load(
@@ -67,16 +93,15 @@ pub(crate) fn load(
         )?),
         None => finish(loader),
     };
-    Ok(Loaded { state: state.map_err(|error| unusable(path, end, &error))?, end, manifest })
+    Ok(Loaded { state: state.map_err(|error| unusable(path, end, &error))?, end, manifest, repair })
 }
 
 fn read_blocks(
-    path: &Path,
-    encryption: &Encryption,
+    file: BlockReader<'_>,
     values: &mut ValueFolder,
     progress: &mut dyn FnMut(u64),
 ) -> Result<(CheckpointLoader, u64), OpenError> {
-    let file = BlockReader::open(path, encryption)?;
+    let path = file.path;
     let (filled, blocks) = mpsc::sync_channel(READ_AHEAD);
     let (loaded, free) = mpsc::sync_channel(READ_AHEAD);
     for _ in 0..READ_AHEAD {
@@ -104,20 +129,26 @@ struct Block {
 struct BlockReader<'a> {
     path: &'a Path,
     file: File,
+    mended: Option<&'a Mended>,
     size: u64,
     offset: u64,
     cipher: Option<BlockCipher>,
 }
 
 impl<'a> BlockReader<'a> {
-    fn open(path: &'a Path, encryption: &Encryption) -> Result<Self, OpenError> {
+    fn open(
+        path: &'a Path,
+        mended: Option<&'a Mended>,
+        encryption: &Encryption,
+    ) -> Result<Self, OpenError> {
         let failed = |error| unreadable(path, 0, &error);
-        let mut file = File::open(path).map_err(failed)?;
-        let size = file.metadata().map_err(failed)?.len();
-        let mut magic = [0; 8];
-        file.read_exact(&mut magic).map_err(failed)?;
+        let file = File::open(path).map_err(failed)?;
+        let size = mended.map_or(file.metadata().map_err(failed)?.len(), Mended::length);
         let offset = MAGIC.len() as u64;
-        let mut reader = Self { path, file, size, offset, cipher: None };
+        let mut reader = Self { path, file, mended, size, offset, cipher: None };
+
+        let mut magic = [0; 8];
+        reader.read_at(0, &mut magic).map_err(failed)?;
         let header = match magic {
             MAGIC => None,
             ENCRYPTED_MAGIC => Some(reader.next_block(BytesMut::new())?.bytes),
@@ -130,6 +161,13 @@ impl<'a> BlockReader<'a> {
         let cipher = encryption.open_checkpoint(header.as_deref());
         reader.cipher = cipher.map_err(|error| not_decrypted(path, offset, error))?;
         Ok(reader)
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        match self.mended {
+            Some(mended) => mended.read_at(&self.file, offset, into),
+            None => self.file.read_exact_at(into, offset),
+        }
     }
 
     /// Fills the free buffers until the file ends, a read fails or the loader stops.
@@ -150,7 +188,7 @@ impl<'a> BlockReader<'a> {
     fn next_block(&mut self, mut bytes: BytesMut) -> Result<Block, OpenError> {
         let (path, offset) = (self.path, self.offset);
         let mut prefix = [0; BLOCK_PREFIX];
-        self.file.read_exact(&mut prefix).map_err(|error| unreadable(path, offset, &error))?;
+        self.read_at(offset, &mut prefix).map_err(|error| unreadable(path, offset, &error))?;
         let [a, b, c, d, checksum @ ..] = prefix;
         let length = u32::from_le_bytes([a, b, c, d]);
         if length > MAX_BLOCK {
@@ -162,7 +200,8 @@ impl<'a> BlockReader<'a> {
             return Err(damaged(path, offset, "a block is longer than the rest of the file"));
         }
         bytes.resize(length as usize, 0);
-        self.file.read_exact(&mut bytes).map_err(|error| unreadable(path, offset, &error))?;
+        self.read_at(offset + BLOCK_PREFIX as u64, &mut bytes)
+            .map_err(|error| unreadable(path, offset, &error))?;
         if crc32c::crc32c(&bytes) != u32::from_le_bytes(checksum) {
             return Err(damaged(path, offset, "a block's checksum does not match"));
         }
@@ -223,7 +262,12 @@ fn not_decrypted(path: &Path, offset: u64, error: encryption::Error) -> OpenErro
 }
 
 fn unreadable(path: &Path, offset: u64, error: &io::Error) -> OpenError {
-    OpenError::Checkpoint(format!("cannot read {} at byte {offset}: {error}", path.display()))
+    let what = format!("cannot read {} at byte {offset}: {error}", path.display());
+    // Neither says anything about the file, which must not be replaced for it.
+    if error.kind() == io::ErrorKind::PermissionDenied || lacks_descriptors(error) {
+        return OpenError::Io(what);
+    }
+    OpenError::Checkpoint(format!("{what}; {REPLACE}"))
 }
 
 fn unusable(path: &Path, offset: u64, error: &CheckpointError) -> OpenError {
@@ -244,7 +288,7 @@ fn newer(path: &Path, what: &str) -> OpenError {
 
 fn damaged(path: &Path, offset: u64, what: &str) -> OpenError {
     OpenError::Checkpoint(format!(
-        "{} is damaged at byte {offset}: {what}; restore the data directory from a backup",
+        "{} is damaged at byte {offset}: {what}; {REPLACE}",
         path.display()
     ))
 }

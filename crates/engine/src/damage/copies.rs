@@ -11,7 +11,7 @@ use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{DamagedValue, KvRef, Position, Revision, State, StoredValues, Value, View};
 
 use crate::checkpoint;
-use crate::entries::decode;
+use crate::entries::{check_origin, decode};
 use crate::error::OpenError;
 use crate::options::Options;
 use crate::values::{ValueFolder, ValueOptions};
@@ -46,13 +46,24 @@ impl Copies {
     }
 
     /// Writes good copies over the `damaged` values of `view`. After an error, some may have been written.
-    pub(super) fn heal(&self, view: &View, damaged: &[DamagedValue]) -> Result<(), OpenError> {
+    ///
+    /// Damage seldom comes alone, and reading all values costs less than the copy has. So once there is a copy,
+    /// `find_all` replaces `damaged` by all damaged values.
+    pub(super) fn heal(
+        &self,
+        view: &View,
+        damaged: &mut Vec<DamagedValue>,
+        find_all: impl FnOnce() -> Vec<DamagedValue>,
+    ) -> Result<(), OpenError> {
         // Enough for a second set of keys, and for temporary files that are not too many.
         let sizes = view.sizes();
         let memory = ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.on_disk / 32;
-        let needed = damaged.iter().map(|value| value.at.main).max();
-        let copy = self.rebuild(needed, Some(memory))?.view();
+        // The copy goes as far as the value files, but no further: it could compact values that `view` still has.
+        let stored = StoredValues::of(view);
+        let newest = stored.files().flat_map(|file| stored.in_file(file)).last();
+        let copy = self.rebuild(None, newest.map(|kv| kv.mod_revision), Some(memory))?.view();
 
+        *damaged = find_all();
         let mut result = Ok(());
         for value in damaged {
             let Some(own) = view.record(value.at) else { continue };
@@ -66,7 +77,18 @@ impl Copies {
 
     /// Replaces the checkpoint of a member that has not started yet by one of the state at the journal's end.
     pub(crate) fn replace_checkpoint(&self) -> Result<(), OpenError> {
-        let state = self.rebuild(None, self.options.values.memory_limit)?;
+        let listing = checkpoint::list(&self.folder).map_err(|error| {
+            OpenError::Io(format!("cannot list {}: {error}", self.folder.display()))
+        })?;
+        let mut older = listing.checkpoints;
+        let damaged = older.pop().and_then(|path| checkpoint::position_of(&path));
+        // A crash can have left an older checkpoint, along with the entries after it.
+        let base = older.pop();
+
+        let state = self.rebuild(base.as_deref(), None, self.options.values.memory_limit)?;
+        if damaged.is_some_and(|damaged| state.position() < damaged) {
+            return Err(OpenError::Io("the journal ends before the checkpoint".to_owned()));
+        }
 
         // The damaged files go only after the new checkpoint is durable, the value files as orphans.
         let encryption = &self.options.encryption;
@@ -90,12 +112,24 @@ impl Copies {
         self.folder.with_extension("healing")
     }
 
-    /// A state that has reached the revision `needed`, or else the end of the journal.
-    fn rebuild(&self, needed: Option<Revision>, memory: Option<u64>) -> Result<State, OpenError> {
+    /// A state that has reached the revision `needed`, or else the end of the journal. The sources are tried from the
+    /// nearest on: the member's own checkpoint `base`, the journal and the archive.
+    fn rebuild(
+        &self,
+        base: Option<&Path>,
+        needed: Option<Revision>,
+        memory: Option<u64>,
+    ) -> Result<State, OpenError> {
         let values = ValueFolder::scratch(self.scratch(), memory);
         let finish = |state| self.advance(state, values.clone(), needed);
 
-        let mut rebuilt = self.journal_start(values.clone()).and_then(finish);
+        let from_base = |path| {
+            self.load(path, values.clone()).and_then(finish).and_then(checkpoint::verified).ok()
+        };
+        let mut rebuilt = match base.and_then(from_base) {
+            Some(state) => Ok(state),
+            None => self.journal_start(values.clone()).and_then(finish),
+        };
         if let (Err(first), Some(archive)) = (&rebuilt, &self.options.archive) {
             tracing::debug!(error = %first, "turning to the archive for a copy");
             let entry_at = |slot| self.read(slot, 1).ok()?.into_iter().next();
@@ -113,18 +147,31 @@ impl Copies {
     }
 
     /// The newest shared checkpoint, or else the state before the first entry.
-    fn journal_start(&self, mut values: ValueFolder) -> Result<State, OpenError> {
-        let Some(objects) = &self.objects else { return Ok(State::new()) };
+    fn journal_start(&self, values: ValueFolder) -> Result<State, OpenError> {
+        let Some(objects) = &self.objects else { return self.empty_state() };
         let scratch = self.scratch();
         block_on(checkpoint::fetch(&**objects, &scratch, Position(0), &Reserve::default()))?;
 
         let newest = checkpoint::newest(&scratch).map_err(|error| {
             OpenError::Io(format!("cannot list {}: {error}", scratch.display()))
         })?;
-        let Some(path) = newest else { return Ok(State::new()) };
+        newest.map_or_else(|| Ok(State::new()), |path| self.load(&path, values))
+    }
+
+    /// The state before the first entry of a single server, unless it is known to have been restored.
+    fn empty_state(&self) -> Result<State, OpenError> {
+        let oldest =
+            checkpoint::list(&self.folder).unwrap_or_default().checkpoints.into_iter().next();
+        if oldest.and_then(|path| checkpoint::position_of(&path)) == Some(Position(0)) {
+            return Err(OpenError::Io("the journal continues a restored store".to_owned()));
+        }
+        Ok(State::new())
+    }
+
+    fn load(&self, path: &Path, mut values: ValueFolder) -> Result<State, OpenError> {
         // Reading an old checkpoint must not change the key that this member writes with.
         let encryption = self.options.encryption.for_other_store();
-        Ok(checkpoint::load(&path, &encryption, &mut values, &mut |_| {})?.state)
+        Ok(checkpoint::load(path, &encryption, &mut values, &mut |_| {})?.state)
     }
 
     fn advance(
@@ -141,6 +188,7 @@ impl Copies {
             }
             for record in records {
                 let entry = decode(record.slot, &record.body, self.options.level)?;
+                check_origin(&state, &entry)?;
                 state.apply(Position(record.slot.0), &entry);
                 OpenError::check_decided(&state)?;
                 // A later entry could compact the value that this member still has to serve.

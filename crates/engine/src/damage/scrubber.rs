@@ -9,7 +9,7 @@ use state::{DamagedValue, ModRevision, Revision, StoredValues, Value, View};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::copies::Copies;
-use crate::error::OpenError;
+use crate::error::{OpenError, without_remedy};
 use crate::spawner::Spawner;
 use crate::values::{DamageReport, FailedReads, ValueFolder};
 
@@ -163,8 +163,8 @@ impl Scrubber {
             tracing::warn!(
                 values = self.found.len(),
                 error,
-                remedy = "make the archive reachable; without a copy, stop the server and give \
-                          the values up with `meridian salvage DATA-DIR --yes`",
+                remedy = "make the copy reachable and leave room for it; if a single server has no \
+                          copy, stop it and run `meridian salvage DATA-DIR --yes`",
                 "cannot fetch a good copy of damaged values"
             );
         }
@@ -211,7 +211,8 @@ impl Scrubber {
             let damaged = self.found.values().map(|found| found.value.clone()).collect();
             let copies = copies.clone();
             let view = Arc::clone(view);
-            return self.spawn("heal", now, move || heal(&copies, &view, damaged));
+            let files = Arc::clone(&self.files);
+            return self.spawn("heal", now, move || files.heal(&copies, &view, damaged));
         }
 
         if now >= self.verify_at
@@ -270,36 +271,48 @@ impl Verifier {
         let mut bytes = 0;
         let mut cost = 0;
         let mut damaged = Vec::new();
-        for &file in files {
+        'files: for &file in files {
             for kv in stored.in_file(file) {
                 bytes += kv.value.len() as u64;
                 cost += kv.value.len() as u64 + READ_COST;
-                damaged.extend(stored.verify(&kv));
+                match stored.verify(&kv) {
+                    // No descriptor is free. A suspect stays one, and is read again.
+                    Some(_) if !self.failed.is_damage(&kv) => break 'files,
+                    found => damaged.extend(found),
+                }
             }
             // The failures of this very job have made the file a suspect, so this comes after the reads.
             self.failed.examined(file);
 
             if stored.files().any(|current| current == file)
-                && let Some(fault) = self.folder.fault_in_ends(file, &self.encryption)
+                && let Some(fault) = self.folder.verify_ends(file, &self.encryption)
                 && self.failed.mark_frail(file)
             {
-                // The advice after the semicolon is for a member that no longer has the keys in memory.
                 let fault = fault.to_string();
-                let cause = fault.split("; ").next();
+                let cause = without_remedy(&fault);
                 tracing::warn!(cause, "a value file has lost its keys and is written again");
             }
         }
         Done::Verified { bytes, cost, damaged }
     }
-}
 
-fn heal(copies: &Copies, view: &View, mut damaged: Vec<DamagedValue>) -> Done {
-    let is_readable = |at: ModRevision| view.record(at).is_some_and(|kv| kv.read_value().is_ok());
-    let all: Vec<ModRevision> = damaged.iter().map(|value| value.at).collect();
+    fn heal(&self, copies: &Copies, view: &View, mut damaged: Vec<DamagedValue>) -> Done {
+        let is_readable = |at| view.record(at).is_some_and(|kv| kv.read_value().is_ok());
+        let mut all: BTreeSet<ModRevision> = damaged.iter().map(|value| value.at).collect();
+        let find_all = || {
+            // Any other failure is a lack of descriptors, for which each further read would wait too.
+            let is_damage = |value: &DamagedValue| {
+                view.record(value.at).is_some_and(|kv| self.failed.is_damage(&kv))
+            };
+            StoredValues::of(view).damaged().take_while(is_damage).collect()
+        };
 
-    // A read can also fail for a reason that passes, such as a lack of descriptors.
-    damaged.retain(|value| !is_readable(value.at));
-    let error = if damaged.is_empty() { None } else { copies.heal(view, &damaged).err() };
+        // A read can also fail for a reason that passes, such as a file that has been put back since.
+        damaged.retain(|value| !is_readable(value.at));
+        let error =
+            if damaged.is_empty() { None } else { copies.heal(view, &mut damaged, find_all).err() };
 
-    Done::Healed { readable: all.into_iter().filter(|at| is_readable(*at)).collect(), error }
+        all.extend(damaged.iter().map(|value| value.at));
+        Done::Healed { readable: all.into_iter().filter(|at| is_readable(*at)).collect(), error }
+    }
 }

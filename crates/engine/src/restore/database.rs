@@ -176,7 +176,7 @@ impl Database {
     pub fn load(&self, progress: Progress<'_>) -> Result<Loaded, StoreError> {
         let (mut import, mut notes) = self.load_all_but_records()?;
         let last = self.load_records(&mut import, &mut notes, progress)?;
-        let loaded = import.finish(last, self.meta.scheduled, self.meta.epoch);
+        let loaded = import.finish(last, self.meta.scheduled, self.meta.restored_epoch());
         let (state, missing_leases) = loaded.map_err(|error| self.invalid(0, error))?;
         note_missing_leases(missing_leases, &mut notes);
         progress(self.reader.bytes(), self.reader.bytes());

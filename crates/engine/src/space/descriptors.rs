@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use journal::file::lacks_descriptors;
 use parking_lot::{Mutex, RwLock};
@@ -19,8 +19,10 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// The pause of a read that can get no descriptor.
 const RETRY: Duration = Duration::from_millis(20);
+/// How long it waits in all.
+const PATIENCE: Duration = Duration::from_secs(5);
 
-pub(super) static TABLE: Table = Table::new(usize::MAX);
+pub(super) static TABLE: Table = Table::new(usize::MAX, |path| File::open(path));
 
 /// Sets how many value files this process keeps open. Until it is called there is no limit.
 pub fn limit_open_value_files(limit: usize) {
@@ -32,6 +34,7 @@ pub(super) struct Table(Mutex<Files>);
 
 struct Files {
     limit: usize,
+    open_file: fn(&Path) -> io::Result<File>,
     by_path: BTreeMap<PathBuf, Vec<Arc<Entry>>>,
     /// The open files that may be closed, the next candidate first.
     closable: VecDeque<Arc<Entry>>,
@@ -53,17 +56,23 @@ pub(crate) struct Descriptor {
 }
 
 impl Table {
-    const fn new(limit: usize) -> Self {
-        let by_path = BTreeMap::new();
-        Self(Mutex::new(Files { limit, by_path, closable: VecDeque::new(), kept: Vec::new() }))
+    const fn new(limit: usize, open_file: fn(&Path) -> io::Result<File>) -> Self {
+        Self(Mutex::new(Files {
+            limit,
+            open_file,
+            by_path: BTreeMap::new(),
+            closable: VecDeque::new(),
+            kept: Vec::new(),
+        }))
     }
 
-    fn add(&'static self, path: &Path, file: File) -> Descriptor {
+    fn add(&'static self, path: &Path, file: Option<File>) -> Descriptor {
         // The temporary files of subcommands have no name by which to open them again.
-        let has_name = file.metadata().is_ok_and(|metadata| metadata.nlink() > 0);
+        let metadata = file.as_ref().and_then(|file| file.metadata().ok());
+        let has_name = metadata.is_some_and(|metadata| metadata.nlink() > 0);
         let entry = Arc::new(Entry {
             path: path.to_owned(),
-            file: RwLock::new(Some(Arc::new(file))),
+            file: RwLock::new(file.map(Arc::new)),
             was_read: AtomicBool::new(false),
         });
 
@@ -101,7 +110,7 @@ impl Files {
             return Ok(file);
         }
         let file = loop {
-            match File::open(&entry.path) {
+            match (self.open_file)(&entry.path) {
                 Err(error) if lacks_descriptors(&error) && self.close_one() => {}
                 result => break Arc::new(result?),
             }
@@ -131,32 +140,41 @@ impl Files {
 }
 
 impl Descriptor {
-    /// Takes over `file`, which was opened from `path`.
-    pub(crate) fn new(path: &Path, file: File) -> Self {
+    /// Takes over `file`, which was opened from `path`. Without one, every read tries to open it.
+    pub(crate) fn new(path: &Path, file: Option<File>) -> Self {
         TABLE.add(path, file)
     }
 
-    /// The open file. If the machine has no descriptor to give, this waits for one: an error would be taken for damage,
-    /// and a command that is being applied cannot be refused.
-    pub(crate) fn get(&self) -> io::Result<Arc<File>> {
+    /// The open file. Does not wait for a descriptor.
+    pub(crate) fn try_get(&self) -> io::Result<Arc<File>> {
         if !self.entry.was_read.load(Relaxed) {
             self.entry.was_read.store(true, Relaxed);
         }
         if let Some(file) = self.entry.file.read().clone() {
             return Ok(file);
         }
+        self.table.0.lock().open(&self.entry)
+    }
 
-        let open = || self.table.0.lock().open(&self.entry);
-        match open() {
+    /// The open file. If the machine has no descriptor to give, this waits some seconds for one, because a member that
+    /// cannot read a value during apply has to start again.
+    pub(crate) fn get(&self) -> io::Result<Arc<File>> {
+        self.get_within(PATIENCE)
+    }
+
+    fn get_within(&self, patience: Duration) -> io::Result<Arc<File>> {
+        match self.try_get() {
             Err(error) if lacks_descriptors(&error) => {
                 tracing::warn!(%error, "a read waits for a file descriptor");
             }
             result => return result,
         }
+
+        let deadline = Instant::now() + patience;
         let wait = || loop {
             std::thread::sleep(RETRY);
-            match open() {
-                Err(error) if lacks_descriptors(&error) => {}
+            match self.try_get() {
+                Err(error) if lacks_descriptors(&error) && Instant::now() < deadline => {}
                 result => return result,
             }
         };
@@ -186,17 +204,20 @@ impl Drop for Descriptor {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::FileExt;
+    use std::sync::atomic::AtomicU32;
+
+    use rustix::io::Errno;
 
     use super::*;
 
     #[test]
     fn any_number_of_files_is_read_through_a_few_descriptors() {
-        static SMALL: Table = Table::new(4);
+        static SMALL: Table = Table::new(4, |path| File::open(path));
         let dir = tempfile::tempdir().unwrap();
         let path = |number: u8| dir.path().join(number.to_string());
         let add = |number| {
             std::fs::write(path(number), [number]).unwrap();
-            SMALL.add(&path(number), File::open(path(number)).unwrap())
+            SMALL.add(&path(number), Some(File::open(path(number)).unwrap()))
         };
         let descriptors: Vec<_> = (0..20).map(add).collect();
 
@@ -218,5 +239,24 @@ mod tests {
         assert!(SMALL.has_readers(&path(2)));
         drop(descriptors);
         assert!(!SMALL.has_readers(&path(2)));
+    }
+
+    #[test]
+    fn a_read_waits_for_a_descriptor_but_not_for_ever() {
+        static REFUSALS: AtomicU32 = AtomicU32::new(u32::MAX);
+        static STARVED: Table = Table::new(4, |path| {
+            match REFUSALS.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) {
+                Ok(_) => Err(Errno::MFILE.into()),
+                Err(_) => File::open(path),
+            }
+        });
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let descriptor = STARVED.add(file.path(), None);
+
+        assert!(lacks_descriptors(&descriptor.try_get().unwrap_err()));
+        assert!(lacks_descriptors(&descriptor.get_within(2 * RETRY).unwrap_err()));
+
+        REFUSALS.store(3, Relaxed);
+        descriptor.get_within(Duration::from_secs(600)).unwrap();
     }
 }

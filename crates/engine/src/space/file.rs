@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use journal::file::{Disk, Purpose, RealDisk, Reserve};
+use journal::file::{Purpose, Reserve};
 
 /// A file that is written from its start to its end. Until [`ReservedFile::end`] it may be longer than its content.
 pub(crate) struct ReservedFile {
@@ -24,7 +24,7 @@ impl ReservedFile {
         purpose: Purpose,
     ) -> io::Result<Self> {
         let create = || {
-            path.parent().map_or(Ok(()), |folder| RealDisk.create_dir(folder))?;
+            path.parent().map_or(Ok(()), |folder| reserve.create_dir(folder))?;
             reserve.provide(path, bytes, purpose)?;
 
             // Truncating would free the blocks that were just provided.

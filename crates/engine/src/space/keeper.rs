@@ -59,7 +59,10 @@ impl Keeper {
         let mut is_due = self.reserve.is_enabled() && plan::should_resize(self.asked, needs);
         if now >= self.next_look {
             self.next_look = now + LOOK_INTERVAL;
-            is_due |= shortage.is_some() || self.reserve.looks_full() || self.retired.has_unread();
+            is_due |= shortage.is_some()
+                || self.reserve.looks_full()
+                || self.reserve.has_lost_pieces()
+                || self.retired.has_unread();
         }
         if is_due {
             self.begin(plan::with_slack(needs));

@@ -2,8 +2,9 @@
 //!
 //! The journal crate's [`Reserve`](journal::file::Reserve) holds the space. `plan` decides how much, and in which order
 //! space is freed; `keeper` maintains it beside the commit loop; `file` writes into it and `removal` gives back to it.
-//! `descriptors` bounds the open value files.
+//! `descriptors` bounds the open value files. `companion` keeps the optional files beside checkpoints and value files.
 
+pub(crate) mod companion;
 mod descriptors;
 mod file;
 mod keeper;

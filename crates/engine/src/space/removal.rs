@@ -7,17 +7,18 @@ use std::{fs, io};
 use journal::file::Reserve;
 use parking_lot::Mutex;
 
+use super::companion;
 use super::descriptors::TABLE;
 
-/// Removes a file that nobody reads. It need not exist.
+/// Removes a file that nobody reads, and its companion. Neither need exist.
 pub(crate) fn remove(reserve: &Reserve, path: &Path) -> io::Result<()> {
-    if reserve.recycle(path) { Ok(()) } else { unlink(path) }
+    if reserve.recycle(path) { companion::remove(path) } else { unlink(path) }
 }
 
 fn unlink(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => companion::remove(path),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use parking_lot::Mutex;
-use state::DamagedValue;
+use state::{DamagedValue, KvRef, Value};
 
 use super::format;
 
@@ -54,6 +54,8 @@ struct Files {
     suspect: BTreeSet<u64>,
     /// The files whose header or key table is damaged on disk, but intact in memory.
     frail: BTreeSet<u64>,
+    /// The files whose keys had to be taken from their companion, each with its fault.
+    broken: BTreeMap<u64, String>,
 }
 
 impl FailedReads {
@@ -115,6 +117,25 @@ impl FailedReads {
     /// Has a file rewritten while its keys are still known. Returns false if that was requested before.
     pub(crate) fn mark_frail(&self, file: u64) -> bool {
         self.files.lock().frail.insert(file)
+    }
+
+    /// Notes that a file was loaded without any keys of its own. Its values are verified first, and then it is rewritten.
+    pub(super) fn mark_broken(&self, file: u64, fault: &str) {
+        let mut files = self.files.lock();
+        files.broken.insert(file, fault.to_owned());
+        files.frail.insert(file);
+        files.suspect.insert(file);
+    }
+
+    /// The files of [`FailedReads::mark_broken`], each with its fault.
+    pub(crate) fn broken(&self) -> BTreeMap<u64, String> {
+        self.files.lock().broken.clone()
+    }
+
+    /// True if the failed read of this value was the fault of its file, and not of a lack of descriptors.
+    pub(crate) fn is_damage(&self, kv: &KvRef<'_>) -> bool {
+        let Value::OnDisk { file, offset, .. } = kv.value else { return false };
+        self.files.lock().failed.get(&file.id()).is_some_and(|offsets| offsets.contains(&offset))
     }
 
     pub(crate) fn is_frail(&self, file: u64) -> bool {

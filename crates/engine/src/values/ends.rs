@@ -1,6 +1,7 @@
 //! Reads the two ends of a value file: the header before the values, and the key table after them.
 //!
-//! Without these no key of the file is known and the store cannot be loaded, so each file has a second copy of both.
+//! Without these no key of the file is known and the store cannot be loaded, so each file has a second copy of both,
+//! and its companion a third.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -14,7 +15,8 @@ use journal::JournalError;
 use rustix::fs::{Advice, fadvise};
 
 use super::format::{self, BlockCodec, MAX_START, TRAILER};
-use crate::error::OpenError;
+use crate::error::{OpenError, REPLACE};
+use crate::space::companion;
 
 /// The bytes at the end of a file in which the search for the second copy begins. It doubles them until it succeeds.
 const FIRST_SEARCH: u64 = 64 << 10;
@@ -25,47 +27,76 @@ pub(super) struct Ends {
     pub(super) key: String,
     pub(super) codec: BlockCodec,
     pub(super) table: Bytes,
-    /// The size of the file.
+    header: Vec<u8>,
+    /// The offset of the table's block.
+    offset: u32,
+    /// The size of the file when it was whole.
     pub(super) bytes: u64,
-    /// The fault in the first copy, if the second was used.
-    pub(super) fault: Option<OpenError>,
+    pub(super) source: Source,
 }
 
-/// An open value file whose ends are to be read.
+/// The copy of the header and key table that was read. The errors describe the first copy.
+pub(super) enum Source {
+    First,
+    Second(OpenError),
+    /// The file itself has none, so it has probably lost values too.
+    Companion(OpenError),
+}
+
+impl Ends {
+    /// The content that the file's companion should have.
+    pub(super) fn companion(&self) -> Vec<u8> {
+        format::companion(&self.header, &self.codec, self.offset, &self.table)
+    }
+}
+
+/// A value file whose ends are to be read.
 pub(super) struct EndsReader<'a> {
-    pub(super) file: &'a File,
     pub(super) path: &'a Path,
     pub(super) id: u64,
     pub(super) encryption: &'a Encryption,
 }
 
 impl EndsReader<'_> {
-    /// Reads the first copy that is intact. If none is, the error describes the first.
-    pub(super) fn read(&self) -> Result<Ends, OpenError> {
-        let first = locate(self.file).map_err(|error| self.damaged(&error));
+    /// Opens the file, unless it is missing, and reads the first copy that is intact. If none is, the error describes
+    /// the first.
+    pub(super) fn read(&self) -> Result<(Option<File>, Ends), OpenError> {
+        let name = self.path.display();
+        let file = match File::open(self.path) {
+            Ok(file) => file,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let fault =
+                    format!("{name} is missing, and the checkpoint beside it needs it; {REPLACE}");
+                return Ok((None, self.third_copy(OpenError::Checkpoint(fault))?));
+            }
+            Err(error) => return Err(OpenError::Io(format!("cannot open {name}: {error}"))),
+        };
+
+        let first = locate(&file).map_err(|error| self.damaged(&error));
         // Any error may come from damage: a changed byte in the header looks like the name of an unknown key.
-        match first.and_then(|(start, table)| self.decode(&start, table)) {
-            Ok(ends) => Ok(ends),
-            Err(fault) => match self.second_copy() {
-                Some(ends) => Ok(Ends { fault: Some(fault), ..ends }),
-                None => Err(fault),
+        let ends = match first.and_then(|(start, table)| self.read_copy(&file, &start, table)) {
+            Ok(ends) => ends,
+            Err(fault) => match self.second_copy(&file) {
+                Some(ends) => Ends { source: Source::Second(fault), ..ends },
+                None => self.third_copy(fault)?,
             },
-        }
+        };
+        Ok((Some(file), ends))
     }
 
     /// Searches for the second copy from the end, since the trailer that leads to it may be what is damaged.
-    fn second_copy(&self) -> Option<Ends> {
-        let size = self.file.metadata().ok()?.len().min(u32::MAX.into());
+    fn second_copy(&self, file: &File) -> Option<Ends> {
+        let size = file.metadata().ok()?.len().min(u32::MAX.into());
         let mut length = FIRST_SEARCH;
         loop {
             let from = size.saturating_sub(length);
             let mut tail = vec![0; (size - from) as usize];
-            self.file.read_exact_at(&mut tail, from).ok()?;
+            file.read_exact_at(&mut tail, from).ok()?;
 
             // A key or a value may look like the mark. Only the real one leads to a block with a valid checksum.
             let found = (0..tail.len()).rev().find_map(|at| {
                 let (table, start) = format::parse_second_copy(&tail[at..])?;
-                self.decode(start, table..from as u32 + at as u32).ok()
+                self.read_copy(file, start, table..from as u32 + at as u32).ok()
             });
             if found.is_some() || from == 0 {
                 return found;
@@ -74,7 +105,25 @@ impl EndsReader<'_> {
         }
     }
 
-    fn decode(&self, start: &[u8], table: Range<u32>) -> Result<Ends, OpenError> {
+    /// Reads the companion of a file that has `fault`.
+    fn third_copy(&self, fault: OpenError) -> Result<Ends, OpenError> {
+        let bytes = companion::read(self.path).unwrap_or_default();
+        let decoded = format::parse_second_copy(&bytes).and_then(|(offset, start)| {
+            Some(self.decode(start, offset, format::after_header(start)?.to_vec()))
+        });
+        match decoded {
+            Some(Ok(ends)) => Ok(Ends { source: Source::Companion(fault), ..ends }),
+            _ => Err(fault),
+        }
+    }
+
+    fn read_copy(&self, file: &File, start: &[u8], table: Range<u32>) -> Result<Ends, OpenError> {
+        let mut block = vec![0; table.len()];
+        file.read_exact_at(&mut block, table.start.into()).map_err(|error| self.damaged(&error))?;
+        self.decode(start, table.start, block)
+    }
+
+    fn decode(&self, start: &[u8], offset: u32, block: Vec<u8>) -> Result<Ends, OpenError> {
         let header = format::encryption_header(start)
             .ok_or_else(|| self.damaged(&"it does not begin like a value file"))?;
         let opened = self.encryption.open_values(self.id, header);
@@ -87,22 +136,16 @@ impl EndsReader<'_> {
         })?;
         let codec = BlockCodec { id: self.id, cipher };
 
-        let mut block = vec![0; table.len()];
-        let read = self.file.read_exact_at(&mut block, table.start.into());
-        read.map_err(|error| self.damaged(&error))?;
-        let decoded = codec.decode(table.start, block).ok_or_else(|| {
-            self.damaged(&format!("the key table at byte {} has a wrong checksum", table.start))
+        let bytes = u64::from(offset) + (block.len() + TRAILER) as u64;
+        let table = codec.decode(offset, block).ok_or_else(|| {
+            self.damaged(&format!("the key table at byte {offset} has a wrong checksum"))
         })?;
-
-        let bytes = self.file.metadata().map_err(|error| self.damaged(&error))?.len();
-        Ok(Ends { key, codec, table: decoded.into(), bytes, fault: None })
+        let header = header.to_vec();
+        Ok(Ends { key, codec, table: table.into(), header, offset, bytes, source: Source::First })
     }
 
-    pub(super) fn damaged(&self, what: &dyn std::fmt::Display) -> OpenError {
-        OpenError::Checkpoint(format!(
-            "{} is damaged: {what}; restore the data directory from a backup",
-            self.path.display()
-        ))
+    fn damaged(&self, what: &dyn std::fmt::Display) -> OpenError {
+        OpenError::Checkpoint(format!("{} is damaged: {what}; {REPLACE}", self.path.display()))
     }
 }
 

@@ -11,15 +11,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use encryption::Encryption;
+use journal::file::lacks_descriptors;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use state::{KeyTable, ValueFile};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::damage::FailedReads;
-use super::ends::{Ends, EndsReader};
+use super::ends::{Ends, EndsReader, Source};
 use super::format::{self, BlockCodec};
-use crate::error::OpenError;
+use crate::error::{OpenError, without_remedy};
 use crate::space::Descriptor;
 
 /// The prefetches that follow one miss of the page cache. For a cached file they would only cost time.
@@ -47,7 +48,13 @@ pub(super) struct OpenFile {
 }
 
 impl OpenFile {
-    pub(super) fn new(path: PathBuf, file: File, codec: BlockCodec, damage: FailedReads) -> Self {
+    /// `file` is `None` if it is missing.
+    pub(super) fn new(
+        path: PathBuf,
+        file: Option<File>,
+        codec: BlockCodec,
+        damage: FailedReads,
+    ) -> Self {
         let file = Descriptor::new(&path, file);
         Self {
             path,
@@ -67,15 +74,22 @@ impl OpenFile {
         damage: FailedReads,
     ) -> Result<(FileInfo, KeyTable), OpenError> {
         let path = format::path_of(folder, id);
-        let file = open(&path)?;
-        let reader = EndsReader { file: &file, path: &path, id, encryption };
-        let Ends { key, codec, table, bytes, fault } = reader.read()?;
-        if let Some(fault) = fault {
-            // The advice after the semicolon is for a file without a second copy.
-            let fault = fault.to_string();
-            let cause = fault.split("; ").next();
-            tracing::warn!(cause, "using the second copy of a value file's keys");
-            damage.mark_frail(id);
+        let (file, ends) = EndsReader { path: &path, id, encryption }.read()?;
+        let Ends { key, codec, table, bytes, source, .. } = ends;
+        match source {
+            Source::First => {}
+            Source::Second(fault) => {
+                let fault = fault.to_string();
+                let cause = without_remedy(&fault);
+                tracing::warn!(cause, "using the second copy of a value file's keys");
+                damage.mark_frail(id);
+            }
+            Source::Companion(fault) => {
+                let fault = fault.to_string();
+                let cause = without_remedy(&fault);
+                tracing::warn!(cause, "using the copy of a value file's keys that is beside it");
+                damage.mark_broken(id, cause);
+            }
         }
 
         let malformed = |error| OpenError::Checkpoint(format!("{}: {error}", path.display()));
@@ -84,13 +98,9 @@ impl OpenFile {
         Ok((FileInfo { id, bytes, key }, table))
     }
 
-    fn block(&self, offset: u32, length: usize) -> Result<Vec<u8>, String> {
-        let (path, mut block) = (self.path.display(), vec![0; length]);
-        self.read_at(offset.into(), &mut block)
-            .map_err(|error| format!("cannot read {path} at byte {offset}: {error}"))?;
-        self.codec.decode(offset, block).ok_or_else(|| {
-            format!("{path} is damaged at byte {offset}: a block's checksum does not match")
-        })
+    fn note_damage(&self, offset: u32) {
+        self.is_suspect.store(true, Relaxed);
+        self.damage.record(self.codec.id, offset);
     }
 
     /// Reads from the page cache if possible. Otherwise the other tasks of this thread move to another one first.
@@ -110,27 +120,25 @@ impl OpenFile {
     }
 }
 
-/// Opens a value file that a checkpoint names.
-pub(super) fn open(path: &Path) -> Result<File, OpenError> {
-    let name = path.display();
-    File::open(path).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => OpenError::Checkpoint(format!(
-            "{name} is missing, and the checkpoint beside it needs it; restore the data directory \
-             from a backup"
-        )),
-        _ => OpenError::Io(format!("cannot open {name}: {error}")),
-    })
-}
-
 impl ValueFile for OpenFile {
     fn id(&self) -> u64 {
         self.codec.id
     }
 
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
-        self.block(offset, len as usize + self.codec.overhead()).inspect_err(|_| {
-            self.is_suspect.store(true, Relaxed);
-            self.damage.record(self.codec.id, offset);
+        let path = self.path.display();
+        let mut block = vec![0; len as usize + self.codec.overhead()];
+        if let Err(error) = self.read_at(offset.into(), &mut block) {
+            // A lack of descriptors says nothing about the file.
+            if !lacks_descriptors(&error) {
+                self.note_damage(offset);
+            }
+            return Err(format!("cannot read {path} at byte {offset}: {error}"));
+        }
+
+        self.codec.decode(offset, block).ok_or_else(|| {
+            self.note_damage(offset);
+            format!("{path} is damaged at byte {offset}: a block's checksum does not match")
         })
     }
 
@@ -142,7 +150,8 @@ impl ValueFile for OpenFile {
         let mut block = vec![0; len as usize + self.codec.overhead()];
         let into = &mut [IoSliceMut::new(&mut block)];
         let read =
-            preadv2(&*self.file.get().ok()?, into, offset.into(), ReadWriteFlags::NOWAIT).ok()?;
+            preadv2(&*self.file.try_get().ok()?, into, offset.into(), ReadWriteFlags::NOWAIT)
+                .ok()?;
         if read < block.len() {
             return None;
         }
@@ -154,7 +163,7 @@ impl ValueFile for OpenFile {
         {
             return;
         }
-        let Ok(file) = self.file.get() else { return };
+        let Ok(file) = self.file.try_get() else { return };
         let end = u64::from(bytes.end) + self.codec.overhead() as u64;
         for offset in (u64::from(bytes.start)..end).step_by(PREFETCH_STEP) {
             let length = NonZero::new((end - offset).min(PREFETCH_STEP as u64));

@@ -9,14 +9,14 @@ use journal::file::{Disk, Purpose, RealDisk, Reserve};
 use state::{CheckpointLoader, Import, KeyTable, Layout, Move, Sizes};
 
 use super::damage::FailedReads;
-use super::ends::EndsReader;
-use super::file::{self, FileInfo, OpenFile};
+use super::ends::{EndsReader, Source};
+use super::file::{FileInfo, OpenFile};
 use super::options::ValueOptions;
 use super::plan::Budget;
 use super::writer::{Destination, NewFile};
 use super::{format, machine};
 use crate::error::OpenError;
-use crate::space;
+use crate::space::{self, companion};
 
 /// The threads that load key tables. They keep the disk busy while others decode.
 const LOAD_THREADS: usize = 8;
@@ -93,21 +93,29 @@ impl ValueFolder {
         self.failed_reads().resume(self.files.keys().copied());
     }
 
-    /// Reads the header and key table of a file by its name, as the next start will. Returns the damage, if any.
-    pub(crate) fn fault_in_ends(&self, id: u64, encryption: &Encryption) -> Option<OpenError> {
+    /// Reads the header and key table of a file by its name, as the next start will. Returns the damage, if any. If
+    /// there is none, a companion that is missing or damaged is written again.
+    pub(crate) fn verify_ends(&self, id: u64, encryption: &Encryption) -> Option<OpenError> {
         // The files of a store that returns to full checkpoints are removed while they are still read.
         if !self.options.on_disk {
             return None;
         }
         let path = format::path_of(&self.destination.folder, id);
-        let ends = file::open(&path)
-            .and_then(|file| EndsReader { file: &file, path: &path, id, encryption }.read());
-        match ends {
-            Ok(ends) => ends.fault,
-            Err(fault @ OpenError::Checkpoint(_)) => Some(fault),
+        let ends = match (EndsReader { path: &path, id, encryption }).read() {
+            Ok((_, ends)) => ends,
+            Err(fault @ OpenError::Checkpoint(_)) => return Some(fault),
             // A lack of descriptors or a KMS that is away says nothing about the file.
-            Err(_) => None,
+            Err(_) => return None,
+        };
+        if let Source::Second(fault) | Source::Companion(fault) = ends.source {
+            return Some(fault);
         }
+
+        let expected = ends.companion();
+        if companion::read(&path).is_none_or(|found| found != expected) {
+            companion::write(self.reserve(), &path, &expected);
+        }
+        None
     }
 
     /// Lets the files use `reserve`.
@@ -213,7 +221,8 @@ impl ValueFolder {
         }
         let remove = || -> io::Result<()> {
             let paths = RealDisk.list(folder)?.into_iter().map(|name| folder.join(name));
-            let orphans: Vec<_> = paths
+            let orphans: BTreeSet<_> = paths
+                .map(|path| companion::owner(&path).unwrap_or(path))
                 .filter(|path| format::id_of(path).is_some_and(|id| !self.files.contains_key(&id)))
                 .collect();
             if !orphans.is_empty() {

@@ -11,6 +11,9 @@
 //!
 //! A block is its content and a CRC-32C, or its ciphertext and tag. Both cover the file's id and the block's offset.
 //! Nothing refers to the second copy, and files of earlier versions have none.
+//!
+//! The companion `<id>.keys` has a third copy, for a file that is missing or cut off: MRDNVAL2, the offset of the last
+//! key table (4), the first two rows, and the block with that table.
 
 use std::path::{Path, PathBuf};
 
@@ -47,6 +50,18 @@ pub(super) fn second_copy(table: u32, header: &[u8]) -> Vec<u8> {
 pub(super) fn parse_second_copy(bytes: &[u8]) -> Option<(u32, &[u8])> {
     let (table, start) = bytes.strip_prefix(SECOND_COPY)?.split_first_chunk()?;
     Some((u32::from_le_bytes(*table), start))
+}
+
+/// The content of a file's companion. `table` is at `offset` of the file, so that its block is the same in both.
+pub(super) fn companion(header: &[u8], codec: &BlockCodec, offset: u32, table: &[u8]) -> Vec<u8> {
+    let mut bytes = second_copy(offset, header);
+    codec.encode(offset, table, &mut bytes);
+    bytes
+}
+
+/// The bytes after the header in bytes that begin like a file.
+pub(super) fn after_header(start: &[u8]) -> Option<&[u8]> {
+    start.get(MAGIC.len() + size_of::<u32>() + encryption_header(start)?.len()..)
 }
 
 /// The header in the first bytes of a file; `None` if they are not those of a value file.

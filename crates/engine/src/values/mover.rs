@@ -99,7 +99,9 @@ impl Mover {
         if self.folder.reserve().is_disk_full() {
             return self.free_disk(Layout::from(state), now);
         }
-        let (layout, is_usable) = (Layout::from(state), |id| !failed.has_failed(id));
+
+        let layout = Layout::from(state);
+        let is_usable = |id| !failed.has_failed(id);
         let run = self.budget(sizes).files_to_rewrite(&layout.segments(), is_usable, is_outdated);
         self.rewrite_due = run.is_some();
         if let Some(run) = run.filter(|_| self.is_ready(now) && !self.waits_for_removal(sizes)) {

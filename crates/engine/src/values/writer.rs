@@ -14,7 +14,7 @@ use state::{KeyTable, Move, Value};
 use super::damage::FailedReads;
 use super::file::{FileInfo, OpenFile};
 use super::format::{self, BlockCodec};
-use crate::space::{self, ReservedFile};
+use crate::space::{self, ReservedFile, companion};
 
 const BUFFER: usize = 256 << 10;
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
@@ -89,7 +89,7 @@ impl Destination {
         buffer.reserve(2 * BUFFER);
         let mut blocks =
             BlockWriter { file, codec: BlockCodec { id, cipher }, buffer, written: 0, synced: 0 };
-        let table = moved.write(|value| blocks.copy(value))?;
+        let table = moved.write(|value| blocks.copy(value, &self.damage))?;
         let second = blocks.push(&table)?;
         blocks.buffer.extend_from_slice(&format::second_copy(second, &header));
         let offset = blocks.push(&table)?;
@@ -98,11 +98,17 @@ impl Destination {
         blocks.file.end()?;
         blocks.file.sync_all()?;
         RealDisk.sync_dir(&self.folder)?;
+
+        if key.is_some() {
+            let bytes = format::companion(&header, &blocks.codec, offset, &table);
+            companion::write(&self.reserve, path, &bytes);
+        }
+
         let key = key.map(|key| key.name().to_owned()).unwrap_or_default();
         let info = FileInfo { id, bytes: blocks.written as u64, key };
         let opened = OpenFile::new(
             path.to_owned(),
-            blocks.file.into_file(),
+            Some(blocks.file.into_file()),
             blocks.codec,
             self.damage.clone(),
         );
@@ -133,13 +139,17 @@ struct BlockWriter {
 }
 
 impl BlockWriter {
-    fn copy(&mut self, value: Value<'_>) -> Result<u32, WriteError> {
+    fn copy(&mut self, value: Value<'_>, damage: &FailedReads) -> Result<u32, WriteError> {
         Ok(match value {
             Value::InMemory(bytes) => self.push(bytes)?,
-            Value::OnDisk { file, offset, len } => {
-                let read = file.read(offset, len);
-                self.push(&read.map_err(WriteError::Source)?)?
-            }
+            Value::OnDisk { file, offset, len } => match file.read(offset, len) {
+                Ok(bytes) => self.push(&bytes)?,
+                Err(error) if damage.has_failed(file.id()) => {
+                    return Err(WriteError::Source(error));
+                }
+                // Nothing keeps the mover from choosing this file again, so it has to pause.
+                Err(error) => return Err(io::Error::other(error).into()),
+            },
         })
     }
 

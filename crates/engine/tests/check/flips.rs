@@ -12,6 +12,11 @@ use crate::support::{Fixture, Random, Served, all_files, check_dir, start};
 const FLIPS: u64 = 300;
 const CUTS: u64 = 60;
 
+/// The content of the lock file is only informational, and a start replaces a damaged parity.
+fn holds_data(file: &Path) -> bool {
+    !file.ends_with("LOCK") && file.extension().is_none_or(|extension| extension != "parity")
+}
+
 /// The severity that `check` reports. Asserts that it names `file` and reaches no wrong state.
 async fn checked_severity(dir: &Path, file: &Path, expected: &Served, what: &str) -> Severity {
     let report = check_dir(dir).await.unwrap_or_else(|why| panic!("{what}: {why}"));
@@ -72,8 +77,7 @@ async fn a_flip_anywhere_is_named_and_nothing_wrong_is_served() {
     for flip in 0..FLIPS {
         let (_kept, dir) = fixture.copy();
         let mut files = all_files(&dir);
-        // The content of the lock file is only informational.
-        files.retain(|path| !path.ends_with("LOCK"));
+        files.retain(|path| holds_data(path));
         let file = &files[(flip % files.len() as u64) as usize];
         let mut contents = fs::read(file).expect("read");
         // Flip bits both in the frames and in the zeros after them.
@@ -92,20 +96,20 @@ async fn a_flip_anywhere_is_named_and_nothing_wrong_is_served() {
         *outcomes.entry((severity, serves)).or_default() += 1;
     }
     let of = |severity, serves| outcomes.get(&(severity, serves)).copied().unwrap_or_default();
-    assert!(of(Severity::Damage, false) > 80, "{outcomes:?}");
+    assert!(of(Severity::Damage, false) > 60, "{outcomes:?}");
     assert!(of(Severity::Harmless, false) > 20, "covered by the checkpoint: {outcomes:?}");
     assert!(of(Severity::Harmless, true) > 0, "behind the frames of an older file: {outcomes:?}");
     assert!(of(Severity::Note, true) > 0, "behind the tail: {outcomes:?}");
 }
 
 #[tokio::test]
-async fn a_file_cut_anywhere_is_named_and_refused() {
+async fn a_file_cut_anywhere_is_named_and_refused_or_mended() {
     let fixture = Fixture::make(true).await;
     let mut random = Random(78);
     for cut in 0..CUTS {
         let (_kept, dir) = fixture.copy();
         let mut files = all_files(&dir);
-        files.retain(|path| !path.ends_with("LOCK"));
+        files.retain(|path| holds_data(path));
         let file = &files[(cut % files.len() as u64) as usize];
         let contents = fs::read(file).expect("read");
         let length = match cut / files.len() as u64 {
@@ -117,9 +121,8 @@ async fn a_file_cut_anywhere_is_named_and_refused() {
         let what = format!("{} cut to {length} bytes", file.display());
         let severity = checked_severity(&dir, file, &fixture.served, &what).await;
         assert_ne!(severity, Severity::Note, "{what}");
-        assert!(
-            !started(&dir, file, severity, &fixture.served, &what).await,
-            "{what}: it is served from"
-        );
+        let is_checkpoint = file.extension().is_some_and(|extension| extension == "checkpoint");
+        let serves = started(&dir, file, severity, &fixture.served, &what).await;
+        assert_eq!(serves, is_checkpoint, "{what}");
     }
 }

@@ -90,16 +90,31 @@ async fn the_replay_skips_a_damaged_checkpoint() {
     let checkpoint = checkpoints(&dir).pop().expect("a checkpoint");
     corrupt(&checkpoint, 4000);
     let report = check_dir(&dir).await.expect("checked");
-    found(&report, Severity::Damage, &[name(&checkpoint), "at byte", "does not start"]);
+    found(&report, Severity::Harmless, &[name(&checkpoint), "at byte", "its parity"]);
+
     // This journal was never trimmed: it has everything.
+    fs::remove_file(checkpoint.with_extension("parity")).expect("removed");
+    let report = check_dir(&dir).await.expect("checked");
+    found(&report, Severity::Harmless, &[name(&checkpoint), "at byte", "the journal still has"]);
     let reached = report.reached.expect("replayed from the beginning");
     assert_eq!((reached.from.0, reached.digest), (0, Some(fixture.served.digest)));
-    start(&dir).await.expect_err("refused");
-    fs::remove_file(&checkpoint).expect("removed");
-    assert!(!check_dir(&dir).await.expect("checked").is_damaged());
     assert_eq!(start(&dir).await.expect("starts").digest.keys, fixture.served.digest.keys);
-    // Without the beginning there is nothing to go on.
+    assert!(!check_dir(&dir).await.expect("checked").is_damaged());
+
+    // Without the beginning, an older checkpoint will do.
+    let newest = checkpoints(&dir).pop().expect("a checkpoint");
+    fs::remove_file(newest.with_extension("parity")).expect("removed");
+    fs::write(&newest, "").expect("written");
     fs::remove_file(&segments(&dir)[0]).expect("removed");
+    let report = check_dir(&dir).await.expect("checked");
+    found(&report, Severity::Damage, &[name(&newest), "does not start"]);
+    start(&dir).await.expect_err("refused");
+    fs::copy(checkpoints(&fixture.dir()).pop().expect("a checkpoint"), &checkpoint)
+        .expect("copied");
+    assert_eq!(start(&dir).await.expect("starts").digest.keys, fixture.served.digest.keys);
+
+    // Without both there is nothing to go on.
+    checkpoints(&dir).iter().for_each(|file| fs::remove_file(file).expect("removed"));
     let report = check_dir(&dir).await.expect("checked");
     found(&report, Severity::Damage, &["the journal begins at slot", "slots 1 to"]);
     assert_eq!(report.reached, None);
@@ -169,5 +184,5 @@ async fn a_length_that_is_damaged_is_not_believed() {
     contents[11] ^= 0x20;
     fs::write(&newest, contents).expect("written");
     let report = check_dir(&dir).await.expect("checked");
-    found(&report, Severity::Damage, &[name(&newest), "longer than the rest of the file"]);
+    found(&report, Severity::Harmless, &[name(&newest), "longer than the rest of the file"]);
 }

@@ -1,16 +1,17 @@
 //! Invariant 7, and restarts from the newest checkpoint and the entries after it. Unfinished
-//! checkpoints are removed and damaged ones refused.
+//! checkpoints are removed, and damaged ones mended, rebuilt or refused.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::{OpenError, Options};
-use journal::{Journal, JournalError, MemoryJournal};
-use state::Revision;
+use engine::restore::Destination;
+use engine::{Encryption, OpenError, Options};
+use journal::{Journal, MemoryJournal};
+use state::{Command, Entry, Epoch, MemberId, Position, Revision, State};
 
-use crate::support::{Node, TestJournal, memory, put_on, reopen, until};
+use crate::support::{Node, TestJournal, memory, put, put_on, reopen, until};
 
 fn frequent_checkpoints() -> Options {
     Options { checkpoint_after: 4 << 10, ..Options::default() }
@@ -140,8 +141,91 @@ async fn checkpointed() -> (tempfile::TempDir, Arc<MemoryJournal>, PathBuf) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_checkpoint_is_refused_with_file_and_offset() {
+async fn a_damaged_checkpoint_is_mended_from_its_parity() {
     let (dir, journal, file) = checkpointed().await;
+    let start = async || {
+        let options = Options { checkpoint_after: u64::MAX, ..Options::default() };
+        let node =
+            Node::try_start(journal.clone(), Some(dir.path().into()), options).await.unwrap();
+        let hash = node.engine.view().hash(Revision(0));
+        node.stop().await;
+        hash
+    };
+    // A checkpoint without a parity, as an earlier version has written it, gets one at the start.
+    std::fs::remove_file(file.with_extension("parity")).unwrap();
+    let hash = start().await;
+
+    let whole = std::fs::read(&file).unwrap();
+    for at in (0..whole.len()).step_by(whole.len() / 23).chain([whole.len() - 1]) {
+        let mut changed = whole.clone();
+        changed[at] ^= 0x40;
+        for damaged in [&changed[..], &whole[..at]] {
+            std::fs::write(&file, damaged).unwrap();
+            assert_eq!(start().await, hash, "byte {at}");
+            assert!(std::fs::read(&file).unwrap() == whole, "byte {at}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_newest_checkpoint_keeps_a_parity() {
+    let (dir, journal, first) = checkpointed().await;
+    assert!(first.with_extension("parity").exists());
+    let left_behind = dir.path().join("00000000000000000001.parity");
+    std::fs::write(left_behind, "by an earlier version that has removed the checkpoint").unwrap();
+
+    let node =
+        Node::try_start(journal, Some(dir.path().into()), frequent_checkpoints()).await.unwrap();
+    write_until_checkpointed(&node, 1).await;
+    node.stop().await;
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2);
+}
+
+/// A restored store's journal begins at slot 1 too, but not with the empty state.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_journal_of_a_restored_store_never_replaces_its_checkpoint() {
+    let mut state = State::new();
+    let claim = Command::Claim { epoch: Epoch(3), member: MemberId(1) };
+    let commands = vec![claim, put("restored", "v")];
+    let entry = Entry { epoch: Epoch(0), clock: state.clock(), commands, origins: Vec::new() };
+    state.apply(Position(1), &entry);
+    state.start_new_journal();
+
+    let dir = tempfile::tempdir().unwrap();
+    let destination = Destination::claim(dir.path(), &Encryption::default()).unwrap();
+    destination.write(&state, &mut |_| {}).unwrap();
+    destination.finish().unwrap();
+    let folder = dir.path().join("checkpoints");
+    let file = folder.join("00000000000000000000.checkpoint");
+    let whole = std::fs::read(&file).unwrap();
+    let journal = memory();
+    let start = || Node::try_start(journal.clone(), Some(folder.clone()), Options::default());
+
+    // The first round has an empty journal, the second one has entries.
+    for _ in 0..2 {
+        std::fs::remove_file(file.with_extension("parity")).unwrap();
+        std::fs::write(&file, "damaged").unwrap();
+        assert!(matches!(start().await.err(), Some(OpenError::Checkpoint(_))));
+
+        std::fs::write(&file, &whole).unwrap();
+        let node = start().await.unwrap();
+        assert!(node.get("restored").is_some());
+        node.stop().await;
+    }
+
+    // The same after a later checkpoint has taken the place of the restored one, and without any.
+    let later = folder.join("00000000000000000001.checkpoint");
+    std::fs::remove_file(&file).unwrap();
+    std::fs::write(&later, "damaged").unwrap();
+    assert!(matches!(start().await.err(), Some(OpenError::Checkpoint(_))));
+    std::fs::remove_file(&later).unwrap();
+    assert!(start().await.err().unwrap().to_string().contains("continues a restored store"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_checkpoint_that_is_damaged_beyond_repair_is_refused_with_file_and_offset() {
+    let (dir, journal, file) = checkpointed().await;
+    std::fs::remove_file(file.with_extension("parity")).unwrap();
     let whole = std::fs::read(&file).unwrap();
     let name = file.file_name().unwrap().to_str().unwrap().to_owned();
     let steps = (0..whole.len()).step_by((whole.len() / 97).max(1));
@@ -240,10 +324,8 @@ async fn recovery_restarts_after_a_concurrent_trim() {
     let shared: Arc<dyn Journal> = Arc::<MemoryJournal>::clone(&journal);
     let alone =
         Node::try_start(shared, Some(other_dir.path().into()), frequent_checkpoints()).await;
-    let Err(OpenError::Journal(JournalError::Trimmed { first })) = alone.map(|_| ()) else {
-        panic!("accepted")
-    };
-    assert_eq!(first.0, newest + 1);
+    let Err(OpenError::Checkpoint(text)) = alone.map(|_| ()) else { panic!("accepted") };
+    assert!(text.contains(&format!("the journal begins at slot {}", newest + 1)), "{text}");
     let (from, to) = (dir.path().join(&name), other_dir.path().join(&name));
     let on_tail = Box::new(move || drop(std::fs::copy(&from, &to)));
     let backend = Arc::new(TestJournal { on_tail, ..TestJournal::over(journal) });

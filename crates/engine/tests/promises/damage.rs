@@ -242,3 +242,51 @@ async fn a_failed_read_names_the_key_without_waiting_for_the_background_check() 
     until("the key is named", || node.engine.status().damage.damaged == 1).await;
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_store_starts_without_a_value_file_and_names_its_keys() {
+    let (store, node, options) = without_further_checkpoints().await;
+    // Like those of Kubernetes, this transaction needs a key of the file, but not its value.
+    let Command::Txn(mut txn) = compare(first_key()) else { unreachable!() };
+    txn.compare[0].target = CompareTarget::Mod(Revision(1));
+    node.engine.commit(Command::Txn(txn)).await.unwrap();
+    let revision = node.engine.view().revision();
+    let hash = node.engine.view().hash(Revision(0));
+    node.stop().await;
+
+    let file = damage_first_value(&store.folder());
+    let mut whole = fs::read(&file).unwrap();
+    whole[12] ^= 1;
+    for left in [None, Some(&whole[..0]), Some(&whole[..100])] {
+        match left {
+            None => fs::remove_file(&file).unwrap(),
+            Some(bytes) => fs::write(&file, bytes).unwrap(),
+        }
+        let node = store.start(options.clone()).await.unwrap();
+        assert_eq!(node.engine.view().revision(), revision);
+        assert_eq!(node.get("result").unwrap().value, "held");
+        until("the keys are named", || node.engine.status().damage.damaged > 0).await;
+        assert_eq!(node.engine.status().damage.named[0].key, "0");
+        node.stop().await;
+    }
+
+    // Those starts have given nothing up.
+    fs::write(&file, whole).unwrap();
+    let node = store.start(options).await.unwrap();
+    assert_eq!(node.engine.view().hash(Revision(0)), hash);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_background_check_writes_a_missing_or_damaged_copy_of_the_keys() {
+    let (store, node, _) = without_further_checkpoints().await;
+    let keys = damage_first_value(&store.folder()).with_extension("keys");
+    let whole = fs::read(&keys).unwrap();
+    let is_whole = || fs::read(&keys).is_ok_and(|found| found == whole);
+
+    fs::remove_file(&keys).unwrap();
+    eventually(&node, "the copy is back", is_whole).await;
+    fs::write(&keys, &whole[1..]).unwrap();
+    eventually(&node, "the copy is whole", is_whole).await;
+    node.stop().await;
+}

@@ -9,19 +9,20 @@ use std::{fs, io};
 
 use engine::{EngineError, Options, ValueOptions, WritesRefused};
 use futures::future::join_all;
-use journal::file::{Disk, DiskFile, Lock, Reserve, UnsyncedDisk};
+use journal::file::{Disk, DiskFaults, FaultyDisk, Operation, Reserve, UnsyncedDisk};
 use journal::{FileJournal, FileOptions, JournalError};
+use parking_lot::Mutex;
 use rustix::io::Errno;
 use state::Command;
 use tempfile::TempDir;
 
-use crate::support::{Node, delete, put, put_on, until};
+use crate::support::{Node, delete, memory, put, put_on, until};
 
 const MIB: u64 = 1 << 20;
 const SEGMENT: u64 = 4 * MIB;
 const VALUE: usize = 100_000;
 
-/// The limits of a [`SmallDisk`].
+/// The limits of a small disk.
 struct Limits {
     dir: PathBuf,
     /// The bytes that the directory may hold. With 0, another program takes whatever becomes free.
@@ -31,101 +32,24 @@ struct Limits {
 }
 
 impl Limits {
-    fn available(&self) -> u64 {
+    fn free_bytes(&self) -> u64 {
         self.capacity.load(SeqCst).saturating_sub(bytes_in(&self.dir))
     }
-
-    fn descriptor(&self) -> io::Result<()> {
-        if self.lacks_descriptors.load(SeqCst) { Err(Errno::MFILE.into()) } else { Ok(()) }
-    }
 }
 
-/// Real files within [`Limits`]. Checkpoints and value files get their room through it, from the reserve.
-struct SmallDisk(Arc<Limits>);
-
-struct SmallFile(Arc<Limits>, Arc<dyn DiskFile>);
-
-impl Disk for SmallDisk {
-    fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        UnsyncedDisk.create_dir(dir)
+/// Checkpoints and value files get their room from the reserve, so these limits hold for them too.
+impl DiskFaults for Limits {
+    fn check(&self, operation: Operation<'_>) -> io::Result<()> {
+        match operation {
+            Operation::Open if self.lacks_descriptors.load(SeqCst) => Err(Errno::MFILE.into()),
+            Operation::Extend(bytes) if bytes > self.free_bytes() => Err(Errno::NOSPC.into()),
+            Operation::Sync if self.sync_fails.load(SeqCst) => Err(Errno::IO.into()),
+            _ => Ok(()),
+        }
     }
 
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.0.descriptor().and_then(|()| UnsyncedDisk.list(dir))
-    }
-
-    fn exists(&self, path: &Path) -> bool {
-        path.exists()
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Lock> {
-        UnsyncedDisk.lock(path)
-    }
-
-    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.descriptor()?;
-        Ok(Arc::new(SmallFile(Arc::clone(&self.0), UnsyncedDisk.create(path)?)))
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.descriptor()?;
-        Ok(Arc::new(SmallFile(Arc::clone(&self.0), UnsyncedDisk.open(path)?)))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
-    }
-
-    fn sync_dir(&self, _: &Path) -> io::Result<()> {
-        self.0.descriptor()
-    }
-
-    fn prepare_sync_dir<'a>(&'a self, _: &'a Path) -> io::Result<journal::file::SyncDir<'a>> {
-        self.0.descriptor()?;
-        Ok(Box::new(|| Ok(())))
-    }
-
-    fn available(&self, _: &Path) -> Option<u64> {
-        Some(self.0.available())
-    }
-}
-
-impl SmallFile {
-    fn check_room(&self, end: u64) -> io::Result<()> {
-        let more = end.saturating_sub(self.size()?);
-        if more > 0 && more > self.0.available() { Err(Errno::NOSPC.into()) } else { Ok(()) }
-    }
-}
-
-impl DiskFile for SmallFile {
-    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.check_room(offset + bytes.len() as u64)?;
-        self.1.write_at(offset, bytes)
-    }
-
-    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-        self.1.read_at(offset, into)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        if self.0.sync_fails.load(SeqCst) { Err(Errno::IO.into()) } else { Ok(()) }
-    }
-
-    fn size(&self) -> io::Result<u64> {
-        self.1.size()
-    }
-
-    fn allocate(&self, size: u64) -> io::Result<()> {
-        self.check_room(size)?;
-        self.1.truncate(size.max(self.size()?))
-    }
-
-    fn truncate(&self, size: u64) -> io::Result<()> {
-        self.1.truncate(size)
+    fn available(&self) -> Option<u64> {
+        Some(self.free_bytes())
     }
 }
 
@@ -138,7 +62,7 @@ fn bytes_in(dir: &Path) -> u64 {
     fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
 }
 
-/// A single server with a file journal on a [`SmallDisk`].
+/// A single server with a file journal on a disk with [`Limits`].
 struct Store {
     dir: TempDir,
     limits: Arc<Limits>,
@@ -162,7 +86,7 @@ impl Store {
     }
 
     async fn start(&self) -> Node {
-        let disk: Arc<dyn Disk> = Arc::new(SmallDisk(Arc::clone(&self.limits)));
+        let disk: Arc<dyn Disk> = Arc::new(FaultyDisk::new(UnsyncedDisk, self.limits.clone()));
         let reserve = Reserve::new(Arc::clone(&disk), self.dir.path());
         let file = FileOptions {
             segment_bytes: SEGMENT,
@@ -199,8 +123,8 @@ impl Store {
         node
     }
 
-    async fn fill_disk(&self, node: &Node, capacity: u64) {
-        self.limits.capacity.store(capacity, SeqCst);
+    async fn fill_disk(&self, node: &Node) {
+        self.limits.capacity.store(0, SeqCst);
         eventually(node, "the disk is full", || refused(node) == Some(WritesRefused::Disk)).await;
     }
 
@@ -253,10 +177,12 @@ async fn deleting_and_compacting_brings_writes_back_on_a_full_disk() {
     let in_memory = ValueOptions { on_disk: false, ..ValueOptions::default() };
     for store in [Store::with_value_files(), Store::new(in_memory)] {
         let node = store.start_filled(100).await;
-        store.fill_disk(&node, store.bytes()).await;
+        store.fill_disk(&node).await;
         assert_eq!(node.engine.check_quota(1).await, Err(EngineError::NoSpace));
         assert_eq!(node.put("admitted", "before").await, Err(EngineError::NoSpace));
 
+        // From now on, what the server frees stays free.
+        store.limits.capacity.store(store.bytes(), SeqCst);
         delete_and_compact(&node, 10..100).await;
         eventually(&node, "the space is back", || store.stored_bytes() < SEGMENT + 3 * MIB).await;
         eventually(&node, "writes are back", || refused(&node).is_none()).await;
@@ -273,7 +199,7 @@ async fn deleting_and_compacting_brings_writes_back_on_a_full_disk() {
 async fn value_files_shrink_while_another_program_takes_every_free_byte() {
     let store = Store::with_value_files();
     let node = store.start_filled(80).await;
-    store.fill_disk(&node, 0).await;
+    store.fill_disk(&node).await;
 
     // No file dies, so each one has to be rewritten.
     let before = node.engine.view();
@@ -302,7 +228,7 @@ async fn the_journal_takes_more_deletes_than_the_reserve_holds() {
     let node = store.start_filled(3).await;
     node.grant(7, 1000).await;
     node.engine.commit(put_on("leased", 7)).await.unwrap();
-    store.fill_disk(&node, 0).await;
+    store.fill_disk(&node).await;
     let held = store.bytes();
 
     let absent = "k".repeat(VALUE);
@@ -357,4 +283,49 @@ async fn a_failed_sync_stops_the_store_with_its_reason() {
     assert!(error.contains("disk failed") && error.contains(".journal"), "{error}");
     assert!(node.engine.stopping());
     node.stop().await;
+}
+
+#[tokio::test]
+async fn a_reserve_that_was_deleted_comes_back() {
+    let store = Store::new(ValueOptions::default());
+    let node = store.start_filled(3).await;
+    let reserve = store.dir.path().join(Reserve::FOLDER);
+
+    // One step, so that the server cannot add a piece in the middle of it.
+    let elsewhere = tempfile::tempdir().unwrap();
+    fs::rename(&reserve, elsewhere.path().join("removed")).unwrap();
+    eventually(&node, "the reserve is back", || bytes_in(&reserve) > 3 * MIB).await;
+    node.stop().await;
+}
+
+/// Records for each sync of a directory the names that were in it.
+#[derive(Default)]
+struct SyncedNames(Mutex<Vec<PathBuf>>);
+
+impl DiskFaults for SyncedNames {
+    fn check(&self, operation: Operation<'_>) -> io::Result<()> {
+        if let Operation::SyncDir(dir) = operation {
+            self.0.lock().extend(fs::read_dir(dir)?.flatten().map(|entry| entry.path()));
+        }
+        Ok(())
+    }
+}
+
+/// Otherwise a power loss could take the folder away after the journal has been trimmed behind its checkpoint.
+#[tokio::test]
+async fn the_folder_of_the_first_checkpoint_has_a_durable_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let parent = dir.path().join("member");
+    let folder = parent.join("checkpoints");
+    let synced = Arc::new(SyncedNames::default());
+    let reserve = Reserve::new(Arc::new(FaultyDisk::new(UnsyncedDisk, synced.clone())), dir.path());
+
+    let options = Options { reserve, checkpoint_after: 1, ..Options::default() };
+    let node = Node::try_start(memory(), Some(folder.clone()), options).await.unwrap();
+    node.put("a", "1").await.unwrap();
+    until("a checkpoint", || node.engine.status().checkpoint.0 > 0).await;
+    node.stop().await;
+
+    let synced = synced.0.lock();
+    assert!(synced.contains(&parent) && synced.contains(&folder), "{synced:?}");
 }

@@ -114,10 +114,12 @@ async fn a_checkpoint_repeats_no_value_file_and_restores_the_same_state() {
     node.stop().await;
     let orphan = store.folder().join("0123456789abcdef.values");
     fs::write(&orphan, "half of a file").unwrap();
+    let orphaned_keys = store.folder().join("fedcba9876543210.keys");
+    fs::write(&orphaned_keys, "of a file that an earlier version has removed").unwrap();
     let node = store.start(small_memory()).await.unwrap();
     assert_eq!(node.engine.view().hash(Revision(0)), hash);
     assert_filled(&node.engine, 0..5_000);
-    assert!(!orphan.exists());
+    assert!(!orphan.exists() && !orphaned_keys.exists());
     node.stop().await;
 }
 
@@ -150,6 +152,7 @@ async fn a_store_returns_to_full_checkpoints() {
         assert_filled(&node.engine, 0..500);
         node.stop().await;
     }
+    assert_eq!(fs::read_dir(store.folder()).unwrap().count(), 2, "a checkpoint and its parity");
 }
 
 #[tokio::test]
@@ -162,6 +165,7 @@ async fn damage_is_named_and_the_only_copy_is_kept() {
 
     let (whole, files) = (fs::read(&file).unwrap(), value_files(&store.folder()));
     let other = fs::read(files.iter().find(|other| **other != file).unwrap()).unwrap();
+    fs::remove_file(file.with_extension("keys")).unwrap();
     for bytes in [vec![], whole[..whole.len() / 2].to_vec(), other] {
         fs::write(&file, bytes).unwrap();
         let error = store.start(small_memory()).await.err().unwrap().to_string();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use engine::salvage;
 use journal::file::{Disk, RealDisk, Reserve};
 use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
 use tokio::runtime::Handle;
@@ -57,6 +58,8 @@ pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartErr
     if let Some(cut) = &opening.cut {
         tracing::warn!(?cut, "truncated a torn journal tail that held no acknowledged writes");
     }
+    futures::executor::block_on(salvage::finish_interrupted(&config.data_dir, &journal))
+        .map_err(|error| StartError(error.to_string()))?;
     tracing::info!(created = opening.created, tail = %opening.tail, "opened the journal");
     Ok(Opened { journal: Arc::new(journal), shared: None, objects: None })
 }

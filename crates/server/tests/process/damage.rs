@@ -127,13 +127,20 @@ impl Site {
     }
 
     fn start(&self, with_archive: bool) -> Process {
+        let process = self.spawn(with_archive);
+        process.says(&["ready to serve client requests"]);
+        process
+    }
+
+    /// For a test of log lines that can come before the server is ready.
+    fn spawn(&self, with_archive: bool) -> Process {
         let address = free_address();
         let mut command = meridian(Path::new("data"), address);
         command.current_dir(&self.dir).args(&self.flags);
         if with_archive {
             command.arg(format!("--archive=file://{}", self.path("archive").display()));
         }
-        Process::run(command, address)
+        Process::spawn(command, address)
     }
 
     /// Runs a command of the manual, which must end with `code`, and returns its output.
@@ -211,7 +218,7 @@ async fn values_without_a_copy_are_named_and_then_given_up() {
     site.damage(0);
     site.damage(1);
 
-    let process = site.start(false);
+    let process = site.spawn(false);
     process.says(&["a value is damaged", "/k/0"]);
     process.says(&["cannot fetch a good copy", "meridian salvage"]);
     until(|| doctor(&process).contains("meridian salvage")).await;
@@ -259,7 +266,7 @@ async fn an_old_version_is_given_up_by_the_least_compaction() {
 #[tokio::test]
 async fn an_encrypted_store_heals_values_and_files_from_its_archive() {
     let site = Site::new(&["--encryption-config=keys.yaml"]).await;
-    let process = site.start(true);
+    let process = site.spawn(true);
     process.says(&["archived a checkpoint"]);
     let whole = hash(&process).await.unwrap();
     stop(process);
@@ -282,8 +289,49 @@ async fn an_encrypted_store_heals_values_and_files_from_its_archive() {
 }
 
 #[tokio::test]
-async fn a_replay_that_has_stopped_continues_under_an_assumption_at_new_revisions() {
+async fn an_encrypted_store_without_a_copy_starts_with_a_damaged_checkpoint_and_no_value_file() {
+    let site = Site::new(&["--encryption-config=keys.yaml"]).await;
+    site.files("values").iter().for_each(|file| fs::remove_file(file).unwrap());
+    site.files("checkpoint").iter().for_each(|file| flip(file, 200));
+
+    let process = site.spawn(false);
+    process.says(&["mended the checkpoint"]);
+    process.says(&["a value is damaged", "/k/0"]);
+    process.client().await.put("/later", "v").await;
+    stop(process);
+
+    site.run("check /var/lib/meridian", 1);
+    let printed = site.run("salvage /var/lib/meridian --yes", 0);
+    site.run("check /var/lib/meridian", 0);
+
+    let process = site.start(false);
+    for key in 0..10 {
+        let found = get(&process, &format!("/k/{key}")).await.kvs.pop().map(|kv| kv.value);
+        let is_lost = printed.contains(&format!("delete  \"/k/{key}\""));
+        assert_eq!(found, (!is_lost).then(|| value(key).into()), "{printed}");
+    }
+    assert_eq!(get(&process, "/later").await.count, 1);
+    assert!(hash(&process).await.is_some());
+}
+
+#[tokio::test]
+async fn a_store_whose_keys_are_unknown_names_the_file_and_starts_once_that_is_back() {
     let site = Site::new(&[]).await;
+    let file = site.files("values").remove(0);
+    fs::rename(&file, site.path("backup")).unwrap();
+    fs::remove_file(file.with_extension("keys")).unwrap();
+
+    let name = file.file_name().unwrap().to_str().unwrap();
+    site.spawn(false).ended().said(1, &[name, "put the file back"]);
+    let printed = site.run("salvage /var/lib/meridian --yes", 2);
+    assert!(printed.contains(name) && printed.contains("cannot tell which keys"), "{printed}");
+
+    fs::rename(site.path("backup"), &file).unwrap();
+    assert!(hash(&site.start(false)).await.is_some());
+}
+
+/// Commits two commands that need the value of `/k/0`. Returns the revision after them.
+async fn depend_on_first_value(site: &Site) -> i64 {
     let (engine, tasks) = site.open_engine(u64::MAX).await;
     let condition = Compare {
         range: KeyRange::point("/k/0".into()),
@@ -299,8 +347,13 @@ async fn a_replay_that_has_stopped_continues_under_an_assumption_at_new_revision
     let seen = engine.view().revision().0;
     engine.stop();
     tasks.await.unwrap();
-    drop(engine);
+    seen
+}
 
+#[tokio::test]
+async fn a_replay_that_has_stopped_continues_under_an_assumption_at_new_revisions() {
+    let site = Site::new(&[]).await;
+    let seen = depend_on_first_value(&site).await;
     site.damage(0);
     assert!(site.run("check /var/lib/meridian", 1).contains("no data is lost"));
     site.files("spare").iter().for_each(|file| fs::remove_file(file).unwrap());
@@ -319,4 +372,35 @@ async fn a_replay_that_has_stopped_continues_under_an_assumption_at_new_revision
     assert_eq!(get(&process, "/held").await.count, 1);
     let old = pb::RangeRequest { key: "/held".into(), revision: seen, ..Default::default() };
     assert!(process.client().await.range(old).await.is_err(), "no revision has two contents");
+}
+
+#[tokio::test]
+async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start() {
+    let site = Site::new(&[]).await;
+    let seen = depend_on_first_value(&site).await;
+    site.damage(0);
+    site.files("spare").iter().for_each(|file| fs::remove_file(file).unwrap());
+    let mut before = journal_files(&site);
+    before.extend(site.files("checkpoint"));
+    let before: Vec<_> = before.into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
+    site.run("salvage /var/lib/meridian --assume=true --yes", 0);
+
+    // Takes back the last steps: the trim, and the checkpoint's move from the folder in which it was written.
+    let salvaged = site.files("checkpoint").remove(0);
+    let waiting = site.path("data/checkpoints/salvaged");
+    fs::create_dir(&waiting).unwrap();
+    fs::rename(&salvaged, waiting.join(salvaged.file_name().unwrap())).unwrap();
+    before.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+    assert!(site.run("check /var/lib/meridian", 2).contains("was interrupted"));
+
+    let process = site.start(false);
+    assert!(get(&process, "/held").await.header.unwrap().revision > seen);
+    assert_eq!(journal_files(&site).len(), 1, "no archive can continue the old history");
+    stop(process);
+    site.run("check /var/lib/meridian", 0);
+}
+
+fn journal_files(site: &Site) -> Vec<PathBuf> {
+    let paths = fs::read_dir(site.path("data")).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|end| end == "journal")).collect()
 }

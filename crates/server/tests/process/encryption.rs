@@ -188,7 +188,9 @@ async fn restore_encrypts_and_a_changed_block_is_named() {
     run(store.command(&["check", "data"])).said(2, &[".checkpoint", "aesgcm:new"]);
 
     // Changes the block after the header, and corrects its checksum.
-    let (path, mut bytes) = store.files("data").pop_last().expect("a checkpoint");
+    let mut files = store.files("data");
+    fs::remove_file(files.pop_last().expect("the checkpoint's parity").0).expect("removed");
+    let (path, mut bytes) = files.pop_last().expect("a checkpoint");
     let end_of = |at: usize| at + 8 + usize::from(u16::from_le_bytes([bytes[at], bytes[at + 1]]));
     let (block, end) = (end_of(8), end_of(end_of(8)));
     bytes[block + 8] ^= 1;

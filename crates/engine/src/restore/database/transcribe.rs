@@ -51,7 +51,8 @@ pub(super) fn transcribe(
     progress: Progress<'_>,
 ) -> Result<Option<Transcribed>, StoreError> {
     let (import, mut notes) = database.load_all_but_records()?;
-    let finished = import.finish(newest(database)?, database.meta.scheduled, database.meta.epoch);
+    let finished =
+        import.finish(newest(database)?, database.meta.scheduled, database.meta.restored_epoch());
     let (rest, _) = finished.map_err(|error| database.invalid(0, error))?;
     let hashes = [unforeseeable_hash(), unforeseeable_hash()];
     let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);

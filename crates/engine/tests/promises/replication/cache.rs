@@ -46,6 +46,7 @@ async fn lost_and_damaged_files_are_fetched_again_if_there_is_another_copy() {
     }
     let files = value_files(&own);
     fs::write(&files[0], "").unwrap();
+    drop(fs::remove_file(files[0].with_extension("keys")));
     assert!(cluster.try_start(1).await.err().unwrap().to_string().contains("is damaged"));
     assert_eq!(value_files(&own).len(), files.len());
 }
@@ -96,4 +97,21 @@ async fn a_member_that_cannot_decide_an_entry_starts_again_and_agrees_with_the_o
     let follower = cluster.start(2).await;
     assert_agree(&[&leader, &follower]).await;
     assert_eq!(get(&follower.engine, "result").unwrap().value, "held");
+}
+
+#[tokio::test]
+async fn one_download_heals_the_files_that_nobody_has_read_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_cluster, [leader, _follower]) = filled(&dir).await;
+    let files = value_files(&dir.path().join("1"));
+    assert!(files.len() > 1);
+    for file in &files {
+        let mut bytes = fs::read(file).unwrap();
+        bytes[12] ^= 1;
+        fs::write(file, bytes).unwrap();
+    }
+
+    failed_read(&leader.engine);
+    until("a value is healed", || leader.engine.status().damage.healed > 0).await;
+    assert_filled(&leader.engine, 0..200);
 }

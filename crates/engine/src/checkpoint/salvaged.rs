@@ -1,0 +1,88 @@
+//! Replaces a single server's history by a checkpoint that its journal does not lead to.
+//!
+//! As long as the journal has the entries before that checkpoint, a replay of them would give another state: the archive
+//! would continue its old timeline, and healing would fetch its values. So the checkpoint waits in a folder of its own
+//! until the journal has been trimmed, and no store opens while it waits.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use encryption::Encryption;
+use journal::file::{Disk, RealDisk, Reserve};
+use journal::{Journal, Slot};
+use state::{Checkpoint, Position};
+
+use super::file::{self, SPARE};
+use super::parallel::write_at_once;
+use crate::error::OpenError;
+
+/// The subfolder in which the checkpoint waits.
+const WAITING: &str = "salvaged";
+
+/// The first step, after which the replacement is decided. The journal must end with the checkpoint's slot, and that
+/// entry must begin a segment.
+pub(crate) fn write(
+    folder: &Path,
+    checkpoint: &Checkpoint,
+    encryption: &Encryption,
+) -> Result<(), OpenError> {
+    let written = write_at_once(&folder.join(WAITING), checkpoint, &mut |_| {}, encryption);
+    written.map(drop).map_err(|error| failed(folder, &error))
+}
+
+/// The second step, if the first was taken. Can be repeated after an interruption. `journal` is the file journal itself,
+/// because those that wrap it for encryption or an archive keep entries that they are asked to trim.
+pub(crate) async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenError> {
+    let failed = |error| failed(folder, &error);
+    if !folder.join(WAITING).exists() {
+        return Ok(());
+    }
+
+    // An earlier version ignores the checkpoint. If it has appended since, its history is the one that counts.
+    if let Some((path, position)) = waiting(folder).map_err(failed)?
+        && journal.tail().await? == Slot(position.0).next()
+    {
+        journal.trim(Slot(position.0)).await?;
+        move_in(folder, &path, position).map_err(failed)?;
+    }
+    fs::remove_dir_all(folder.join(WAITING)).map_err(failed)
+}
+
+/// Fails between the two steps.
+pub(crate) fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
+    if waiting(folder).map_err(|error| failed(folder, &error))?.is_none() {
+        return Ok(());
+    }
+    Err(OpenError::Io(format!(
+        "`meridian salvage` was interrupted in {}; run it again or start the server, either of \
+         which finishes it",
+        folder.display()
+    )))
+}
+
+fn waiting(folder: &Path) -> io::Result<Option<(PathBuf, Position)>> {
+    let newest = file::list(&folder.join(WAITING))?.checkpoints.pop();
+    Ok(newest.and_then(|path| file::position_of(&path).map(|position| (path, position))))
+}
+
+fn move_in(folder: &Path, checkpoint: &Path, position: Position) -> io::Result<()> {
+    // The old checkpoints and spare copies go first, so that nothing is ever mended from them.
+    file::remove_before(folder, position, &Reserve::default())?;
+    for name in RealDisk.list(folder)? {
+        let path = folder.join(name);
+        if path.extension().is_some_and(|extension| extension == SPARE) {
+            fs::remove_file(path)?;
+        }
+    }
+    RealDisk.sync_dir(folder)?;
+
+    let named = folder.join(checkpoint.file_name().unwrap_or_default());
+    fs::rename(checkpoint, &named)?;
+    RealDisk.sync_dir(folder)?;
+    super::parity::protect(&named, &Reserve::default());
+    Ok(())
+}
+
+fn failed(folder: &Path, error: &io::Error) -> OpenError {
+    OpenError::Io(format!("cannot use {}: {error}", folder.join(WAITING).display()))
+}
