@@ -2,7 +2,7 @@
 
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 
-/// A message in the making. The lengths of the messages in it are inserted at the end, in one pass:
+/// A message in the making. The lengths of the long messages in it are inserted at the end, in one pass:
 /// copying each into its parent would copy a large value once for every level above it.
 #[derive(Default)]
 pub(super) struct Wire {
@@ -33,6 +33,14 @@ impl Wire {
         let before = self.size();
         write(self)?;
         let value = (self.size() - before) as u64;
+        if let Ok(short @ ..0x80) = u8::try_from(value) {
+            // Moving so few bytes is cheap, and a note for each of a million empty messages would take more memory than
+            // the request. The messages inside are shorter still, so this one has the last note.
+            let Length { offset, .. } = self.lengths.remove(index);
+            self.bytes.insert(offset, short);
+            return Ok(());
+        }
+
         self.lengths[index].value = value;
         self.length_bytes += encoded_len_varint(value);
         Ok(())

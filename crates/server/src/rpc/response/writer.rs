@@ -167,7 +167,7 @@ impl Writer {
             memory = memory.or_else(|| self.allowance.reserve(value.len()));
             if memory.is_none() {
                 // Small pieces would mean very many reads of the whole value.
-                room = PIECE;
+                room = PIECE / 2;
             }
         }
         if rest.len() <= room + OVERHANG {
