@@ -69,25 +69,24 @@ pub(crate) async fn recover_member(
         result = attempt().await;
     }
 
-    let has_second_source = objects.is_some() || options.archive.is_some();
-    let damage = match &result {
-        Ok(found) => match state::undecided(&found.state) {
-            Some(undecided) => Some(undecided.to_string()),
-            // A whole file of values is better replaced now than healed while clients ask for them.
-            None if has_second_source && folder.is_some_and(has_room_for_copy) => {
-                found.values.failed_reads().broken().into_values().next()
-            }
-            None => None,
-        },
-        Err(OpenError::Checkpoint(damage)) => Some(damage.clone()),
-        Err(_) => None,
-    };
+    let has_copy = objects.is_some() || options.archive.is_some();
+    let damage = damage_of(&result, || has_copy && folder.is_some_and(has_room_for_copy));
     if let (Some(damage), Some(copies)) = (damage, copies) {
         // The memory may not hold two states.
         let error = result.err();
         let is_replaced = match objects {
             Some(_) => discard(journal, folder, objects, &damage).await?,
-            None => replace_checkpoint(copies, spawner, &damage).await,
+            None => match replace_checkpoint(copies, spawner, &damage).await {
+                Ok(()) => true,
+                Err(why) if error.is_some() && options.archive.is_some() => {
+                    return Err(OpenError::Checkpoint(format!(
+                        "{}; fetching a copy has failed too: {why}. End that error and start \
+                         again, or {REPLACE}",
+                        without_remedy(&damage)
+                    )));
+                }
+                Err(_) => false,
+            },
         };
         result = match error {
             Some(error) if !is_replaced => Err(error),
@@ -107,6 +106,25 @@ pub(crate) async fn recover_member(
     Ok(recovered)
 }
 
+/// The damage for which a member should replace its files before it serves.
+fn damage_of(
+    result: &Result<Recovered, OpenError>,
+    can_fetch: impl FnOnce() -> bool,
+) -> Option<String> {
+    let found = match result {
+        Ok(found) => found,
+        Err(OpenError::Checkpoint(damage)) => return Some(damage.clone()),
+        Err(_) => return None,
+    };
+    if let Some(undecided) = state::undecided(&found.state) {
+        return Some(undecided.to_string());
+    }
+
+    // A whole file of values is better replaced now than healed while clients ask for them.
+    let broken = found.values.failed_reads().broken().into_values().next()?;
+    can_fetch().then_some(broken)
+}
+
 /// True unless the disk is known to be too small for a second copy of the files in `folder`. A member that can start
 /// with damaged values must not give up its files for a download that then does not fit.
 fn has_room_for_copy(folder: &Path) -> bool {
@@ -115,8 +133,12 @@ fn has_room_for_copy(folder: &Path) -> bool {
     RealDisk.available(folder).is_none_or(|available| available >= bytes)
 }
 
-/// Replaces a standalone member's damaged files by a copy. If there is none, they stay and the result is false.
-async fn replace_checkpoint(copies: &Copies, spawner: &dyn Spawner, damage: &str) -> bool {
+/// Replaces a standalone member's damaged files by a copy. After an error they are as they were.
+async fn replace_checkpoint(
+    copies: &Copies,
+    spawner: &dyn Spawner,
+    damage: &str,
+) -> Result<(), OpenError> {
     let damage = without_remedy(damage);
     tracing::warn!(damage, "looking for a copy of the state because a local file is damaged");
 
@@ -124,13 +146,13 @@ async fn replace_checkpoint(copies: &Copies, spawner: &dyn Spawner, damage: &str
     let copies = copies.clone();
     // A failed spawn drops `done`.
     drop(spawner.run("heal", Box::new(move || drop(done.send(copies.replace_checkpoint())))));
-    let result = result.await;
+    let result =
+        result.await.unwrap_or_else(|_| Err(OpenError::Io("its thread has failed".into())));
     match &result {
-        Ok(Ok(())) => tracing::info!("replaced the damaged files by a copy"),
-        Ok(Err(error)) => tracing::warn!(%error, "cannot fetch a copy of the state"),
-        Err(_) => tracing::warn!("the thread that fetches a copy of the state has failed"),
+        Ok(()) => tracing::info!("replaced the damaged files by a copy"),
+        Err(error) => tracing::warn!(%error, "cannot fetch a copy of the state"),
     }
-    matches!(result, Ok(Ok(())))
+    result
 }
 
 /// Removes the member's damaged files if the cluster has everything that they hold. Returns true if so.

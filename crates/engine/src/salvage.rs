@@ -218,7 +218,10 @@ impl Salvage {
         state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
 
         // An archive that no longer finds its last entry in the journal begins a new timeline.
-        salvaged::write(&self.folder, &state.checkpoint(), &self.encryption)?;
+        salvaged::write(&self.folder, &state.checkpoint(), &self.encryption).map_err(|error| {
+            let needed = state.sizes().in_use.div_ceil(1 << 20) + 1;
+            StoreError(format!("{error}; nothing was given up, and this needs {needed} MiB there"))
+        })?;
         Ok(salvaged::install(&self.folder, &*self.files).await?)
     }
 

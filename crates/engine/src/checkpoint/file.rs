@@ -162,7 +162,8 @@ impl Unfinished {
             fs::rename(&self.path, &self.named)?;
             self.finished = true;
         }
-        sync_folder(&self.named)?;
+        // The file has its name, so this error must not pass for a full disk, which leaves nothing behind.
+        sync_folder(&self.named).map_err(io::Error::other)?;
 
         self.parity.save(&self.named, &self.reserve);
         Ok((bytes, sync))

@@ -14,6 +14,7 @@ use state::{Checkpoint, IncrementalCheckpoint, Position, Timestamp};
 use super::file::{self, Room, newest, position_of};
 use super::shared;
 use crate::space::Retired;
+use crate::values::Named;
 
 /// A checkpoint that is durable. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,6 +66,10 @@ pub(super) struct Job {
     pub(super) scope: Scope,
     /// The value files that only older checkpoints name.
     pub(super) replaced: Vec<PathBuf>,
+    /// Those of them that not even an older checkpoint names.
+    pub(super) never_named: Vec<PathBuf>,
+    /// The marks of the value files that this checkpoint names.
+    pub(super) names: Vec<Named>,
     pub(super) retired: Retired,
     pub(super) room: Room,
     /// Set at shutdown, to end a long upload.
@@ -73,8 +78,7 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn run(self) -> Result<Written, String> {
-        let Self { folder, pinned, mut sealer, journal, scope, replaced, retired, room, stopping } =
-            self;
+        let Self { folder, pinned, mut sealer, journal, scope, retired, room, stopping, .. } = self;
         let (full, full_due_in, chunks): (_, _, Box<dyn Iterator<Item = _>>) = match &pinned {
             Pinned::Full(full) => (full, None, Box::new(full.try_chunks())),
             Pinned::Incremental(own, due_in) => {
@@ -85,7 +89,13 @@ impl Job {
         let written = file::write(&folder, position, chunks, &mut sealer, &room);
         let took = begun.elapsed();
 
+        // After any other failure, the checkpoint may have got its name all the same.
+        if !written.as_ref().is_err_and(is_full) {
+            self.names.iter().for_each(Named::set);
+        }
+
         // A failed removal is repeated after the next checkpoint, or for value files at the next start.
+        let replaced = self.replaced;
         let remove_replaced = || replaced.iter().try_for_each(|path| retired.remove(path));
         let removed = match &written {
             Ok(_) => file::remove_before(&folder, position, &room.reserve).and(remove_replaced()),
@@ -93,6 +103,10 @@ impl Job {
             // may go, and with it the value files that it keeps on the disk.
             Err(error) if is_full(error) && !replaced.is_empty() && scope.has_copy(&*journal) => {
                 remove_all(&folder, &room).and_then(|()| remove_replaced())
+            }
+            // A member that has started on a full disk has no reserve yet. The next attempt gets the space of these.
+            Err(error) if is_full(error) => {
+                self.never_named.iter().try_for_each(|path| retired.remove(path))
             }
             Err(_) => Ok(()),
         };

@@ -77,6 +77,8 @@ pub(crate) struct Checkpointer {
     keeper: Keeper,
     /// The disk has been full since [`Checkpointer::relieves_disk`] last decided.
     was_full: bool,
+    /// The disk was full when the last job began.
+    began_full: bool,
     /// When the last job was found to have failed.
     failed_at: Option<Duration>,
     failed: bool,
@@ -115,6 +117,7 @@ impl Checkpointer {
             full_due_in: last.full_due_in.unwrap_or(last.bytes).saturating_sub(since_last),
             last,
             was_full: false,
+            began_full: false,
             failed_at: None,
             failed: false,
         }
@@ -190,13 +193,15 @@ impl Checkpointer {
 
         if std::mem::take(&mut self.failed) {
             self.failed_at = Some(now);
+            // The shortage may have ended meanwhile, but the space that the job was to free is still taken.
+            self.was_full |= self.began_full;
         }
         // Waiting for the size of the last one bounds both the write amplification and the time to replay.
         let has_grown = self.since_last >= self.after.max(self.last.bytes);
         let due = (has_grown || self.encryption.wants_checkpoint())
             && state.position() > self.last.position;
-        let pause =
-            if self.keeper.reserve().shortage().is_some() { RETRY_IN_SHORTAGE } else { RETRY };
+        let is_short = self.began_full || self.keeper.reserve().shortage().is_some();
+        let pause = if is_short { RETRY_IN_SHORTAGE } else { RETRY };
         let may_retry = self.failed_at.is_none_or(|at| now >= at.saturating_add(pause));
         if may_retry && (due || self.frees_space(state, mover) || self.relieves_disk(state, mover))
         {
@@ -285,6 +290,8 @@ impl Checkpointer {
             journal,
             scope,
             replaced: mover.replaced(),
+            never_named: mover.never_named(),
+            names: mover.to_name(),
             retired: self.keeper.retired().clone(),
             room: Room {
                 reserve: self.keeper.reserve().clone(),
@@ -295,6 +302,7 @@ impl Checkpointer {
         let (done, result) = oneshot::channel();
         self.before_job = std::mem::take(&mut self.since_last);
         self.removes = job.replaced.len();
+        self.began_full = self.keeper.reserve().is_disk_full();
         self.job = Some(result);
         let work = move || drop(done.send(job.run()));
         // A failed spawn drops `done`, which fails the job.

@@ -35,6 +35,21 @@ pub(super) struct FileInfo {
     pub(super) bytes: u64,
     /// The name of its encryption key.
     pub(super) key: String,
+    pub(super) named: Named,
+}
+
+/// Tells whether a checkpoint on the disk may name a value file. Clones share the answer.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Named(Arc<AtomicBool>);
+
+impl Named {
+    pub(crate) fn set(&self) {
+        self.0.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Relaxed)
+    }
 }
 
 /// An open value file. The segments that refer to it own it, so a pinned view can read it after its removal.
@@ -95,7 +110,9 @@ impl OpenFile {
         let malformed = |error| OpenError::Checkpoint(format!("{}: {error}", path.display()));
         let opened = Self::new(path.clone(), file, codec, damage);
         let table = KeyTable::decode(&table, Arc::new(opened)).map_err(malformed)?;
-        Ok((FileInfo { id, bytes, key }, table))
+        let named = Named::default();
+        named.set();
+        Ok((FileInfo { id, bytes, key, named }, table))
     }
 
     fn note_damage(&self, offset: u32) {

@@ -18,6 +18,7 @@ mod writer;
 
 pub use damage::DamageReport;
 pub(crate) use damage::{DAMAGED, FailedReads};
+pub(crate) use file::Named;
 pub use folder::ValueFolder;
 pub(crate) use format::{encryption_header, id_of, path_of};
 pub use machine::container_memory_limit;

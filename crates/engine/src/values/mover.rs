@@ -11,6 +11,7 @@ use journal::file::Purpose;
 use state::{Layout, Move, Sizes, State};
 use tokio::sync::oneshot;
 
+use super::file::Named;
 use super::folder::ValueFolder;
 use super::format;
 use super::plan::{Budget, Pressure, ValueStatus};
@@ -214,6 +215,17 @@ impl Mover {
             .iter()
             .map(|file| format::path_of(&self.folder.destination.folder, file.id))
             .collect()
+    }
+
+    /// Those of [`Mover::replaced`] that no checkpoint has ever named, so that a recovery does not need them either.
+    pub(crate) fn never_named(&self) -> Vec<PathBuf> {
+        let files = self.folder.replaced.iter().filter(|file| !file.named.is_set());
+        files.map(|file| format::path_of(&self.folder.destination.folder, file.id)).collect()
+    }
+
+    /// The marks of the files that a checkpoint of the current state names.
+    pub(crate) fn to_name(&self) -> Vec<Named> {
+        self.folder.files.values().map(|file| file.named.clone()).collect()
     }
 
     /// Forgets the first `count` of [`Mover::replaced`].

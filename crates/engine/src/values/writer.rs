@@ -12,7 +12,7 @@ use journal::file::{Disk, Purpose, RealDisk, Reserve};
 use state::{KeyTable, Move, Value};
 
 use super::damage::FailedReads;
-use super::file::{FileInfo, OpenFile};
+use super::file::{FileInfo, Named, OpenFile};
 use super::format::{self, BlockCodec};
 use crate::space::{self, ReservedFile, companion};
 
@@ -105,7 +105,7 @@ impl Destination {
         }
 
         let key = key.map(|key| key.name().to_owned()).unwrap_or_default();
-        let info = FileInfo { id, bytes: blocks.written as u64, key };
+        let info = FileInfo { id, bytes: blocks.written as u64, key, named: Named::default() };
         let opened = OpenFile::new(
             path.to_owned(),
             Some(blocks.file.into_file()),

@@ -329,3 +329,27 @@ async fn the_folder_of_the_first_checkpoint_has_a_durable_name() {
     let synced = synced.0.lock();
     assert!(synced.contains(&parent) && synced.contains(&folder), "{synced:?}");
 }
+
+/// As after a start on a disk that was full already.
+#[tokio::test]
+async fn space_comes_back_with_no_reserve_or_only_one_piece() {
+    let in_memory = ValueOptions { on_disk: false, ..ValueOptions::default() };
+    for (store, pieces_left) in [(Store::with_value_files(), 0), (Store::new(in_memory), 1)] {
+        let node = store.start_filled(50).await;
+        store.fill_disk(&node).await;
+        let pieces = fs::read_dir(store.dir.path().join(Reserve::FOLDER)).unwrap().flatten();
+        let mut pieces: Vec<_> = pieces.map(|piece| piece.path()).collect();
+        pieces.sort_by_cached_key(|piece| piece.metadata().map_or(0, |file| file.len()));
+        // One of them may be a probe, which the server removes itself.
+        pieces.iter().rev().skip(pieces_left).for_each(|piece| drop(fs::remove_file(piece)));
+
+        delete_and_compact(&node, 0..50).await;
+        eventually(&node, "the space is back", || store.stored_bytes() < 2 * SEGMENT).await;
+        eventually(&node, "a checkpoint", || node.engine.status().checkpoint.0 > 0).await;
+        node.stop().await;
+
+        let node = store.start().await;
+        assert_has_only(&node, 0..0);
+        node.stop().await;
+    }
+}

@@ -222,6 +222,9 @@ impl Place {
     /// Turns a piece of the reserve into a spare of at most `limit` bytes; `None` if there is none.
     fn borrow(&self, limit: u64) -> Result<Option<Spare>, JournalError> {
         let path = self.dir.join(SPARE);
+        // Of the checkpoint's piece, the journal takes no more than it would have had of its own.
+        let limit =
+            if self.reserve.has_piece_for_journal() { limit } else { limit.min(JOURNAL_PIECE) };
         let borrow = || {
             if !self.reserve.lend(&path, JOURNAL_PIECE, Purpose::Journal)? {
                 return Ok(None);

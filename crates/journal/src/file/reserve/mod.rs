@@ -196,6 +196,12 @@ impl Reserve {
         if is_full(&error) && self.lend(path, bytes, purpose)? { Ok(()) } else { Err(error) }
     }
 
+    /// True if the journal can have a piece without taking that of the checkpoint.
+    pub(super) fn has_piece_for_journal(&self) -> bool {
+        let Some(inner) = &self.0 else { return false };
+        inner.with_pool(|pool| Ok(pool.has_piece_for_journal())).unwrap_or(false)
+    }
+
     /// Renames the piece that suits `bytes` best to `path`. False if there is none for `purpose`.
     pub(super) fn lend(&self, path: &Path, bytes: u64, purpose: Purpose) -> io::Result<bool> {
         let Some(inner) = &self.0 else { return Ok(false) };

@@ -181,6 +181,11 @@ impl Pool {
         allocated.and(self.disk.remove(&path))
     }
 
+    /// True if the journal can have a piece other than the largest.
+    pub(super) fn has_piece_for_journal(&self) -> bool {
+        choice::usable(&self.sizes(), self.needs, Purpose::Journal).iter().any(|index| *index > 0)
+    }
+
     /// Renames a piece to `path`. False if there is none for `purpose`.
     pub(super) fn lend(&mut self, path: &Path, bytes: u64, purpose: Purpose) -> io::Result<bool> {
         self.forget_lost_pieces();

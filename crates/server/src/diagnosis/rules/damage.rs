@@ -40,5 +40,8 @@ fn remedy(report: &DamageReport, journal: &Journal) -> String {
         Journal::File => "stop the server and run `meridian salvage DATA-DIR --yes`",
         _ => "delete the keys with `etcdctl del` and compact at the revision after that",
     };
-    format!("No good copy was found: {why}. If none can be made reachable, {give_up}.")
+    format!(
+        "Healing has failed: {why}. It goes on by itself once the copy can be reached and the \
+         disk has room for it. Only if no copy exists, {give_up}."
+    )
 }
