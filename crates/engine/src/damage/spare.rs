@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use encryption::Encryption;
+use journal::file::{Disk, RealDisk};
 use parking_lot::Mutex;
 use state::{KvRef, ModRevision, Position, Revision, Value, View};
 
@@ -25,6 +26,8 @@ use crate::checkpoint::SPARE;
 
 /// No further copies are kept until the next checkpoint once a file has this size.
 const MAX_FILE: usize = 64 << 20;
+/// Nor does a file take more than this part of the free space, which the checkpoint that ends it may need.
+const FREE_SPACE_DIVISOR: u64 = 8;
 
 /// Writes a member's spare copies, and removes them once a checkpoint has made them unnecessary.
 pub(crate) struct Spares {
@@ -65,9 +68,13 @@ impl Spares {
             applied,
         });
         current.applied = current.applied.max(applied);
-        if current.bytes >= MAX_FILE || !current.kept.insert(kv.at()) {
+        if current.kept.contains(&kv.at()) {
             return;
         }
+        if !has_room(current.bytes, value.len(), RealDisk.available(&self.folder)) {
+            return;
+        }
+        current.kept.insert(kv.at());
 
         let record = encode(kv, value, &self.encryption);
         current.bytes += record.len();
@@ -126,6 +133,12 @@ pub(crate) fn repair(folder: &Path, encryption: &Encryption, view: &View) -> usi
         }
     }
     repaired
+}
+
+/// True if a file of `bytes` may take a value of `more` bytes, on a disk with `available` bytes.
+fn has_room(bytes: usize, more: usize, available: Option<u64>) -> bool {
+    let fits = |available: u64| (bytes + more) as u64 <= available / FREE_SPACE_DIVISOR;
+    bytes < MAX_FILE && available.is_none_or(fits)
 }
 
 fn list(folder: &Path) -> Vec<PathBuf> {
