@@ -15,7 +15,7 @@ fn main() -> ExitCode {
         Ok(args) => args,
         Err(error) => {
             print_line(&format!(
-                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies]"
+                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] [--full-disk] [--memory-cap]"
             ));
             return ExitCode::FAILURE;
         }
@@ -68,6 +68,8 @@ impl Args {
                 "--levels" => args.kind = Some(Kind::Mixed),
                 "--disk" => args.kind = Some(Kind::Disk),
                 "--lies" => args.kind = Some(Kind::Lies),
+                "--full-disk" => args.kind = Some(Kind::FullDisk),
+                "--memory-cap" => args.kind = Some(Kind::MemoryCap),
                 seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
             }
         }
@@ -87,6 +89,8 @@ impl Args {
             Some(Kind::Mixed) => " --levels",
             Some(Kind::Disk) => " --disk",
             Some(Kind::Lies) => " --lies",
+            Some(Kind::FullDisk) => " --full-disk",
+            Some(Kind::MemoryCap) => " --memory-cap",
         };
         let seconds = self.seconds;
         format!("just sim --only {seed} --seconds {seconds}{calm}{kind} --trace")

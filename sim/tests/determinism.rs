@@ -31,15 +31,34 @@ fn the_same_seed_is_the_same_run() {
 fn every_kind_of_run_is_deterministic() {
     for kind in [Kind::Cluster, Kind::Mixed, Kind::Disk, Kind::Lies] {
         for seed in 7..=9 {
-            let plan = Plan { kind: Some(kind), ..plan(seed) };
-            let (one, other) = (run(plan), run(plan));
-            assert!(one.findings.is_empty(), "{kind:?}, seed {seed}: {:?}", one.findings);
-            assert_eq!((one.digest, one.counts), (other.digest, other.counts), "{kind:?}, {seed}");
+            let one = run_twice(kind, seed);
             assert!(one.calls.1 > 0, "{kind:?}, seed {seed}: nothing happened");
             let disk = matches!(kind, Kind::Disk | Kind::Lies);
             assert_eq!(one.counts.opens > 0, disk, "{kind:?}, seed {seed}");
         }
     }
+}
+
+fn run_twice(kind: Kind, seed: u64) -> Report {
+    let plan = Plan { kind: Some(kind), ..plan(seed) };
+    let one = run(plan);
+    assert!(one.findings.is_empty(), "{kind:?}, seed {seed}: {:?}", one.findings);
+
+    let other = run(plan);
+    assert_eq!((one.digest, one.counts), (other.digest, other.counts), "{kind:?}, seed {seed}");
+    one
+}
+
+#[test]
+fn a_simulated_disk_fills_up_and_is_freed() {
+    let counts = run_twice(Kind::FullDisk, 1).counts;
+    assert!(counts.disks_filled > 0 && counts.disks_freed == counts.disks_filled, "{counts:?}");
+}
+
+#[test]
+fn a_simulated_server_stays_under_its_memory_cap() {
+    let counts = run_twice(Kind::MemoryCap, 1).counts;
+    assert!(counts.memories_filled > 0 && counts.responses_unread > 0, "{counts:?}");
 }
 
 #[test]

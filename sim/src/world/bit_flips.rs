@@ -135,6 +135,21 @@ pub(super) fn heal(world: &mut World) {
     }
 }
 
+/// A last check of a cluster: damages a value of each member, and waits until all can be read again.
+pub(super) fn check_healing(world: &mut World) {
+    let before = world.flips.len();
+    for at in 0..world.members.len() {
+        if let Some(target) = retained_value(&world.members[at], &mut world.nemesis.rng) {
+            flip(world, at, &target);
+        }
+    }
+
+    heal(world);
+    if world.findings.is_empty() {
+        world.net.0.lock().counts.flips_healed += (world.flips.len() - before) as u64;
+    }
+}
+
 /// Reads every value of every member, as a client could.
 fn first_damage(world: &World) -> Option<String> {
     world.members.iter().find_map(|member| {
@@ -164,7 +179,7 @@ fn put_back(world: &mut World) {
     }
 }
 
-/// The last check of a single server: damages a value while no client reads, and waits for the server to notice.
+/// A last check of a single server: damages a value while no client reads, and waits for the server to notice.
 pub(super) fn check_background(world: &mut World) {
     let member = &world.members[0];
     let Some(engine) = member.engine() else { return };
@@ -174,14 +189,16 @@ pub(super) fn check_background(world: &mut World) {
     let Some(flipped) = world.flips.last().map(|flip| flip.after) else { return };
 
     let files = StoredValues::of(&engine.view()).files().count() as u64;
-    let is_noticed = |_: &mut World| {
-        let is_named = engine.status().damage.named.iter().any(|value| value.at == at);
-        is_named || read_byte(&target.path, target.offset) != Some(flipped)
-    };
-    if run_until(world, PASS_PAUSE + 2 * (files + 1) * PER_FILE, is_noticed) {
+    let is_named = || engine.status().damage.named.iter().any(|value| value.at == at);
+    // A server whose journal still begins at the first slot heals the value from that.
+    let is_gone = || read_byte(&target.path, target.offset) != Some(flipped);
+    if run_until(world, PASS_PAUSE + 2 * (files + 1) * PER_FILE, |_| is_named() || is_gone()) {
         world.net.0.lock().counts.flips_scrubbed += 1;
-    } else {
-        let revision = at.main;
-        world.findings.push(format!("the background check misses the damaged revision {revision}"));
+        return;
     }
+
+    // Only now, because a read that fails would have told the server.
+    let is_served = engine.view().record(at).is_some_and(|kv| kv.read_value().is_ok());
+    let what = if is_served { "a read returns" } else { "the background check misses" };
+    world.findings.push(format!("{what} the damaged value of revision {}", at.main));
 }

@@ -24,7 +24,12 @@ pub(crate) fn set_node(node: Node) {
     NODE.set(node);
 }
 
-/// Takes the panics and corruption reports captured since the last call.
+/// Reports a violation that a task has seen.
+pub(crate) fn fail(finding: String) {
+    FAILURES.with_borrow_mut(|failures| failures.push(finding));
+}
+
+/// Takes the panics and violations captured since the last call.
 pub(crate) fn take_failures() -> Vec<String> {
     FAILURES.take()
 }
@@ -36,8 +41,7 @@ pub(crate) fn install_panic_hook() {
         let before = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             if IS_CAPTURING.get() {
-                let text = format!("{} panicked: {panic}", NODE.get());
-                FAILURES.with_borrow_mut(|failures| failures.push(text));
+                fail(format!("{} panicked: {panic}", NODE.get()));
             } else {
                 before(panic);
             }
@@ -73,8 +77,7 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
         event.record(&mut text);
         let (level, text) = (event.metadata().level(), text.0);
         if text.starts_with("CORRUPT") {
-            let text = format!("{} says {text}", NODE.get());
-            FAILURES.with_borrow_mut(|failures| failures.push(text));
+            fail(format!("{} says {text}", NODE.get()));
         }
         if self.verbose {
             self.trace.log(NODE.get(), &format!("{level} {text}"));

@@ -31,6 +31,11 @@ pub(crate) struct Client {
     grpc: Grpc<Channel>,
 }
 
+/// A call whose response nobody reads. Dropping it cancels the call.
+pub(crate) struct Unread {
+    _response: Streaming<()>,
+}
+
 #[derive(Clone)]
 struct Connector(NodeNetwork);
 
@@ -87,6 +92,24 @@ impl Client {
             Ok(answered) => answered.map(tonic::Response::into_inner),
             Err(_) => Err(Status::deadline_exceeded("client timeout")),
         }
+    }
+
+    /// Sends one request and waits for the headers of its response.
+    pub(crate) async fn call_without_reading<Q: Message + Default + 'static>(
+        &mut self,
+        path: &'static str,
+        request: Q,
+        timeout: Duration,
+    ) -> Result<Unread, Status> {
+        let call = async {
+            self.ready().await?;
+            let codec = ProstCodec::<Q, ()>::default();
+            let path = PathAndQuery::from_static(path);
+            self.grpc.server_streaming(Request::new(request), path, codec).await
+        };
+        let answered = tokio::time::timeout(timeout, call).await;
+        let answered = answered.map_err(|_| Status::deadline_exceeded("client timeout"))?;
+        Ok(Unread { _response: answered?.into_inner() })
     }
 
     /// Opens a bidirectional stream. Dropping the sender half-closes it.

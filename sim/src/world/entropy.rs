@@ -1,6 +1,6 @@
 //! Overrides the C library's sources of nondeterminism: random bytes and time. On a simulation
-//! thread they come from the seed and the simulated clock; other threads call the kernel. Syncs of
-//! real files can be intercepted in the same way.
+//! thread they come from the seed and the simulated clock; other threads call the kernel. Syncs and
+//! writes of real files can be intercepted in the same way.
 #![allow(unsafe_code)]
 
 use std::cell::{Cell, RefCell};
@@ -23,7 +23,11 @@ struct Simulated {
 /// Replaces the sync of a file descriptor. The error is an `errno`.
 type OnSync = Box<dyn Fn(c_int) -> Result<(), c_int>>;
 
+/// Decides whether a write to a descriptor, at a position and of a length, finds room.
+type OnWrite = Box<dyn Fn(c_int, u64, u64) -> bool>;
+
 thread_local! {
+    static WRITES: RefCell<Option<OnWrite>> = const { RefCell::new(None) };
     static SYNCS: RefCell<Option<OnSync>> = const { RefCell::new(None) };
     static SIMULATED: Cell<Option<Simulated>> = const { Cell::new(None) };
 }
@@ -41,6 +45,11 @@ pub(crate) fn leave() {
 /// Sets the handler for syncs of real files on this thread.
 pub(crate) fn on_sync(handler: Option<OnSync>) {
     SYNCS.set(handler);
+}
+
+/// Sets the handler for writes to real files on this thread.
+pub(crate) fn on_write(handler: Option<OnWrite>) {
+    WRITES.set(handler);
 }
 
 /// Sets the simulated time of this thread.
@@ -134,6 +143,26 @@ extern "C" fn fdatasync(file: c_int) -> c_int {
     sync(libc::SYS_fdatasync, file)
 }
 
+/// # Safety
+/// `buffer` must be valid for reads of `length` bytes.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn write(file: c_int, buffer: *const c_void, length: size_t) -> ssize_t {
+    let ask = |handler: &OnWrite| {
+        // SAFETY: the call takes no pointer and rejects an invalid descriptor.
+        let position = unsafe { libc::lseek(file, 0, libc::SEEK_CUR) };
+        // A pipe or a socket has no position.
+        u64::try_from(position).map_or(true, |position| handler(file, position, length as u64))
+    };
+    let fits = WRITES.try_with(|handler| handler.try_borrow().ok()?.as_ref().map(ask));
+    if fits == Ok(Some(false)) {
+        // SAFETY: `errno` is thread-local.
+        unsafe { libc::__errno_location().write(libc::ENOSPC) };
+        return -1;
+    }
+    // SAFETY: the system call has the same contract as this function.
+    unsafe { libc::syscall(libc::SYS_write, file, buffer, length) as ssize_t }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::hash_map::RandomState;
@@ -161,6 +190,18 @@ mod tests {
         assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(libc::EIO));
         on_sync(None);
         assert!(file.sync_data().is_ok());
+    }
+
+    #[test]
+    fn file_writes_are_intercepted() {
+        use std::io::Write;
+
+        let mut file = tempfile::tempfile().unwrap();
+        on_write(Some(Box::new(|_, position, length| position + length <= 4)));
+        assert!(file.write_all(b"abc").is_ok());
+        assert_eq!(file.write_all(b"de").unwrap_err().raw_os_error(), Some(libc::ENOSPC));
+        on_write(None);
+        assert!(file.write_all(b"de").is_ok());
     }
 
     #[test]

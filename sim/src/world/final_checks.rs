@@ -12,7 +12,8 @@ use super::client::Client;
 use super::stream::NodeNetwork;
 use super::truth::{Replayed, differing, pack_digest, replay};
 use super::{
-    CLIENTS, Nanos, Node, SECOND, World, bit_flips, calls, journal, journal_loss, levels, nemesis,
+    CLIENTS, Kind, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal, journal_loss,
+    levels, nemesis,
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, Revision};
@@ -25,6 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) fn run(world: &mut World) {
     nemesis::heal(world);
     bit_flips::heal(world);
+    filler::finish(world);
     if !run_until(world, RECOVERY, all_members_serve) {
         let text = describe_members(world);
         return world.findings.push(format!("not all members serve again: {text}"));
@@ -40,14 +42,28 @@ pub(super) fn run(world: &mut World) {
     }
     // A member that was down at first has loaded its damaged files since.
     bit_flips::heal(world);
-    if world.findings.is_empty() && !world.is_refused() {
-        compare(world);
+
+    // The comparison comes first, because the other checks damage the store.
+    let checks: &[fn(&mut World)] = match world.kind {
+        Kind::Cluster | Kind::Mixed => &[compare, bit_flips::check_healing, journal_loss::check],
+        Kind::Disk if world.flips_bits => &[compare, bit_flips::check_background, check_restart],
+        _ => &[compare],
+    };
+    for check in checks {
+        if world.findings.is_empty() && !world.is_refused() {
+            check(world);
+        }
     }
-    if world.findings.is_empty() && !world.kind.is_single() {
-        journal_loss::check(world);
-    }
-    if world.findings.is_empty() && world.flips_bits {
-        bit_flips::check_background(world);
+}
+
+/// Makes a task of the single server panic. The server must stop, and start again in spite of any damaged value.
+fn check_restart(world: &mut World) {
+    nemesis::panic(world, 0);
+    // `members::step` reports a server that goes on.
+    run_until(world, RECOVERY, |world| !world.members[0].is_running());
+    if !run_until(world, RECOVERY, |world| world.members[0].engine().is_some()) {
+        let text = describe_members(world);
+        world.findings.push(format!("the server does not start again: {text}"));
     }
 }
 
@@ -130,6 +146,11 @@ fn compare(world: &mut World) {
         }
     };
     world.net.0.lock().counts.raises += replayed.raises;
+    if let Some(slot) = replayed.needless_read {
+        world
+            .findings
+            .push(format!("apply reads a value that no comparison needs, in slot {slot}"));
+    }
     let mut digests = collect_digests(world);
     digests.insert("replayed".into(), (replayed.position, pack_digest(replayed.digest)));
     world.findings.extend(differing(&digests));
@@ -138,7 +159,7 @@ fn compare(world: &mut World) {
         world.findings.push(format!("all leases have ended, but there are keys on them: {keys}"));
     }
     let hashes = collect_hashes(world, &replayed);
-    if world.kind == super::Kind::Lies {
+    if world.kind == Kind::Lies {
         // A lying disk may lose acknowledged writes, so the history cannot be checked.
         return;
     }

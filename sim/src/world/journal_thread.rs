@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use journal::file::ManualDriver;
 
 use super::trace::Trace;
-use super::{Nanos, Node, SECOND, capture, entropy};
+use super::{Nanos, Node, SECOND, capture, entropy, heap};
 
 /// The default of `FileOptions::mark_after`.
 const MARK_AFTER: Nanos = SECOND;
@@ -84,7 +84,9 @@ impl JournalThread {
     ) -> Self {
         let (commands, receiver) = mpsc::sync_channel(1);
         let (sender, response) = mpsc::sync_channel(1);
+        let payer = heap::payer();
         let work = move || {
+            let _charging = heap::charge(payer);
             entropy::enter(1);
             capture::set_node(node);
             capture::with_trace(&trace, || work(driver, receiver, sender));

@@ -8,12 +8,13 @@ use engine::Engine;
 use parking_lot::Mutex;
 use state::Level;
 
+use super::heap::{self, Account, Payer};
 use super::host::Host;
 use super::journal::Database;
 use super::net::Net;
 use super::rng::Rng;
 use super::server::{Process, ServerConfig, Spec};
-use super::{Nanos, Node, SECOND, World, capture};
+use super::{Nanos, Node, SECOND, World, capture, memory_cap};
 
 /// The delay before a process that exited is restarted.
 const RESTART_DELAY: Nanos = 2 * SECOND;
@@ -33,6 +34,8 @@ pub(crate) struct Member {
 pub(crate) struct Running {
     pub(crate) host: Host,
     pub(crate) process: Process,
+    /// Set if its memory is capped.
+    heap: Payer,
 }
 
 impl Member {
@@ -64,7 +67,8 @@ impl Member {
         let host = Host::new(now, rng);
         let (process, run) = self.spec.clone().start();
         host.spawn(run);
-        self.running = Some(Running { host, process });
+        let heap = self.spec.config.memory_limit.is_some().then(Account::open);
+        self.running = Some(Running { host, process, heap });
         (self.restart_at, self.paused_until) = (None, None);
     }
 
@@ -116,6 +120,8 @@ pub(super) fn step(world: &mut World, at: usize, now: Nanos) {
     let Some(running) = &mut member.running else { return };
     capture::set_node(member.node);
     let skew = *member.spec.skew.lock();
+
+    let charging = heap::charge(running.heap);
     running.process.spawner.run_due(now);
     let journal_thread = running.process.state.lock().journal_thread.take();
     if let Some(mut journal_thread) = journal_thread {
@@ -123,6 +129,11 @@ pub(super) fn step(world: &mut World, at: usize, now: Nanos) {
         running.process.state.lock().journal_thread = Some(journal_thread);
     }
     running.host.step(now, skew);
+    drop(charging);
+
+    if let Some(excess) = running.heap.and_then(memory_cap::check) {
+        world.findings.push(format!("{} {excess}", member.node));
+    }
     if let Some(steps) = &mut running.process.steps_left {
         *steps = steps.saturating_sub(1);
         if *steps == 0 {
@@ -149,6 +160,14 @@ fn handle_exit(world: &mut World, at: usize, reason: &str, now: Nanos) {
     let member = &mut world.members[at];
     world.net.0.lock().trace.record(member.node, format_args!("ends: {reason}"));
     let running = member.running.as_ref();
+    let has_panicked = running.is_some_and(|running| running.process.steps_left.is_some());
+    // The restart would hide that a server cannot start or go on in a shortage.
+    if world.kind.is_filled() && reason.starts_with("error") && !has_panicked {
+        world
+            .findings
+            .push(format!("{} ends although its disk has not failed: {reason}", member.node));
+    }
+
     let journal_thread =
         running.and_then(|running| running.process.state.lock().journal_thread.take());
     world.findings.extend(

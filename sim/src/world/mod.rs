@@ -10,7 +10,10 @@ mod client;
 mod counts;
 mod disk;
 mod entropy;
+mod filler;
 mod final_checks;
+mod full_disk;
+mod heap;
 mod host;
 mod journal;
 mod journal_loss;
@@ -18,6 +21,7 @@ mod journal_message;
 mod journal_thread;
 mod levels;
 mod members;
+mod memory_cap;
 mod nemesis;
 mod net;
 pub mod rng;
@@ -26,9 +30,13 @@ mod server;
 mod single;
 mod single_faults;
 mod spawner;
+mod stalled_reader;
+mod stranger;
 mod stream;
 mod trace;
 mod truth;
+mod value_reads;
+mod volume;
 mod watcher;
 mod workload;
 
@@ -40,6 +48,7 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 pub use counts::Counts;
+use filler::Filler;
 use host::Host;
 use journal::Database;
 use levels::Levels;
@@ -49,7 +58,9 @@ use net::{Event, Links, Net};
 use rng::Rng;
 use scenario::Scenario;
 use single::SingleServer;
+use stalled_reader::StalledReader;
 use trace::Trace;
+use volume::Volume;
 use watcher::Watcher;
 use workload::{Worker, Workload};
 
@@ -63,11 +74,17 @@ pub(crate) const SECOND: Nanos = 1_000 * MILLISECOND;
 const TICK: Nanos = MILLISECOND;
 /// The interval at which the members' positions are sampled.
 const SAMPLE: Nanos = 100 * MILLISECOND;
+/// The interval at which the other program on a full disk takes what has become free.
+const NEIGHBOUR_TURN: Nanos = 20 * MILLISECOND;
 
 /// The node of the journal's database.
 pub(crate) const JOURNAL: Node = Node(0);
 /// The node for client activity that belongs to no particular client.
 const CLIENTS: Node = Node(10);
+/// The clients that only some kinds of run have.
+const STRANGER: Node = Node(37);
+const STALLED_READER: Node = Node(38);
+const FILLER: Node = Node(39);
 
 /// A simulated machine: 0 is the journal, 1 to 9 are members, and clients start at 11.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -123,6 +140,10 @@ pub enum Kind {
     Disk,
     /// The same on a disk that lies about syncs.
     Lies,
+    /// One server on a disk that another program fills and keeps full.
+    FullDisk,
+    /// One server with a memory limit, a larger store and clients that do not read.
+    MemoryCap,
 }
 
 impl Kind {
@@ -131,13 +152,20 @@ impl Kind {
             0..4 => Self::Disk,
             4 => Self::Lies,
             5..10 => Self::Mixed,
+            10 => Self::FullDisk,
+            11 => Self::MemoryCap,
             _ => Self::Cluster,
         };
         plan.kind.unwrap_or(drawn)
     }
 
     const fn is_single(self) -> bool {
-        matches!(self, Self::Disk | Self::Lies)
+        !matches!(self, Self::Cluster | Self::Mixed)
+    }
+
+    /// True if a client uses up the disk or the memory.
+    const fn is_filled(self) -> bool {
+        matches!(self, Self::FullDisk | Self::MemoryCap)
     }
 }
 
@@ -183,6 +211,7 @@ pub fn run(plan: Plan) -> Report {
         let trace = Trace::new(plan.readable);
         let report = capture::with_trace(&trace, || World::new(plan, trace.clone()).run());
         entropy::on_sync(None);
+        entropy::on_write(None);
         entropy::leave();
         report
     });
@@ -222,35 +251,32 @@ struct World {
     /// The number of clients that only hold leases.
     lease_holders: u8,
     levels: Levels,
-    /// Bits flip in this run of a single server.
+    /// Bits flip often. A single server has flips only then.
     flips_bits: bool,
     flips: Vec<bit_flips::Flip>,
+    /// The progress of the client that fills the disk or the memory, if there is one.
+    filler: Option<Arc<Mutex<filler::Stage>>>,
 }
 
 impl World {
     fn new(plan: Plan, trace: Trace) -> Self {
         let mut rng = Rng::new(plan.seed, 1);
-        let scenario = Scenario::of(&mut Rng::new(plan.seed, 4));
-        let quick = rng.between(50, 1000) * 1_000;
-        let links = Links {
-            usual: (quick, quick + rng.between(100, 3000) * 1_000),
-            journal_latency: scenario.journal_latency,
-            delayed: (rng.below(20), rng.between(5, 400) * MILLISECOND),
-            cut: Default::default(),
-            slow: Default::default(),
-        };
+        let kind = Kind::of(&plan);
+        let mut scenario = Scenario::of(&mut Rng::new(plan.seed, 4));
+        if kind.is_filled() {
+            scenario = scenario.with_few_calls();
+        }
+        if kind.is_single() {
+            scenario.flips_bits = kind == Kind::Disk && rng.chance(500);
+        }
+
+        let folder = temporary_folder();
+        trace.ignore_folder(folder.path().file_name().unwrap_or_default().as_encoded_bytes());
+        let links = random_links(&mut rng, &scenario);
         let net = Net(Arc::new(Mutex::new(net::State::new(Rng::new(plan.seed, 2), links, trace))));
         let database = Arc::new(Mutex::new(Database::default()));
-        let folder = temporary_folder();
-        let server_config = server::ServerConfig {
-            election_timeout: Duration::from_secs(1),
-            digest_every: Duration::from_millis(rng.between(500, 10_000)),
-            checkpoint_after: rng.between(2, 64) << 10,
-            recent_bytes: *rng.pick(&[None, Some(512), Some(2 << 10), Some(16 << 10)]),
-            progress_every: Duration::from_millis(rng.between(500, 5_000)),
-            limits: scenario.limits,
-        };
-        let kind = Kind::of(&plan);
+        let server_config = server::ServerConfig::of(&mut rng, kind, &scenario);
+
         let count = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5]);
         let count = if kind.is_single() { 1 } else { count };
         let initial_members: Vec<Node> = (1..=count).map(Node).collect();
@@ -269,13 +295,18 @@ impl World {
         if kind.is_single() {
             let disk = (Rng::new(plan.seed, 5), kind == Kind::Lies);
             let spec = &mut members[0].spec;
-            let single = SingleServer::new(spec.node, &net, &database, &spec.folder, disk);
+            let mut single = SingleServer::new(spec.node, &net, &database, &spec.folder, disk);
+            if kind.is_filled() {
+                single.move_to(Volume::new(&spec.folder));
+            }
             spec.single = Some(single);
         }
+
         let workload = Workload::new(&net, initial_members, scenario.workload);
         let clients = Host::new(0, &mut rng);
-        let nemesis = Nemesis::new(Rng::new(plan.seed, 3), scenario.faults, plan.faults);
-        let flips_bits = kind == Kind::Disk && rng.chance(500);
+        // Restarts would hide a server that needs one to leave a shortage, so half of those runs have no other fault.
+        let has_faults = plan.faults && (!kind.is_filled() || rng.chance(500));
+        let nemesis = Nemesis::new(Rng::new(plan.seed, 3), scenario.faults, has_faults);
         Self {
             plan,
             net,
@@ -291,8 +322,9 @@ impl World {
             server_config,
             kind,
             levels,
-            flips_bits,
+            flips_bits: scenario.flips_bits,
             flips: Vec::new(),
+            filler: kind.is_filled().then(Arc::default),
         }
     }
 
@@ -309,6 +341,11 @@ impl World {
         self.members[0].spec.single.as_ref()
     }
 
+    /// The volume of a run that fills the disk or the memory.
+    fn volume(&self) -> Option<&Volume> {
+        self.single()?.volume.as_ref()
+    }
+
     /// Returns true if the server rightly refused to start after its disk lost synced data, which
     /// ends the run.
     fn is_refused(&self) -> bool {
@@ -322,6 +359,7 @@ impl World {
             self.members[member].restart_at = Some(delay);
         }
         self.start_clients();
+        self.start_clients_of_kind();
         let until = self.plan.length.as_nanos() as Nanos;
         while self.now() < until && self.findings.is_empty() && !self.is_refused() {
             self.step_faults();
@@ -348,6 +386,26 @@ impl World {
             } else {
                 self.clients.spawn(Watcher::new(&self.workload, node, rng).run());
             }
+        }
+    }
+
+    fn start_clients_of_kind(&self) {
+        let boot = |node: Node| {
+            self.net.0.lock().boot(node);
+            Rng::new(self.plan.seed, 1000 + u64::from(node.0))
+        };
+        if !self.kind.is_single() {
+            self.clients.spawn(stranger::run(self.workload.clone(), STRANGER, boot(STRANGER)));
+        }
+
+        let (Some(stage), Some(volume)) = (&self.filler, self.volume()) else { return };
+        let filler = Filler::new(Worker::new(&self.workload, FILLER, boot(FILLER)), stage);
+        if self.kind == Kind::FullDisk {
+            self.clients.spawn(full_disk::run(filler, volume.clone()));
+        } else {
+            self.clients.spawn(memory_cap::run(filler));
+            let reader = StalledReader::new(&self.workload, STALLED_READER, boot(STALLED_READER));
+            self.clients.spawn(reader.run(Arc::clone(stage)));
         }
     }
 
@@ -400,6 +458,11 @@ impl World {
         if now.is_multiple_of(SAMPLE) {
             self.sample(now);
         }
+        if now.is_multiple_of(NEIGHBOUR_TURN)
+            && let Some(volume) = self.volume()
+        {
+            volume.step();
+        }
     }
 
     /// Records the journal positions of every member.
@@ -448,6 +511,17 @@ impl World {
             watched: responses.map(|response| response.events.len() as u64).sum(),
             trace: net.trace.lines(),
         }
+    }
+}
+
+fn random_links(rng: &mut Rng, scenario: &Scenario) -> Links {
+    let quick = rng.between(50, 1000) * 1_000;
+    Links {
+        usual: (quick, quick + rng.between(100, 3000) * 1_000),
+        journal_latency: scenario.journal_latency,
+        delayed: (rng.below(20), rng.between(5, 400) * MILLISECOND),
+        cut: Default::default(),
+        slow: Default::default(),
     }
 }
 

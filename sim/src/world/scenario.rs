@@ -17,6 +17,8 @@ pub(crate) struct Scenario {
     pub(crate) workload: WorkloadConfig,
     /// The number of clients that only hold leases.
     pub(crate) lease_holders: u8,
+    /// Bits flip often, so values must be in files.
+    pub(crate) flips_bits: bool,
 }
 
 /// The server limits that change its behaviour.
@@ -70,12 +72,29 @@ impl Scenario {
             limits: ServerLimits::of(rng, unlimited_queues),
             lease_holders: if leases { *rng.pick(&[0, 0, 2, 6]) } else { 0 },
             workload,
+            flips_bits: false,
         };
         match rng.below(10) {
             0 => drawn.with_detached_members(rng),
             1 => drawn.with_many_in_flight(rng),
+            2 => drawn.with_flipping_bits(),
             _ => drawn,
         }
+    }
+
+    /// Leaves the processor to a client that moves megabytes.
+    pub(crate) fn with_few_calls(mut self) -> Self {
+        self.workload.pause = Duration::from_millis(400);
+        self.lease_holders = self.lease_holders.min(2);
+        self
+    }
+
+    /// Members heal while they serve, and start on damaged files.
+    fn with_flipping_bits(mut self) -> Self {
+        let stops = [(Fault::Crash, 4), (Fault::Terminate, 1), (Fault::Panic, 1)];
+        self.faults = [&[(Fault::FlipBit, 20), (Fault::JournalOutage, 1)], &stops[..]].concat();
+        self.flips_bits = true;
+        self
     }
 
     /// Members reach the journal but not each other, and leases are renewed at the last moment.

@@ -23,11 +23,12 @@ use tokio::sync::oneshot;
 use super::journal::{Database, SimJournal, SimObjects};
 use super::journal_thread::JournalThread;
 use super::net::Net;
-use super::scenario::ServerLimits;
+use super::rng::Rng;
+use super::scenario::{Scenario, ServerLimits};
 use super::single::SingleServer;
 use super::spawner::SimSpawner;
 use super::stream::{NodeNetwork, Port};
-use super::{MILLISECOND, Nanos, Node, entropy};
+use super::{Kind, MILLISECOND, Nanos, Node, entropy, memory_cap};
 
 /// The id of every simulated cluster.
 pub(crate) const CLUSTER: u64 = 0xc1;
@@ -64,6 +65,33 @@ pub(crate) struct ServerConfig {
     pub(crate) recent_bytes: Option<u64>,
     pub(crate) progress_every: Duration,
     pub(crate) limits: ServerLimits,
+    pub(crate) memory_limit: Option<u64>,
+}
+
+impl ServerConfig {
+    pub(crate) fn of(rng: &mut Rng, kind: Kind, scenario: &Scenario) -> Self {
+        let recent_bytes: &[Option<u64>] = match kind {
+            // This store has megabytes, which would make hundreds of small files.
+            Kind::FullDisk => &[None, Some(1 << 20), Some(4 << 20)],
+            // The limit decides.
+            Kind::MemoryCap => &[None],
+            _ if scenario.flips_bits => &[Some(512), Some(2 << 10)],
+            _ => &[None, Some(512), Some(2 << 10), Some(16 << 10)],
+        };
+        // With the default, only the need for space leads to a checkpoint.
+        let is_default = kind == Kind::FullDisk && rng.chance(500);
+        let often = rng.between(2, 64) << 10;
+
+        Self {
+            election_timeout: Duration::from_secs(1),
+            digest_every: Duration::from_millis(rng.between(500, 10_000)),
+            checkpoint_after: if is_default { Options::default().checkpoint_after } else { often },
+            recent_bytes: *rng.pick(recent_bytes),
+            progress_every: Duration::from_millis(rng.between(500, 5_000)),
+            limits: scenario.limits,
+            memory_limit: (kind == Kind::MemoryCap).then_some(memory_cap::LIMIT),
+        }
+    }
 }
 
 /// The state that a process exposes to the simulation.
@@ -146,7 +174,8 @@ impl Spec {
         let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
         let mut parts = self.parts(spawner, Arc::clone(&metrics.store));
         if let Some(single) = &self.single {
-            let (journal, journal_thread) = single.open(&parts.options.failure)?;
+            parts.options.reserve = single.reserve();
+            let (journal, journal_thread) = single.open(&parts.options)?;
             state.lock().journal_thread = Some(journal_thread);
             (parts.journal, parts.cluster, parts.member) = (journal, None, MemberId(1));
         }
@@ -229,6 +258,7 @@ impl Spec {
                 checkpoint_after: self.config.checkpoint_after,
                 values: engine::ValueOptions {
                     recent_bytes: self.config.recent_bytes,
+                    memory_limit: self.config.memory_limit,
                     ..Default::default()
                 },
                 level: self.level,

@@ -3,7 +3,7 @@
 //! syncs.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,9 +12,10 @@ use bytes::Bytes;
 use engine::Engine;
 use futures::future::BoxFuture;
 use futures::{FutureExt, executor::block_on};
+use journal::file::{ManualDriver, Reserve};
 use journal::{
-    Append, Body, FailureSignal, FileJournal, FileOptions, Journal, JournalError, Nonce, Opening,
-    Record, Slot, StoreFailure, Successor,
+    Append, Body, FileJournal, FileOptions, Journal, JournalError, Nonce, Opening, Record, Slot,
+    StoreFailure, Successor,
 };
 use meridian::member::MemberError;
 use parking_lot::Mutex;
@@ -26,7 +27,8 @@ use super::journal_thread::JournalThread;
 use super::net::Net;
 use super::rng::Rng;
 use super::truth::{pack_digest, replay};
-use super::{Nanos, Node, entropy};
+use super::volume::Volume;
+use super::{Nanos, Node, entropy, heap};
 
 /// The journal's directory on the simulated disk.
 const FOLDER: &str = "/data";
@@ -45,6 +47,8 @@ struct Appends {
 #[derive(Clone)]
 pub(crate) struct SingleServer {
     pub(crate) disk: SimDisk,
+    /// If set, the journal is not on `disk` but here, beside the other files.
+    pub(crate) volume: Option<Volume>,
     node: Node,
     net: Net,
     database: Arc<Mutex<Database>>,
@@ -76,6 +80,7 @@ impl SingleServer {
         entropy::on_sync(Some(Box::new(move |file| handler.lock().sync(file))));
         Self {
             disk,
+            volume: None,
             node,
             net: net.clone(),
             database: Arc::clone(database),
@@ -85,6 +90,27 @@ impl SingleServer {
             crashes_machine: Arc::default(),
             findings: Arc::default(),
             refused: Arc::default(),
+        }
+    }
+
+    /// Puts all files of the server on a volume that can be filled, and that never loses power.
+    pub(crate) fn move_to(&mut self, volume: Volume) {
+        let handler = volume.clone();
+        entropy::on_write(Some(Box::new(move |file, position, length| {
+            handler.admits_write(file, position, length)
+        })));
+        entropy::on_sync(None);
+
+        // The size of a piece of the reserve, and one that takes more than a piece.
+        self.segment_bytes = self.disk.with_rng(|rng| *rng.pick(&[1 << 20, 2 << 20]));
+        self.volume = Some(volume);
+    }
+
+    /// The reserve of a new process. Only a volume has one, because only there all files share their space.
+    pub(crate) fn reserve(&self) -> Reserve {
+        match &self.volume {
+            Some(volume) => Reserve::new(Arc::new(volume.clone()), volume.folder()),
+            None => Reserve::default(),
         }
     }
 
@@ -123,24 +149,26 @@ impl SingleServer {
     /// If the journal cannot be opened or read.
     pub(crate) fn open(
         &self,
-        failure: &FailureSignal,
+        engine: &engine::Options,
     ) -> Result<(Arc<dyn Journal>, JournalThread), String> {
         let options = FileOptions {
             segment_bytes: self.segment_bytes,
             retry_full: Duration::from_millis(500),
-            failure: failure.clone(),
-            on_fault: Arc::new(|_| {}),
+            failure: engine.failure.clone(),
+            reserve: engine.reserve.clone(),
             ..FileOptions::default()
         };
-        let disk = Arc::new(self.disk.clone());
-        let opened = journal::file::ManualDriver::open(disk, &PathBuf::from(FOLDER), options);
+        let opened = match &self.volume {
+            Some(volume) => ManualDriver::open(Arc::new(volume.clone()), volume.folder(), options),
+            None => ManualDriver::open(Arc::new(self.disk.clone()), Path::new(FOLDER), options),
+        };
         let (journal, driver, opening) = opened.map_err(|error| {
             if matches!(error, JournalError::Damaged(_) | JournalError::Occupied(_)) {
                 self.refuse(&error.to_string());
             }
             format!("the journal does not open: {error}")
         })?;
-        self.check_recovered_log(&journal, &opening)?;
+        heap::uncharged(|| self.check_recovered_log(&journal, &opening))?;
         let due = Arc::new(AtomicBool::new(false));
         let trace = self.net.0.lock().trace.clone();
         let journal_thread = JournalThread::new(self.node, driver, Arc::clone(&due), trace);
@@ -219,6 +247,8 @@ impl SingleServer {
         let result =
             engine.inspect(|state| (state.position(), state.checkpoint().try_digest())).await;
         let Ok((position, digest)) = result else { return };
+        let _charging = heap::charge(None);
+
         // A state with a flipped bit has no digest. It is compared at the end, when the bit is put back.
         let differs = |replayed| {
             digest.as_ref().is_ok_and(|digest| pack_digest(*digest) != pack_digest(replayed))
@@ -276,6 +306,7 @@ struct Recording {
 
 impl Recording {
     fn record_commit(&self, record: Record) {
+        let _charging = heap::charge(None);
         let (mut appends, mut database) = (self.appends.lock(), self.database.lock());
         appends.out_of_order.insert(record.slot, record);
         while let Some(record) =
@@ -288,13 +319,16 @@ impl Recording {
 
 impl Journal for Recording {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        self.appends.lock().submitted.insert((slot, nonce.0), body.clone());
-        let append = self.journal.append(slot, nonce, body.clone());
+        // A copy, because a shared body would stay on the server's account for the whole run.
+        let copy = heap::uncharged(|| Bytes::copy_from_slice(&body));
+        heap::uncharged(|| self.appends.lock().submitted.insert((slot, nonce.0), copy.clone()));
+
+        let append = self.journal.append(slot, nonce, body);
         self.due.store(true, Ordering::Relaxed);
         async move {
             let outcome = append.await;
             if matches!(outcome, Append::Committed) {
-                self.record_commit(Record { slot, nonce, body });
+                self.record_commit(Record { slot, nonce, body: copy });
             }
             outcome
         }
@@ -315,6 +349,10 @@ impl Journal for Recording {
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         self.journal.trim(before)
+    }
+
+    fn start_segment(&self) {
+        self.journal.start_segment();
     }
 
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {

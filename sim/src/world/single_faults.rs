@@ -17,6 +17,8 @@ pub(super) fn inject(world: &mut World, now: Nanos) {
         60..66 => nemesis::terminate(world, 0),
         66..68 => nemesis::panic(world, 0),
         _ if world.kind == Kind::Lies => crash(world, now),
+        // These servers have real files, which fail in no other way.
+        _ if world.kind.is_filled() => {}
         _ => inject_disk_fault(world),
     }
 }
@@ -29,9 +31,13 @@ fn crash(world: &mut World, now: Nanos) {
     let node = world.members[0].node;
     let rng = &mut world.nemesis.rng;
     let back = now + rng.between(MILLISECOND, 8 * SECOND);
-    let (machine, inside) = (rng.chance(500), rng.chance(600));
+    // The files of a volume are real ones, which cannot lose power or stop in the middle of a write.
+    let has_simulated_disk = single.volume.is_none();
+    let machine = rng.chance(500) && has_simulated_disk;
+    let inside = rng.chance(600);
     if inside {
-        let (effects, at_disk) = (rng.between(1, 60), rng.chance(600));
+        let effects = rng.between(1, 60);
+        let at_disk = rng.chance(600) && has_simulated_disk;
         single.crashes_machine.store(machine, Ordering::Relaxed);
         let mut net = world.net.0.lock();
         net.counts.crashes_inside += 1;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::Node;
+use super::{Node, heap};
 
 /// The maximum number of lines kept; the oldest are dropped.
 const MAX_LINES: usize = 2_000_000;
@@ -19,6 +19,8 @@ struct Inner {
     sum: u64,
     events: u64,
     now: u64,
+    /// The random name of the run's folder. Errors name files, so the digest must not depend on it.
+    folder: Vec<u8>,
     lines: Option<std::collections::VecDeque<String>>,
 }
 
@@ -27,7 +29,13 @@ impl Trace {
     #[must_use]
     pub(crate) fn new(readable: bool) -> Self {
         let lines = readable.then(Default::default);
-        Self(Arc::new(Mutex::new(Inner { sum: 0xcbf2_9ce4_8422_2325, events: 0, now: 0, lines })))
+        let sum = 0xcbf2_9ce4_8422_2325;
+        Self(Arc::new(Mutex::new(Inner { sum, events: 0, now: 0, folder: Vec::new(), lines })))
+    }
+
+    /// Leaves this name out of the digest from now on.
+    pub(crate) fn ignore_folder(&self, name: &[u8]) {
+        self.0.lock().folder = name.to_vec();
     }
 
     pub(crate) fn at(&self, now: u64) {
@@ -44,11 +52,12 @@ impl Trace {
         for number in numbers {
             take(*number);
         }
-        for chunk in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            take(u64::from_le_bytes(word));
+        let mut rest = bytes;
+        while let Some(at) = find(rest, &inner.folder) {
+            take(crc32c::crc32c(&rest[..at]).into());
+            rest = &rest[at + inner.folder.len()..];
         }
+        take(crc32c::crc32c(rest).into());
         inner.sum = sum;
     }
 
@@ -69,6 +78,8 @@ impl Trace {
     }
 
     fn keep(&self, node: Node, text: &str) {
+        // Keeping the trace must not bring a process closer to its memory cap.
+        let _charging = heap::charge(None);
         let mut inner = self.0.lock();
         let now = inner.now;
         let Some(lines) = &mut inner.lines else { return };
@@ -90,5 +101,38 @@ impl Trace {
     #[must_use]
     pub(crate) fn lines(&self) -> Vec<String> {
         self.0.lock().lines.iter().flatten().cloned().collect()
+    }
+}
+
+/// The position of `name` in `bytes`. Every packet is searched, and in a debug build a loop would be slow.
+#[allow(unsafe_code)]
+fn find(bytes: &[u8], name: &[u8]) -> Option<usize> {
+    if name.is_empty() || bytes.len() < name.len() {
+        return None;
+    }
+    // SAFETY: each pointer is valid for its length.
+    let found = unsafe {
+        libc::memmem(bytes.as_ptr().cast(), bytes.len(), name.as_ptr().cast(), name.len())
+    };
+    (!found.is_null()).then(|| found.addr() - bytes.as_ptr().addr())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn digest(folder: &str, text: &str) -> (u64, u64) {
+        let trace = Trace::new(false);
+        trace.ignore_folder(folder.as_bytes());
+        trace.record(Node(1), format_args!("{text}"));
+        trace.digest()
+    }
+
+    #[test]
+    fn the_digest_depends_on_everything_but_the_folder() {
+        let one = digest(".tmpA", "cannot read /.tmpA/1 or /.tmpA/2");
+        assert_eq!(one, digest(".tmpB", "cannot read /.tmpB/1 or /.tmpB/2"));
+        assert_ne!(one, digest(".tmpB", "cannot read /.tmpB/3 or /.tmpB/2"));
+        assert_ne!(one, digest(".tmpB", "cannot read /.tmpB/1 or /.tmpB/3"));
     }
 }

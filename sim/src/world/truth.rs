@@ -6,6 +6,7 @@ use bytes::Bytes;
 use journal::Slot;
 use state::{Cluster, Command, Digest, Entry, KvRef, Position, State};
 
+use super::value_reads::ValueReads;
 use crate::oracle::history::{Event, EventKind, Kv, LeaseId, Log, Revision};
 
 pub(crate) struct Replayed {
@@ -18,6 +19,8 @@ pub(crate) struct Replayed {
     pub(crate) cluster: Cluster,
     /// How often the cluster's level rose.
     pub(crate) raises: u64,
+    /// The first entry whose apply read a value that it does not need.
+    pub(crate) needless_read: Option<Position>,
 }
 
 impl Replayed {
@@ -42,6 +45,7 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
     let (mut exact, mut uncompacted) = (State::new(), State::new());
     let mut events = Vec::new();
     let mut raises = 0;
+    let mut value_reads = ValueReads::default();
     for (at, (slot, body)) in bodies.iter().enumerate() {
         if slot.0 != at as u64 + 1 {
             return Err(format!("the journal has no slot {} but slot {slot}", at + 1));
@@ -49,7 +53,7 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
         let mut entry = Entry::decode(body).map_err(|error| format!("slot {slot}: {error}"))?;
         check_level(&exact, &entry).map_err(|reason| format!("slot {slot}: {reason}"))?;
         let level = exact.cluster().level();
-        exact.apply(Position(slot.0), &entry);
+        value_reads.apply(&mut exact, Position(slot.0), &entry);
         raises += u64::from(exact.cluster().level() > level);
         // The second state skips compactions, so that it keeps all events.
         entry.commands.retain(|command| !matches!(command.bare(), Command::Compact { .. }));
@@ -69,7 +73,14 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
     let (from, to) = (Revision(2), Revision(uncompacted.revision().0));
     let log = Log { member: 0, from, to, events };
     let cluster = exact.cluster().clone();
-    Ok(Replayed { position: exact.position().0, digest: exact.digest(), log, cluster, raises })
+    Ok(Replayed {
+        position: exact.position().0,
+        digest: exact.digest(),
+        log,
+        cluster,
+        raises,
+        needless_read: value_reads.first_needless,
+    })
 }
 
 /// Checks that every member, running or not, supports the level of the entry.

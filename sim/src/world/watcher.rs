@@ -204,7 +204,7 @@ impl Watcher {
             events: reply.events.iter().map(event).collect(),
         };
         self.workload.seen(response.revision);
-        self.workload.record(self.node, format_args!("receives {response:?}"));
+        self.workload.record(self.node, format_args!("receives {response}"));
         response
     }
 }

@@ -211,7 +211,7 @@ impl Worker {
         }
         if let Some(outcome) = &outcome {
             self.workload.answered.fetch_add(1, Ordering::Relaxed);
-            self.workload.record(self.node, format_args!("#{id} returned {outcome:?}"));
+            self.workload.record(self.node, format_args!("#{id} returned {outcome}"));
             self.learn(outcome);
         }
         let (client, endpoint) = (u32::from(self.node.0), u32::from(member.0));
@@ -301,9 +301,11 @@ impl Worker {
         let known = self.known.get(&put.key).copied().unwrap_or(0);
         let compare = |target| Compare { key: put.key.clone(), relation: Relation::Equal, target };
         let known_value = self.known_values.get(&put.key).cloned().unwrap_or_default();
-        let compares = match self.rng.below(6) {
+        let compares = match self.rng.below(7) {
             0 | 1 => vec![compare(Target::Version(0))],
             2 => vec![compare(Target::Value(known_value))],
+            // Just beside the revision that is likely to hold.
+            3 => vec![compare(Target::Mod(Revision((known - 1).max(0))))],
             _ => vec![compare(Target::Mod(Revision(known)))],
         };
         put.prev_kv = false;
