@@ -148,7 +148,8 @@ pub enum Kind {
 
 impl Kind {
     fn of(plan: &Plan) -> Self {
-        let drawn = match Rng::new(plan.seed, 4).below(20) {
+        // Not at random, so that any twenty seeds in a row have every kind. The factor mixes their order.
+        let drawn = match plan.seed % 20 * 7 % 20 {
             0..4 => Self::Disk,
             4 => Self::Lies,
             5..10 => Self::Mixed,
