@@ -13,7 +13,7 @@ use super::stream::NodeNetwork;
 use super::truth::{Replayed, differing, pack_digest, replay};
 use super::{
     CLIENTS, Kind, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal, journal_loss,
-    levels, nemesis,
+    levels, memory_cap, nemesis,
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, Revision};
@@ -239,6 +239,10 @@ fn collect_hashes(world: &mut World, replayed: &Replayed) -> Vec<HashAt> {
 }
 
 fn check_history(world: &mut World, replayed: Replayed, hashes: Vec<HashAt>) {
+    if world.kind == Kind::MemoryCap {
+        memory_cap::allow_own_compactions(&world.workload, &replayed.log);
+    }
+
     let read_at = super::server::to_time(world.now());
     let truth = GroundTruth { read_at, logs: vec![replayed.log], hashes };
     let found = oracle::check(&world.workload.history.lock(), &truth);

@@ -1,11 +1,15 @@
 //! A server with a memory limit, a store that is larger than its memory, and a cap on what its process may allocate.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::CLIENTS;
 use super::filler::{Answer, Filler, Lengths, Stage};
 use super::heap::Account;
+use super::workload::Workload;
+use crate::oracle::history::{Call, EventKind, Log, Op, Revision};
 
 const MIB: u64 = 1 << 20;
 /// The part of a memory limit that is left to the program (`docs/memory.md`), and the least that values need of it.
@@ -58,4 +62,31 @@ pub(super) fn check(heap: &Account) -> Option<String> {
     (peak > CAP).then(|| {
         format!("holds {} MiB, but its memory limit allows {} MiB", peak.div_ceil(MIB), CAP / MIB)
     })
+}
+
+/// Adds the compactions that the server may have made by itself to the history, as calls with an unknown outcome.
+///
+/// A compaction keeps the deletions at its revision. While keys fill the limit, the server then compacts one revision
+/// further to be rid of them (`docs/memory.md`). Any other compaction that nobody has asked for is still a finding.
+pub(super) fn allow_own_compactions(workload: &Workload, log: &Log) {
+    let deletions = log.events.iter().filter(|event| event.kind == EventKind::Delete);
+    let deletions: BTreeSet<Revision> = deletions.map(|event| event.kv.mod_revision).collect();
+
+    let mut history = workload.history.lock();
+    let mut own = Vec::new();
+    for call in &history.calls {
+        let Op::Compact { mut revision } = call.op else { continue };
+        while deletions.contains(&revision) {
+            revision = Revision(revision.0 + 1);
+            own.push(Call {
+                client: CLIENTS.0.into(),
+                id: workload.next_id(),
+                end: None,
+                op: Op::Compact { revision },
+                outcome: None,
+                ..*call
+            });
+        }
+    }
+    history.calls.extend(own);
 }
