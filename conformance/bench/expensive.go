@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"conformance/must"
 )
@@ -71,7 +72,7 @@ func probeBeside(method string, request any) run {
 		var expensive Result
 		group.Go(func() (err error) {
 			expensive, err = Drive{Clients: 2, Lasts: s.Each}.Run(ctx, nil, func(ctx context.Context, _ Request) error {
-				return busy.Invoke(ctx, method, request, new(int), grpc.ForceCodecV2(opaque{}))
+				return unlessTimedOut(busy.Invoke(ctx, method, request, new(int), grpc.ForceCodecV2(opaque{})))
 			})
 			return err
 		})
@@ -79,7 +80,9 @@ func probeBeside(method string, request any) run {
 		for i, probe := range probes {
 			group.Go(func() error {
 				drive := Drive{Clients: 1, Lasts: s.Each, Rate: probeRate}
-				result, err := drive.Run(ctx, nil, func(ctx context.Context, _ Request) error { return probe.send(ctx) })
+				result, err := drive.Run(ctx, nil, func(ctx context.Context, _ Request) error {
+					return unlessTimedOut(probe.send(ctx))
+				})
 				figures[i] = Figure{probe.name + ", p99", "ms", result.Percentile(99)}
 				return err
 			})
@@ -87,6 +90,14 @@ func probeBeside(method string, request any) run {
 		must.Do(group.Wait())
 		return append(figures, Figure{"the request itself, p50", "ms", expensive.Percentile(50)})
 	}
+}
+
+// unlessTimedOut drops the error of a server that gave up waiting. The time until then counts as the latency.
+func unlessTimedOut(err error) error {
+	if status.Convert(err).Message() == "etcdserver: request timed out" {
+		return nil
+	}
+	return err
 }
 
 func (s *System) probeLiveness(ctx context.Context) error {
