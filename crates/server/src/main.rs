@@ -5,16 +5,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use encryption::unblock;
 use journal::StoreFailure;
 use meridian::cli::{self, Invocation};
 use meridian::config::{Config, Notice};
 use meridian::ctl::{backup, check, cosmos, doctor, repair, restore, salvage, status};
 use meridian::member::{Member, MemberError, PANICKED, Stopped};
+use meridian::observe;
 use meridian::observe::supervisor::Supervisor;
 use meridian::signals::{Shutdown, Signals};
-use meridian::start::start;
-use meridian::{keys, observe};
+use meridian::start::start_with_keys;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
@@ -213,18 +212,16 @@ async fn run_until_stopped(
     mut shutdown: Shutdown,
 ) -> Result<&'static str, MemberError> {
     // The keys outlive a restart of the member, which therefore does not depend on the KMS.
-    let path = config.encryption_config.clone();
-    let keys = tokio::select! {
-        keys = unblock(move || keys::load(path.as_deref())) => keys.flatten().map_err(MemberError::Refused)?,
-        signal = shutdown.requested() => return Ok(signal),
-    };
-
+    let mut keys = None;
     loop {
+        let notified = shutdown.clone();
         let member = tokio::select! {
-            member = start(config, &keys) => member?,
+            member = start_with_keys(config, &mut keys, move || notified.begin_recovery()) => member?,
             // The start can wait a long time for the database.
             signal = shutdown.requested() => return Ok(signal),
         };
+        shutdown.end_recovery();
+
         match run_supervised(member, config, &mut shutdown).await? {
             Stopped::Requested(signal) => return Ok(signal),
             Stopped::Removed => return Ok("removed from the cluster"),

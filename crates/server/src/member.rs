@@ -28,7 +28,7 @@ use crate::observe::metrics::Metrics;
 use crate::observe::spans::Exporter;
 use crate::peers::PeerService;
 use crate::rpc::{Authentication, Identity, Limits, ServerState, Services};
-use crate::serve::{self, DRAIN, Listener};
+use crate::serve::{self, DRAIN, Listener, Lobby};
 
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -83,6 +83,8 @@ pub(crate) struct Extras {
     pub(crate) exporter: Option<Exporter>,
     pub(crate) archiver: Option<ArchiverThread>,
     pub(crate) lock: Option<DirectoryLock>,
+    /// Has the listeners, and answers probes until the member runs.
+    pub(crate) lobby: Option<Lobby>,
 }
 
 impl Member {
@@ -209,7 +211,7 @@ impl Member {
                 transfer_leadership(engine).await;
             }
         };
-        let served = serve::serve(serving, listeners, shutdown).await;
+        let served = serve::serve_after_lobby(serving, listeners, extras.lobby, shutdown).await;
 
         // The key rotation commits, so it ends before the engine; the archiver copies the engine's last entries.
         background.shutdown().await;

@@ -4,7 +4,9 @@
 //! process.
 
 mod accept;
+mod entrance;
 mod handshake;
+mod lobby;
 mod pages;
 mod rejections;
 mod socket;
@@ -14,17 +16,19 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::dashboard::Dashboard;
-use crate::descriptors::connection_limit;
 use crate::grpc;
 use crate::http::Access;
 use crate::peers::PeerService;
 use crate::rpc::Services;
 use crate::security::Credentials;
 use accept::{Acceptor, Shared};
+use entrance::Entrance;
+use lobby::Handover;
+pub(crate) use lobby::Lobby;
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
 
 /// The time for lists, snapshots and other calls in progress to finish after a shutdown has begun. It is
@@ -98,6 +102,26 @@ pub async fn serve(
     listeners: Vec<Listener>,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
+    serve_after_lobby(parts, listeners, None, shutdown).await
+}
+
+/// As [`serve`], and also takes over the listeners and the waiting connections of `lobby`.
+pub(crate) async fn serve_after_lobby(
+    parts: Parts,
+    listeners: Vec<Listener>,
+    lobby: Option<Lobby>,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<()> {
+    let mut all = match lobby {
+        Some(lobby) => lobby.close().await,
+        None => Vec::new(),
+    };
+    let limits = all.first().map(|first| Arc::clone(&first.entrance.limits)).unwrap_or_default();
+    for Listener { socket, traffic, encryption } in listeners {
+        let entrance = Entrance { limits: Arc::clone(&limits), traffic, encryption };
+        all.push(Handover { socket, entrance, waiting: JoinSet::new() });
+    }
+
     let (stop, stopping) = watch::channel(false);
     let drain = parts.drain;
     let failure = parts.services.engine.failure();
@@ -114,19 +138,15 @@ pub async fn serve(
         access: Arc::new(parts.access),
         gateway: parts.gateway,
         stopping,
-        handshakes: Arc::default(),
-        rejections: rejections::RejectionLog::default(),
-        connections: Arc::new(Semaphore::new(connection_limit())),
     });
     let mut acceptors = JoinSet::new();
-    for listener in listeners {
-        let Listener { socket, traffic, encryption } = listener;
-        let acceptor = Arc::new(Acceptor { shared: Arc::clone(&shared), traffic, encryption });
-        let drain = match traffic {
+    for listener in all {
+        let drain = match listener.entrance.traffic {
             Traffic::All | Traffic::Grpc | Traffic::Http => drain,
             Traffic::Metrics | Traffic::Dashboard | Traffic::Peers => drain.min(SHORT_DRAIN),
         };
-        acceptors.spawn(failure.guard_task("a listener", acceptor.accept(socket, drain)));
+        let acceptor = Acceptor::run(Arc::clone(&shared), listener, drain);
+        acceptors.spawn(failure.guard_task("a listener", acceptor));
     }
     drop(shared);
     shutdown.await;

@@ -4,6 +4,8 @@
 use std::future::pending;
 use std::io;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -12,6 +14,8 @@ use tokio::time::sleep;
 
 /// Limit on graceful shutdown. Exiting is always safe, because acknowledged writes are durable.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
+/// The same during a recovery, which has no requests to finish and cannot react while it loads a checkpoint.
+const RECOVERY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Signals that terminate by default but must not stop a server. Log rotation scripts send some.
 const IGNORED: [i32; 10] = [
     1,  // SIGHUP: unlike etcd, Meridian survives a closed terminal
@@ -33,6 +37,7 @@ pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
     first: watch::Sender<Option<&'static str>>,
+    is_recovering: Arc<AtomicBool>,
 }
 
 impl Signals {
@@ -49,13 +54,14 @@ impl Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
             first: watch::Sender::new(None),
+            is_recovering: Arc::default(),
         })
     }
 
     /// A handle with which another thread waits for the first signal, while [`Signals::overdue`] runs.
     #[must_use]
     pub fn shutdown(&self) -> Shutdown {
-        Shutdown { first: self.first.subscribe() }
+        Shutdown { first: self.first.subscribe(), is_recovering: Arc::clone(&self.is_recovering) }
     }
 
     /// Passes the first signal on, then waits for a second one or for the time limit of a shutdown. Returns the reason
@@ -64,9 +70,17 @@ impl Signals {
         let first = self.next().await;
         self.first.send_replace(Some(first));
 
+        let is_recovering = Arc::clone(&self.is_recovering);
+        let recovery_goes_on = async {
+            sleep(RECOVERY_TIMEOUT).await;
+            while !is_recovering.load(Ordering::Relaxed) {
+                sleep(RECOVERY_TIMEOUT).await;
+            }
+        };
         let seconds = SHUTDOWN_TIMEOUT.as_secs();
         tokio::select! {
             second = self.next() => format!("{first}, then {second}"),
+            () = recovery_goes_on => format!("{first} during the recovery"),
             () = sleep(SHUTDOWN_TIMEOUT) => {
                 format!("{first}; requests or the journal were not done within {seconds} s")
             }
@@ -83,11 +97,23 @@ impl Signals {
 }
 
 /// A handle for awaiting the signal to shut down.
+#[derive(Clone)]
 pub struct Shutdown {
     first: watch::Receiver<Option<&'static str>>,
+    is_recovering: Arc<AtomicBool>,
 }
 
 impl Shutdown {
+    /// Lets a signal end the process without waiting for the member, until [`Shutdown::end_recovery`].
+    pub fn begin_recovery(&self) {
+        self.is_recovering.store(true, Ordering::Relaxed);
+    }
+
+    /// From now on the member may have requests to finish.
+    pub fn end_recovery(&self) {
+        self.is_recovering.store(false, Ordering::Relaxed);
+    }
+
     /// Waits for the first SIGTERM or SIGINT and returns its name.
     pub async fn requested(&mut self) -> &'static str {
         match self.first.wait_for(Option::is_some).await.map(|name| *name) {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
-use encryption::Encryption;
+use encryption::{Encryption, unblock};
 use engine::repair::Repair;
 use engine::restore::EmptyJournal;
 use engine::{Options, SystemClock, Threads};
@@ -35,7 +35,7 @@ use self::rotation::Encrypted;
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::dashboard::Dashboard;
 use crate::grpc;
-use crate::http::Access;
+use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, DirectoryLock, Member, MemberError, Setup};
 use crate::observe::metrics::{Metrics, Settings};
@@ -44,6 +44,7 @@ use crate::observe::store::StoreMetrics;
 use crate::peers::Dialer;
 use crate::rpc::{Authentication, Identity, Limits, Services};
 use crate::security::{Passwords, Tokens};
+use crate::serve::Lobby;
 
 /// A larger request, with its framing, would exceed the maximum journal entry.
 const MAX_REQUEST_BYTES: u64 = 60 << 20;
@@ -68,14 +69,28 @@ impl From<StartError> for MemberError {
     }
 }
 
-/// Opens the listeners, data directory, journal and engine that `config` names.
+/// Opens the listeners, data directory, journal and engine that `config` names. Probes are answered meanwhile, by other
+/// tasks of the runtime. A member that has stopped, or whose start has failed, can be started again.
 ///
 /// # Errors
 /// The first failure, with the file or address and the remedy.
 pub async fn start(config: &Config, keys: &Encryption) -> Result<Member, MemberError> {
+    start_with_keys(config, &mut Some(keys.clone()), || {}).await
+}
+
+/// As [`start`], but loads the encryption keys if `keys` is empty, and leaves them there for the next start.
+/// `on_recovery` is called before the checkpoint is loaded, which blocks the calling thread.
+///
+/// # Errors
+/// As [`start`].
+pub async fn start_with_keys(
+    config: &Config,
+    keys: &mut Option<Encryption>,
+    on_recovery: impl FnOnce(),
+) -> Result<Member, MemberError> {
     let disk: Arc<dyn Disk> =
         if config.unsafe_no_fsync { Arc::new(UnsyncedDisk) } else { Arc::new(RealDisk) };
-    start_on(disk, config, keys).await
+    start_behind_lobby(disk, config, keys, on_recovery).await
 }
 
 /// As [`start`], with a file journal on the given disk.
@@ -87,27 +102,68 @@ pub async fn start_on(
     config: &Config,
     keys: &Encryption,
 ) -> Result<Member, MemberError> {
-    let started = AssertUnwindSafe(Box::pin(assemble(disk, config, keys))).catch_unwind().await;
-    started.unwrap_or_else(|panic| {
+    start_behind_lobby(disk, config, &mut Some(keys.clone()), || {}).await
+}
+
+async fn start_behind_lobby(
+    disk: Arc<dyn Disk>,
+    config: &Config,
+    keys: &mut Option<Encryption>,
+    on_recovery: impl FnOnce(),
+) -> Result<Member, MemberError> {
+    let mut lobby = Lobby::new(access(config));
+    let assembly = Box::pin(assemble(disk, config, keys, &mut lobby, on_recovery));
+    let started = AssertUnwindSafe(assembly).catch_unwind().await.unwrap_or_else(|panic| {
         Err(MemberError::Failed(StoreFailure::of_panic("the start", &*panic)))
-    })
+    });
+
+    match started {
+        Ok(mut member) => {
+            member.extras.lobby = Some(lobby);
+            Ok(member)
+        }
+        Err(error) => {
+            lobby.abandon().await;
+            Err(error)
+        }
+    }
+}
+
+/// Returns `keys`, which are loaded first if this is the first start.
+async fn load_keys<'a>(
+    config: &Config,
+    keys: &'a mut Option<Encryption>,
+    lobby: &Lobby,
+) -> Result<&'a Encryption, StartError> {
+    if let Some(keys) = keys {
+        return Ok(keys);
+    }
+    lobby.waits_for(WaitsFor::Keys);
+    let path = config.encryption_config.clone();
+    let loaded = unblock(move || keys::load(path.as_deref())).await;
+    Ok(keys.insert(loaded.flatten().map_err(StartError)?))
 }
 
 /// Steps that write to disk come last, so that a wrong setting leaves no files behind.
 async fn assemble(
     disk: Arc<dyn Disk>,
     config: &Config,
-    keys: &Encryption,
+    keys: &mut Option<Encryption>,
+    lobby: &mut Lobby,
+    on_recovery: impl FnOnce(),
 ) -> Result<Member, MemberError> {
     check_request_limit(config)?;
     let authentication = authentication(config)?;
     let audit_policy = audit::policy(config)?;
-    let bound = listen::bind_all(config)?;
+    let sockets = listen::Sockets::bind(config, lobby)?;
     if config.enable_pprof {
         tracing::info!(path = "/debug/pprof", "pprof is enabled");
     }
+    let keys = load_keys(config, keys, lobby).await?;
+    lobby.waits_for(WaitsFor::Archive);
     archive::check(config).await?;
 
+    lobby.waits_for(WaitsFor::DataDirectory);
     let (ids, shared_dir) = if config.journal.is_shared() {
         (config.identity, Some(directory::open_shared(config)?))
     } else {
@@ -117,14 +173,17 @@ async fn assemble(
     let peer_credentials = cluster::credentials(config)?;
     let failure = FailureSignal::default();
     let audit_log = audit::open(audit_policy, &failure)?;
-    let listeners = listen::into_listeners(config, bound, peer_credentials.as_ref())?;
+    sockets.finish(peer_credentials.as_ref(), lobby)?;
     let dialer = Dialer::new(peer_credentials);
     let mut metrics = Services::metrics(metrics_settings(config));
     let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
     metrics.spans = spans;
     let metrics = Arc::new(metrics);
 
-    let storage = Storage::open(config, keys, disk, &metrics, shared_dir, failure).await?;
+    let storage = Storage::open(config, keys, disk, &metrics, shared_dir, failure, lobby).await?;
+
+    lobby.waits_for(WaitsFor::Recovery);
+    on_recovery();
     let mut member = Member::open(Setup {
         engine: storage.engine_parts(config, ids, &metrics, &dialer),
         identity: identity(config, ids),
@@ -132,10 +191,9 @@ async fn assemble(
         metrics: Arc::clone(&metrics),
         authentication,
         shared_journal: storage.opened.shared.clone(),
-        listeners,
+        listeners: Vec::new(),
         settings: settings(config),
-        access: Access::new(&config.host_whitelist, &config.cors)
-            .with_profiles(config.enable_pprof),
+        access: access(config),
         gateway: config.enable_grpc_gateway,
     })
     .await?;
@@ -173,6 +231,7 @@ impl Storage {
         metrics: &Metrics,
         shared_dir: Option<SharedDirectory>,
         failure: FailureSignal,
+        lobby: &Lobby,
     ) -> Result<Self, StartError> {
         let commit_thread = CommitThread::start()
             .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
@@ -184,6 +243,7 @@ impl Storage {
             disk,
             reserve: reserve.clone(),
         };
+        lobby.waits_for(backend::waits_for(config));
         let mut opened = backend::open(config, context).await?;
 
         let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
@@ -193,6 +253,7 @@ impl Storage {
         };
 
         let encrypted = Encrypted::wrap(&mut opened, keys);
+        lobby.waits_for(WaitsFor::Archive);
         let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
         Ok(Self { opened, encrypted, archive, known_id, lock, commit_thread, reserve, failure })
     }
@@ -316,6 +377,10 @@ fn authentication(config: &Config) -> Result<Authentication, StartError> {
     let tokens = Tokens::open(&config.auth_token).map_err(StartError)?;
     let certificates = config.tls.as_ref().is_some_and(|tls| tls.client_cert_auth);
     Ok(Authentication { tokens, passwords: Passwords::new(config.bcrypt_cost), certificates })
+}
+
+fn access(config: &Config) -> Access {
+    Access::new(&config.host_whitelist, &config.cors).with_profiles(config.enable_pprof)
 }
 
 fn limits(config: &Config) -> Limits {

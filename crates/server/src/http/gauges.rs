@@ -29,6 +29,32 @@ pub(super) fn metrics(services: &Services) -> String {
     out.finish()
 }
 
+/// The metrics of a member that has no store yet. Those of the store are left out, because zeros would be untrue.
+pub(super) fn while_starting(started: process::Started) -> String {
+    let mut out = Exposition::default();
+    versions(&mut out);
+    leadership(&Status::default(), &mut out);
+    process::expose(&mut out, started);
+    out.finish()
+}
+
+fn versions(out: &mut Exposition) {
+    let help = "Which version is running.";
+    info_metric(out, "etcd_server_version", help, &[("server_version", ETCD_VERSION)]);
+    let name = "meridian_build_info";
+    info_metric(out, name, "The version of Meridian.", &[("version", env!("CARGO_PKG_VERSION"))]);
+}
+
+fn leadership(status: &Status, out: &mut Exposition) {
+    let has_leader = status.leader.0 != 0;
+    let help = "Whether or not a leader exists. 1 is existence, 0 is not.";
+    out.single("etcd_server_has_leader", Gauge, help, u8::from(has_leader));
+
+    let is_leader = has_leader && status.leader == status.member;
+    let help = "Whether or not this member is a leader. 1 if is, 0 otherwise.";
+    out.single("etcd_server_is_leader", Gauge, help, u8::from(is_leader));
+}
+
 fn info_metric(out: &mut Exposition, name: &str, help: &str, labels: Labels<'_>) {
     out.head(name, Gauge, help);
     out.value(name, labels, 1);
@@ -42,14 +68,11 @@ fn identity(services: &Services, out: &mut Exposition) {
         "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
         &[("server_id", &id)],
     );
-    let help = "Which version is running.";
-    info_metric(out, "etcd_server_version", help, &[("server_version", ETCD_VERSION)]);
+    versions(out);
     let help = "Which cluster version is running.";
     let cluster = services.cluster_version();
     let cluster = format!("{}.{}", cluster.major, cluster.minor);
     info_metric(out, "etcd_cluster_version", help, &[("cluster_version", &cluster)]);
-    let name = "meridian_build_info";
-    info_metric(out, name, "The version of Meridian.", &[("version", env!("CARGO_PKG_VERSION"))]);
     // As in etcd, the known peers include this member.
     let name = "etcd_network_known_peers";
     out.head(name, Gauge, "The current number of known peers.");
@@ -102,19 +125,8 @@ fn server_status(services: &Services, out: &mut Exposition) {
     let revision = services.engine.auth().revision().0;
     out.single("etcd_debugging_auth_revision", Gauge, help, revision);
     let status = services.engine.status();
-    let has_leader = u8::from(status.leader.0 != 0);
-    let is_leader = u8::from(status.leader == status.member);
+    leadership(&status, out);
     let gauges = [
-        (
-            "etcd_server_has_leader",
-            "Whether or not a leader exists. 1 is existence, 0 is not.",
-            u64::from(has_leader),
-        ),
-        (
-            "etcd_server_is_leader",
-            "Whether or not this member is a leader. 1 if is, 0 otherwise.",
-            u64::from(is_leader),
-        ),
         (
             "etcd_server_is_learner",
             "Whether or not this member is a learner. 1 if is, 0 otherwise.",

@@ -157,10 +157,14 @@ pub(super) async fn health(services: &Services, query: &Query<'_>) -> Response<B
         Some(reason) => {
             services.metrics.health.failures.fetch_add(1, Relaxed);
             tracing::warn!(reason, "/health error");
-            let body = serde_json::json!({"health": "false", "reason": reason}).to_string();
-            error(StatusCode::SERVICE_UNAVAILABLE, &body)
+            unhealthy(&reason)
         }
     }
+}
+
+pub(super) fn unhealthy(reason: &str) -> Response<Bytes> {
+    let body = serde_json::json!({"health": "false", "reason": reason}).to_string();
+    error(StatusCode::SERVICE_UNAVAILABLE, &body)
 }
 
 async fn reason(services: &Services, query: &Query<'_>) -> Option<String> {

@@ -8,6 +8,7 @@ mod gauges;
 mod health;
 mod profiles;
 mod query;
+mod starting;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use compression::compress;
 use gateway::Gateway;
 pub use gateway::document as openapi;
 use query::Query;
+pub(crate) use starting::{StartingPages, WaitsFor};
 
 /// The gateway's OpenAPI document, which etcd does not serve.
 const OPENAPI: &str = "/v3/openapi.json";

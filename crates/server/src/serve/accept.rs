@@ -2,25 +2,23 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::handshake::{self, HandshakeLimit, Permit};
+use super::Traffic;
+use super::entrance::{Accepted, Entrance, Opened};
+use super::handshake::Http2;
+use super::lobby::Handover;
 use super::pages::ListenerHttp;
-use super::rejections::{Rejection, RejectionLog};
-use super::socket::{RawStream, Socket, Stream};
-use super::{Encryption, Traffic};
+use super::rejections::Rejection;
+use super::socket::Stream;
 use crate::dashboard::{self, Dashboard};
-use crate::grpc::{self, ConnectionError, Peer, PrefixedStream, serve_connection};
+use crate::grpc::{self, ConnectionError, Peer, serve_connection};
 use crate::http::{Access, Pages};
 use crate::peers::PeerService;
 use crate::rpc::Services;
-use crate::security::ClientCertificate;
-
-/// Backoff after a failed accept, usually for lack of file descriptors.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 pub(super) struct Shared {
     pub(super) services: Services,
@@ -30,113 +28,68 @@ pub(super) struct Shared {
     pub(super) access: Arc<Access>,
     pub(super) gateway: bool,
     pub(super) stopping: watch::Receiver<bool>,
-    pub(super) handshakes: Arc<HandshakeLimit>,
-    pub(super) rejections: RejectionLog,
-    /// One permit per connection. When none is free, new connections wait in the listen backlog.
-    pub(super) connections: Arc<Semaphore>,
 }
 
 /// Accepts the connections of one listener.
 pub(super) struct Acceptor {
-    pub(super) shared: Arc<Shared>,
-    pub(super) traffic: Traffic,
-    pub(super) encryption: Encryption,
-}
-
-/// An accepted connection with its permits.
-struct Accepted {
-    raw: RawStream,
-    address: Option<SocketAddr>,
-    /// Present where a TLS handshake may follow.
-    handshake: Option<Permit>,
-    permit: OwnedSemaphorePermit,
+    shared: Arc<Shared>,
+    entrance: Entrance,
 }
 
 impl Acceptor {
     /// Accepts until shutdown, then waits at most `drain` for connections to close.
-    pub(super) async fn accept(self: Arc<Self>, socket: Socket, drain: Duration) {
+    pub(super) async fn run(shared: Arc<Shared>, listener: Handover, drain: Duration) {
+        let Handover { socket, entrance, mut waiting } = listener;
+        let mut stopping = shared.stopping.clone();
+        let acceptor = Arc::new(Self { shared, entrance });
+
         let mut connections = JoinSet::new();
-        let mut stopping = self.shared.stopping.clone();
         loop {
             tokio::select! {
-                accepted = self.next(&socket) => {
-                    connections.spawn(Arc::clone(&self).connection(accepted));
+                accepted = acceptor.entrance.next(&socket) => {
+                    connections.spawn(Arc::clone(&acceptor).open_and_serve(accepted));
+                }
+                Some(waited) = waiting.join_next() => {
+                    if let Ok(Some(opened)) = waited {
+                        connections.spawn(Arc::clone(&acceptor).serve(opened));
+                    }
                 }
                 Some(_) = connections.join_next() => {}
                 _ = stopping.changed() => break,
             }
         }
-        drop(socket);
+        drop((socket, waiting));
+
         let ended = async { while connections.join_next().await.is_some() {} };
         // Dropping the set aborts the remaining connections.
         drop(tokio::time::timeout(drain, ended).await);
     }
 
-    /// Waits for a permit, then for the next connection.
-    async fn next(&self, socket: &Socket) -> Accepted {
-        loop {
-            let permit = Arc::clone(&self.shared.connections).acquire_owned().await;
-            let Ok(permit) = permit else { return std::future::pending().await };
-            let may_have_tls = !matches!(self.encryption, Encryption::Plaintext);
-            if may_have_tls {
-                self.shared.handshakes.wait_for_capacity().await;
-            }
-            match socket.accept().await {
-                Ok((raw, address)) => {
-                    let handshake = may_have_tls.then(|| self.shared.handshakes.begin());
-                    return Accepted { raw, address, handshake, permit };
-                }
-                Err(error) => {
-                    if self
-                        .shared
-                        .rejections
-                        .should_log(&error.to_string(), Instant::now())
-                        .is_some()
-                    {
-                        tracing::warn!(%error, "cannot accept a connection, trying again");
-                    }
-                    tokio::time::sleep(ACCEPT_BACKOFF).await;
-                }
-            }
+    async fn open_and_serve(self: Arc<Self>, accepted: Accepted) {
+        let http2 = match self.entrance.traffic {
+            Traffic::Dashboard => Http2::Never,
+            _ => Http2::FirstChoice,
+        };
+        let opened = tokio::select! {
+            opened = self.entrance.open(accepted, http2) => opened,
+            () = self.stopping() => None,
+        };
+        if let Some(opened) = opened {
+            self.serve(opened).await;
         }
     }
 
-    async fn connection(self: Arc<Self>, accepted: Accepted) {
-        let Accepted { raw, address, handshake, permit } = accepted;
-        let mut stopping = self.shared.stopping.clone();
-        let open = tokio::select! {
-            open = self.open(raw, handshake) => open,
-            _ = stopping.wait_for(|stop| *stop) => return,
-        };
-        let ended = match open {
-            Ok((stream, certificate)) => {
-                let shutdown = async move { drop(stopping.wait_for(|stop| *stop).await) };
-                self.serve_stream(stream, Peer { address, certificate }, shutdown).await
-            }
-            Err(rejection) => Err(rejection),
-        };
-        if let Err(rejection) = ended {
-            self.shared.rejections.log(self.traffic, address, &rejection);
+    async fn serve(self: Arc<Self>, opened: Opened) {
+        let Opened { stream, peer, permit } = opened;
+        let address = peer.address;
+        if let Err(rejection) = self.serve_stream(stream, peer, self.stopping()).await {
+            self.entrance.limits.rejections.log(self.entrance.traffic, address, &rejection);
         }
         drop(permit);
     }
 
-    /// Performs the TLS handshake, if the listener has TLS.
-    async fn open(
-        &self,
-        raw: RawStream,
-        permit: Option<Permit>,
-    ) -> Result<(Stream, Option<Arc<ClientCertificate>>), Rejection> {
-        let protocols = handshake::Protocols {
-            plaintext: matches!(self.encryption, Encryption::Either(_)),
-            http2: self.traffic != Traffic::Dashboard,
-        };
-        match (&self.encryption, permit) {
-            (Encryption::Tls(credentials) | Encryption::Either(credentials), Some(permit)) => {
-                handshake::accept(raw, credentials, protocols, permit).await
-            }
-            _ => Ok((Stream::Plain(PrefixedStream::new(bytes::Bytes::new(), raw)), None)),
-        }
+    async fn stopping(&self) {
+        drop(self.shared.stopping.clone().wait_for(|stop| *stop).await);
     }
 
     async fn serve_stream(
@@ -145,22 +98,22 @@ impl Acceptor {
         peer: Peer,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), Rejection> {
-        if self.traffic == Traffic::Peers {
+        if self.entrance.traffic == Traffic::Peers {
             return self.serve_peer(stream, peer, shutdown).await;
         }
         let services = self.shared.services.clone();
-        let secure = matches!(stream, Stream::Tls(_));
-        if let (Traffic::Dashboard, Some(api)) = (self.traffic, &self.shared.dashboard) {
+        let secure = stream.is_secure();
+        if let (Traffic::Dashboard, Some(api)) = (self.entrance.traffic, &self.shared.dashboard) {
             Box::pin(dashboard::serve_connection(&**api, stream, peer, secure, shutdown)).await;
             return Ok(());
         }
         let pages = Pages::new(services.clone())
             .guarded(Arc::clone(&self.shared.access), secure)
             .of_peer(peer.clone(), self.shared.gateway);
-        let pages = ListenerHttp::new(self.traffic, pages);
+        let pages = ListenerHttp::new(self.entrance.traffic, pages);
         let mut settings = self.shared.settings;
-        settings.grpc = matches!(self.traffic, Traffic::All | Traffic::Grpc);
-        settings.http1 = self.traffic != Traffic::Grpc;
+        settings.grpc = matches!(self.entrance.traffic, Traffic::All | Traffic::Grpc);
+        settings.http1 = self.entrance.traffic != Traffic::Grpc;
         // Without TLS, HTTP endpoints need HTTP/1: etcd tells them from gRPC by the HTTP version.
         settings.http2 = settings.grpc || secure;
         // On a TLS port shared with HTTP, etcd uses Go's HTTP/2 server, which does not limit pings.
@@ -179,7 +132,7 @@ impl Acceptor {
     ) -> Result<(), Rejection> {
         let Some(service) = self.shared.peers.clone() else { return Ok(()) };
         let pages = Pages::new(self.shared.services.clone()).of_peer(peer.clone(), false);
-        let pages = ListenerHttp::new(self.traffic, pages);
+        let pages = ListenerHttp::new(self.entrance.traffic, pages);
         let address = peer.address;
         let settings = service.settings();
         let ended = serve_connection(stream, peer, service, pages, settings, shutdown).await;
@@ -203,20 +156,24 @@ impl Acceptor {
     /// The warning for an error that points to a misconfiguration; `None` for other errors.
     fn warning(&self, error: &ConnectionError) -> Option<Rejection> {
         match error {
-            ConnectionError::Tls if self.traffic == Traffic::Peers => Some(Rejection::new(
-                "TLS on a plaintext port",
-                "advertise the member as http:// (see --initial-advertise-peer-urls), or \
+            ConnectionError::Tls if self.entrance.traffic == Traffic::Peers => {
+                Some(Rejection::new(
+                    "TLS on a plaintext port",
+                    "advertise the member as http:// (see --initial-advertise-peer-urls), or \
                  listen on https:// (see --listen-peer-urls)",
-            )),
+                ))
+            }
             ConnectionError::Tls => Some(Rejection::new(
                 "TLS on a plaintext port",
                 "use http:// for this endpoint, or make the server listen on \
                  https:// (see --listen-client-urls)",
             )),
-            ConnectionError::Version if self.traffic == Traffic::Grpc => Some(Rejection::new(
-                "HTTP/1 on a gRPC-only port",
-                "HTTP is served at --listen-client-http-urls",
-            )),
+            ConnectionError::Version if self.entrance.traffic == Traffic::Grpc => {
+                Some(Rejection::new(
+                    "HTTP/1 on a gRPC-only port",
+                    "HTTP is served at --listen-client-http-urls",
+                ))
+            }
             ConnectionError::Version => Some(Rejection::new(
                 "HTTP/2 on a plaintext HTTP-only port",
                 "gRPC is served at --listen-client-urls",

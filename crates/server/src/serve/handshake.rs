@@ -100,7 +100,16 @@ impl Drop for Permit {
 pub(super) struct Protocols {
     /// A client that does not start TLS is accepted without it.
     pub(super) plaintext: bool,
-    pub(super) http2: bool,
+    pub(super) http2: Http2,
+}
+
+/// The place of HTTP/2 among the protocols of a TLS handshake.
+#[derive(Clone, Copy)]
+pub(super) enum Http2 {
+    FirstChoice,
+    /// Only for clients that offer nothing else, as those of gRPC do.
+    LastChoice,
+    Never,
 }
 
 /// Performs one handshake.
@@ -167,8 +176,13 @@ async fn negotiate(
     };
     *server_name = start.client_hello().server_name().unwrap_or_default().to_owned();
     let mut config = credentials.current();
-    if !protocols.http2 {
-        Arc::make_mut(&mut config).alpn_protocols.retain(|name| name != b"h2");
+    match protocols.http2 {
+        Http2::FirstChoice => {}
+        // rustls takes the first of the server's protocols that the client offers.
+        Http2::LastChoice => {
+            Arc::make_mut(&mut config).alpn_protocols.sort_by_key(|name| name == b"h2");
+        }
+        Http2::Never => Arc::make_mut(&mut config).alpn_protocols.retain(|name| name != b"h2"),
     }
     let accept = start.into_stream(config).into_fallible();
     match accept.await {

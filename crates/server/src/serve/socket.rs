@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -131,11 +132,26 @@ impl RawStream {
 pub(super) enum Stream {
     Plain(PrefixedStream<RawStream>),
     Tls(Box<NotifyingStream>),
+    /// One of the others, from which the lobby has read already.
+    Replayed(Box<PrefixedStream<Stream>>),
 }
 
 impl Stream {
     pub(super) fn tls(stream: TlsStream<PrefixedStream<RawStream>>) -> Self {
         Self::Tls(Box::new(NotifyingStream(stream)))
+    }
+
+    /// Puts bytes back that were read from the stream.
+    pub(super) fn replaying(self, read: Bytes) -> Self {
+        Self::Replayed(Box::new(PrefixedStream::new(read, self)))
+    }
+
+    pub(super) fn is_secure(&self) -> bool {
+        match self {
+            Self::Plain(_) => false,
+            Self::Tls(_) => true,
+            Self::Replayed(replayed) => replayed.inner().is_secure(),
+        }
     }
 }
 
@@ -227,7 +243,11 @@ either!(
     RawStream::Unix(unix) => unix,
     RawStream::Other { stream, .. } => stream,
 );
-either!(Stream: Stream::Plain(plain) => plain, Stream::Tls(tls) => &mut tls.0);
+either!(
+    Stream: Stream::Plain(plain) => plain,
+    Stream::Tls(tls) => &mut tls.0,
+    Stream::Replayed(replayed) => &mut **replayed,
+);
 
 #[cfg(test)]
 mod tests {

@@ -3,6 +3,16 @@
 use super::journal::{Context, Opened, file};
 use super::{StartError, bucket, cosmos, postgres};
 use crate::config::{Config, JournalPlace};
+use crate::http::WaitsFor;
+
+/// What [`open`] may wait for.
+pub(super) fn waits_for(config: &Config) -> WaitsFor {
+    match &config.journal {
+        JournalPlace::File => WaitsFor::DataDirectory,
+        JournalPlace::Postgres(_) | JournalPlace::Cosmos(_) => WaitsFor::Database,
+        JournalPlace::Bucket(_) => WaitsFor::Bucket,
+    }
+}
 
 pub(super) async fn open(config: &Config, context: Context) -> Result<Opened, StartError> {
     match &config.journal {

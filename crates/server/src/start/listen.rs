@@ -10,15 +10,16 @@ use std::sync::Arc;
 use tokio::net::TcpSocket;
 
 use super::StartError;
+use super::directory::IDENTITY;
 use crate::config::{Config, Listen, ListenAddress};
 use crate::security::Credentials;
-use crate::serve::{Encryption, Listener, Socket, Traffic, UnixSocket};
+use crate::serve::{Encryption, Listener, Lobby, Socket, Traffic, UnixSocket};
 
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 4096;
 
 /// One address, merged from all URLs that name it.
-pub(super) struct Endpoint<'a> {
+struct Endpoint<'a> {
     listen: &'a Listen,
     traffic: Traffic,
     plaintext: bool,
@@ -26,36 +27,78 @@ pub(super) struct Endpoint<'a> {
 }
 
 /// A bound socket that has no TLS credentials yet.
-pub(super) struct Bound<'a> {
+struct Bound<'a> {
     endpoint: Endpoint<'a>,
     socket: Socket,
 }
 
-/// Binds all listeners in configuration order.
-pub(super) fn bind_all(config: &Config) -> Result<Vec<Bound<'_>>, StartError> {
-    let bind = endpoints(config)?.into_iter().map(|endpoint| {
-        let socket = bind(config, endpoint.listen)?;
-        Ok(Bound { endpoint, socket })
-    });
-    bind.collect()
+impl Bound<'_> {
+    fn into_listener(self, credentials: Option<&Arc<Credentials>>) -> Result<Listener, StartError> {
+        let encryption = encryption(&self.endpoint, credentials)?;
+        Ok(Listener { socket: self.socket, traffic: self.endpoint.traffic, encryption })
+    }
 }
 
-/// Loads the client TLS credentials and turns the sockets into listeners.
-pub(super) fn into_listeners(
-    config: &Config,
-    bound: Vec<Bound<'_>>,
-    peer_credentials: Option<&Arc<Credentials>>,
-) -> Result<Vec<Listener>, StartError> {
-    let credentials = config.tls.as_ref().map(Credentials::open).transpose();
-    let credentials = credentials.map_err(|error| StartError(error.to_string()))?.map(Arc::new);
-    let into_listeners = |Bound { endpoint, socket }: Bound<'_>| {
-        let peers = endpoint.traffic == Traffic::Peers;
-        let credentials = if peers { peer_credentials } else { credentials.as_ref() };
-        let encryption = encryption(&endpoint, credentials)?;
-        log_listener(&endpoint);
-        Ok(Listener { socket, traffic: endpoint.traffic, encryption })
-    };
-    bound.into_iter().map(into_listeners).collect()
+/// The sockets of a start on their way into the lobby. Each goes there as soon as its TLS files can be read.
+pub(super) struct Sockets<'a> {
+    config: &'a Config,
+    /// Those that are not in the lobby yet.
+    bound: Vec<Bound<'a>>,
+    credentials: Option<Arc<Credentials>>,
+}
+
+impl<'a> Sockets<'a> {
+    /// Binds all listeners in configuration order, and adds those to `lobby` that need no write to the data directory.
+    pub(super) fn bind(config: &'a Config, lobby: &mut Lobby) -> Result<Self, StartError> {
+        let mut bound = Vec::new();
+        for endpoint in endpoints(config)? {
+            let socket = bind(config, endpoint.listen)?;
+            bound.push(Bound { endpoint, socket });
+        }
+        let mut sockets = Self { config, bound: Vec::new(), credentials: None };
+
+        // --auto-tls writes its certificate to the data directory, which may still be refused at a first start.
+        let generates = config.tls.as_ref().is_some_and(|tls| tls.self_signed.is_some());
+        if !generates || config.data_dir.join(IDENTITY).exists() {
+            sockets.load_credentials()?;
+        }
+
+        for one in bound {
+            let lacks_credentials = one.endpoint.tls && sockets.credentials.is_none();
+            if lacks_credentials || one.endpoint.traffic == Traffic::Peers {
+                sockets.bound.push(one);
+            } else {
+                lobby.add(one.into_listener(sockets.credentials.as_ref())?);
+            }
+        }
+        Ok(sockets)
+    }
+
+    /// Adds the remaining listeners to `lobby`. The data directory must be open.
+    pub(super) fn finish(
+        mut self,
+        peer_credentials: Option<&Arc<Credentials>>,
+        lobby: &mut Lobby,
+    ) -> Result<(), StartError> {
+        self.load_credentials()?;
+        for one in self.bound {
+            let is_for_peers = one.endpoint.traffic == Traffic::Peers;
+            let credentials =
+                if is_for_peers { peer_credentials } else { self.credentials.as_ref() };
+            lobby.add(one.into_listener(credentials)?);
+        }
+
+        endpoints(self.config)?.iter().for_each(log_listener);
+        Ok(())
+    }
+
+    fn load_credentials(&mut self) -> Result<(), StartError> {
+        if let (None, Some(tls)) = (&self.credentials, &self.config.tls) {
+            let opened = Credentials::open(tls).map_err(|error| StartError(error.to_string()))?;
+            self.credentials = Some(Arc::new(opened));
+        }
+        Ok(())
+    }
 }
 
 /// Merges URLs by address. http and https can share an address; different traffic types cannot.

@@ -12,7 +12,7 @@ use crate::support::eventually;
 
 const PUTS: usize = 100;
 
-fn store_with_kms() -> Store {
+pub(super) fn store_with_kms() -> Store {
     let store = Store::new(&[]);
     let socket = store.path("kms.sock");
     let endpoint = format!("'unix://{}'", socket.display());
@@ -22,7 +22,7 @@ fn store_with_kms() -> Store {
     store
 }
 
-fn listen(store: &Store) -> Arc<Plugin> {
+pub(super) fn listen(store: &Store) -> Arc<Plugin> {
     Plugin::listen(&store.path("kms.sock"))
 }
 

@@ -23,6 +23,7 @@ pub(crate) mod running;
 mod starting;
 mod supervised;
 mod values;
+mod waiting;
 
 #[path = "../../../postgres/tests/standby/mod.rs"]
 mod standby;
