@@ -1,12 +1,14 @@
 //! Requests to one prefix of a bucket. They run on this crate's own runtime, so callers may use any executor, and a
 //! request or a name lookup that hangs never delays the end of the process.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use journal::Object;
+use object_store::client::ReqwestConnector;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::{Instant, sleep};
@@ -43,9 +45,17 @@ struct Shared {
     address: Address,
     runtime: Handle,
     connect: Connect,
-    /// The client, and when it was built.
-    store: Mutex<(Arc<dyn Store>, Instant)>,
+    store: Mutex<Arc<dyn Store>>,
+    /// Locked during a reload, so that all requests that were denied are repeated with its result.
+    reload: tokio::sync::Mutex<Reload>,
+    has_written: AtomicBool,
     stats: Stats,
+}
+
+/// The last attempt to build a client.
+struct Reload {
+    at: Instant,
+    failure: Option<String>,
 }
 
 impl Bucket {
@@ -54,14 +64,23 @@ impl Bucket {
         let runtime = RUNTIME.as_ref();
         let runtime = runtime
             .map_err(|error| Error::new(Kind::Invalid, format!("cannot start threads: {error}")))?;
+
         let (copy, env) = (address.clone(), Environment::of_process());
-        Self::new(address.clone(), runtime.handle(), Box::new(move || config::build(&copy, &env)))
+        let connect = move || config::build(&copy, &env, Arc::new(ReqwestConnector::default()));
+        Self::new(address.clone(), runtime.handle(), Box::new(connect))
     }
 
     pub(crate) fn new(address: Address, runtime: &Handle, connect: Connect) -> Result<Self, Error> {
         let store = connect().map_err(|why| Error::new(Kind::Invalid, why))?;
-        let (store, runtime) = (Mutex::new((store, Instant::now())), runtime.clone());
-        let shared = Shared { address, runtime, connect, store, stats: Stats::default() };
+        let shared = Shared {
+            address,
+            runtime: runtime.clone(),
+            connect,
+            store: Mutex::new(store),
+            reload: tokio::sync::Mutex::new(Reload { at: Instant::now(), failure: None }),
+            has_written: AtomicBool::new(false),
+            stats: Stats::default(),
+        };
         Ok(Self { shared: Arc::new(shared), retry_for: Duration::ZERO })
     }
 
@@ -79,7 +98,11 @@ impl Bucket {
     }
 
     pub(crate) fn store_name(&self) -> String {
-        self.shared.store.lock().0.name()
+        self.store().name()
+    }
+
+    fn store(&self) -> Arc<dyn Store> {
+        Arc::clone(&self.shared.store.lock())
     }
 
     /// Writes an object; false if the condition does not hold.
@@ -91,9 +114,60 @@ impl Bucket {
     ) -> Result<bool, Error> {
         let request = move |store: Arc<dyn Store>, key: String| {
             let (bytes, only_if) = (bytes.clone(), only_if.clone());
-            async move { store.put(&key, bytes, only_if).await }
+            async move {
+                let written = store.put(&key, bytes, only_if.clone()).await;
+                written.map_err(|error| failed_write(error, &only_if))
+            }
         };
-        Ok(self.send(Operation::Put, key, request).await?.is_some())
+        let written = self.send(Operation::Put, key, request).await?.is_some();
+
+        if written && !self.shared.has_written.swap(true, Ordering::Relaxed) {
+            self.shared.runtime.spawn(report_lifecycle(self.store(), self.address().clone()));
+        }
+        Ok(written)
+    }
+
+    /// Creates an object; false if it exists.
+    ///
+    /// Callers take an existing object for a stored one, so that is confirmed by a read. A proxy or a policy can answer
+    /// 412 too.
+    pub(crate) async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, Error> {
+        let refusal = match self.put(key, bytes, Condition::Absent).await {
+            Ok(true) => return Ok(true),
+            Ok(false) => {
+                let address = self.address();
+                let why = format!(
+                    "cannot put {address}/{key}: the store says that the object exists, but does \
+                     not return it"
+                );
+                Error::new(Kind::Unknown, why)
+            }
+            // A store may check the lock of an existing object before the condition.
+            Err(error) if error.kind == Kind::Locked => error,
+            Err(error) => return Err(error),
+        };
+
+        if self.exists(key).await? {
+            return Ok(false);
+        }
+        self.stats().count_failure();
+        Err(refusal)
+    }
+
+    pub(crate) async fn exists(&self, key: &str) -> Result<bool, Error> {
+        match self.beginning(key, 1).await {
+            Err(error) if error.kind == Kind::Cold => Ok(true),
+            found => Ok(found?.is_some()),
+        }
+    }
+
+    /// Reads the first `limit` bytes of an object that may be empty. The result can be longer.
+    pub(crate) async fn beginning(&self, key: &str, limit: u64) -> Result<Option<Blob>, Error> {
+        match self.get(key, Some(limit)).await {
+            // Stores reject a range of an empty object, and not all in the same way.
+            Err(error) if error.kind != Kind::Cold => self.get(key, None).await,
+            found => found,
+        }
     }
 
     /// Reads an object, or its first `limit` bytes.
@@ -112,7 +186,12 @@ impl Bucket {
             let relative = |Object { name, size }| {
                 Some(Object { name: name.strip_prefix(&prefix)?.to_owned(), size })
             };
-            Ok(store.list(&prefix).await?.into_iter().filter_map(relative).collect::<Vec<_>>())
+            let listed = store.list(&prefix).await.map_err(|error| match error.kind {
+                // A prefix without objects has an empty listing. Taking this for one would hide every backup.
+                Kind::NoKey => misplaced(&error),
+                _ => error,
+            })?;
+            Ok(listed.into_iter().filter_map(relative).collect::<Vec<_>>())
         };
         Ok(self.send(Operation::List, folder, request).await?.unwrap_or_default())
     }
@@ -130,16 +209,19 @@ impl Bucket {
         key: &str,
         request: impl Fn(Arc<dyn Store>, String) -> F + Send + Sync + 'static,
     ) -> Result<Option<T>, Error> {
-        let (this, key) = (self.clone(), format!("{}{key}", self.address().prefix));
+        let this = self.clone();
+        let full_key = format!("{}{key}", self.address().prefix);
         let work =
-            async move { this.attempts(operation, |store| request(store, key.clone())).await };
+            async move { this.attempts(operation, |store| request(store, full_key.clone())).await };
         let (task, result) = work.remote_handle();
         self.shared.runtime.spawn(task);
+
         result.await.map_err(|Error { kind, message }| {
-            Error::new(
-                kind,
-                format!("cannot {} in {}: {message}", operation.name(), self.address()),
-            )
+            let place = match kind {
+                Kind::Cold | Kind::Locked => format!("{}/{key}", self.address()),
+                _ => format!("in {}", self.address()),
+            };
+            Error::new(kind, format!("cannot {} {place}: {message}", operation.name()))
         })
     }
 
@@ -148,23 +230,28 @@ impl Bucket {
         operation: Operation,
         request: impl Fn(Arc<dyn Store>) -> F,
     ) -> Result<Option<T>, Error> {
-        let (began, mut pause, mut reloaded) = (Instant::now(), FIRST_PAUSE, false);
+        let began = Instant::now();
+        let mut pause = FIRST_PAUSE;
+        let mut reloaded = false;
         loop {
             self.stats().count_request(operation);
-            let store = Arc::clone(&self.shared.store.lock().0);
-            let error = match request(store).await {
+            let error = match request(self.store()).await {
                 Ok(response) => return Ok(Some(response)),
                 Err(error) => error,
             };
             if matches!(
                 (error.kind, operation),
-                (Kind::NoKey, _) | (Kind::Condition, Operation::Put)
+                (Kind::NoKey, Operation::Get | Operation::Delete)
+                    | (Kind::Condition, Operation::Put)
             ) {
                 return Ok(None);
             }
+
             self.stats().count_failure();
             if error.kind == Kind::Denied && !reloaded {
-                self.reload_credentials();
+                if let Err(why) = self.reload_credentials().await {
+                    return Err(error.because(&why));
+                }
                 reloaded = true;
             } else if error.is_transient() && began.elapsed() + pause < self.retry_for {
                 sleep(pause).await;
@@ -176,15 +263,58 @@ impl Bucket {
     }
 
     /// Rebuilds the client, so that a replaced credentials file takes effect without a restart.
-    fn reload_credentials(&self) {
-        let mut current = self.shared.store.lock();
-        if current.1.elapsed() < RELOAD_INTERVAL {
-            return;
+    ///
+    /// The old client stays unless the new one has credentials: one request may lack a permission while the old
+    /// credentials are valid for all others.
+    async fn reload_credentials(&self) -> Result<(), String> {
+        let mut last = self.shared.reload.lock().await;
+        if last.at.elapsed() >= RELOAD_INTERVAL {
+            // Set first, because the caller may give up during the reload.
+            last.at = Instant::now();
+            let reloaded = async {
+                let store = (self.shared.connect)()?;
+                store.authenticate().await.map_err(|error| error.message)?;
+                *self.shared.store.lock() = store;
+                Ok(())
+            };
+            last.failure = reloaded.await.err();
+            last.at = Instant::now();
         }
-        match (self.shared.connect)() {
-            Ok(store) => current.0 = store,
-            Err(error) => tracing::warn!(error, "cannot reload the credentials of the bucket"),
-        }
-        current.1 = Instant::now();
+        last.failure.clone().map_or(Ok(()), Err)
+    }
+}
+
+/// Leaves [`Kind::Condition`] only to the responses that say that `condition` does not hold.
+fn failed_write(error: Error, condition: &Condition) -> Error {
+    match (error.kind, condition) {
+        // S3 answers 404, not 412, if the object whose version is required has been deleted.
+        (Kind::NoKey, Condition::Version(_)) => Error { kind: Kind::Condition, ..error },
+        (Kind::NoKey, _) | (Kind::Condition, Condition::Always) => misplaced(&error),
+        _ => error,
+    }
+}
+
+/// The failure for a response that would be no failure of another request.
+fn misplaced(error: &Error) -> Error {
+    let why = format!("the store refused the request with an answer that does not fit it: {error}");
+    Error::new(Kind::Invalid, why)
+}
+
+/// Warns of the settings under which a bucket loses data or grows without limit.
+async fn report_lifecycle(store: Arc<dyn Store>, bucket: Address) {
+    let lifecycle = store.lifecycle().await;
+    if lifecycle.keeps_versions {
+        tracing::warn!(
+            %bucket,
+            "the bucket keeps deleted objects as old versions: it grows without limit unless a \
+             lifecycle rule expires noncurrent versions (docs/bucket.md)"
+        );
+    }
+    if lifecycle.expires_objects {
+        tracing::warn!(
+            %bucket,
+            "a lifecycle rule of the bucket will delete objects that are still needed: let it \
+             expire only noncurrent versions (docs/bucket.md)"
+        );
     }
 }

@@ -27,10 +27,6 @@ pub(crate) fn key(name: &Name) -> String {
 }
 
 impl BucketItems {
-    async fn write(&self, item: Item, condition: Condition) -> Result<bool, Failure> {
-        Ok(self.0.put(&key(&item.name), encode_item(&item), condition).await?)
-    }
-
     async fn read(&self, name: Name, with_body: bool) -> Result<Option<Item>, Failure> {
         let (key, limit) = (key(&name), (!with_body).then_some(ITEM_HEADER as u64));
         let Some(blob) = self.0.get(&key, limit).await? else { return Ok(None) };
@@ -103,7 +99,7 @@ impl BucketItems {
 
 impl Items for BucketItems {
     fn create(&self, _: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>> {
-        self.write(item, Condition::Absent).boxed()
+        async move { Ok(self.0.create(&key(&item.name), encode_item(&item)).await?) }.boxed()
     }
 
     fn get(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
@@ -123,12 +119,17 @@ impl Items for BucketItems {
     }
 
     fn replace(&self, _: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>> {
-        let version = item.tag.clone().unwrap_or_default();
-        self.write(item, Condition::Version(version)).boxed()
+        let unchanged = Condition::Version(item.tag.clone().unwrap_or_default());
+        async move { Ok(self.0.put(&key(&item.name), encode_item(&item), unchanged).await?) }
+            .boxed()
     }
 
     fn delete(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<(), Failure>> {
         async move { Ok(self.0.delete(&key(&name)).await?) }.boxed()
+    }
+
+    fn detects_stalls(&self) -> bool {
+        true
     }
 
     /// A bucket can fail over to an asynchronous copy, or be restored to an earlier time.

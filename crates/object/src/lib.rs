@@ -13,6 +13,7 @@ mod items;
 mod journal;
 mod objects;
 mod probe;
+mod refusal;
 mod stats;
 mod store;
 

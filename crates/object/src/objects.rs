@@ -4,6 +4,8 @@
 //! created. Multipart uploads are not used, because `object_store` cannot complete one conditionally.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
@@ -13,9 +15,8 @@ use journal::{JournalError, Object, Objects, Pieces};
 
 use crate::address::Address;
 use crate::bucket::Bucket;
-use crate::error::Error;
+use crate::error::{Error, Kind};
 use crate::format::{MANIFEST_MAGIC, Manifest, escape, unescape};
-use crate::probe;
 use crate::store::Condition;
 
 /// Bytes of a part.
@@ -27,13 +28,20 @@ const CONCURRENCY: usize = 3;
 /// Seconds that an upload may take. Parts without a manifest are deleted after twice that time.
 const MAX_UPLOAD_SECONDS: u64 = 24 * 3600;
 
-/// [`Objects`] in a bucket, usable from any thread and executor. Requests are retried for about ten seconds.
+/// [`Objects`] in a bucket, usable from any thread and executor. Requests are retried for about ten seconds. A
+/// transfer may take any time while it makes progress, so callers need no time limit.
+///
+/// On a store without conditional writes, two concurrent puts of one name can both succeed.
 #[derive(Clone)]
-pub struct BucketObjects(pub(crate) Bucket);
+pub struct BucketObjects {
+    bucket: Bucket,
+    /// Set when the store has refused a conditional write and accepted it without the condition.
+    lacks_conditions: Arc<AtomicBool>,
+}
 
 impl std::fmt::Debug for BucketObjects {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "BucketObjects({})", self.0.address())
+        write!(f, "BucketObjects({})", self.bucket.address())
     }
 }
 
@@ -43,15 +51,11 @@ impl BucketObjects {
     /// # Errors
     /// [`JournalError::Occupied`] if credentials are missing or a setting is invalid.
     pub fn open(address: &Address) -> Result<Self, JournalError> {
-        Ok(Self(Bucket::open(address).map_err(Error::at_open)?.with_retries()))
+        Ok(Self::new(&Bucket::open(address).map_err(Error::at_open)?))
     }
 
-    /// Checks permissions, space and conditional writes with a temporary object.
-    ///
-    /// # Errors
-    /// [`JournalError::Unavailable`] if the store does not answer. Any other error needs the operator.
-    pub async fn check(&self) -> Result<(), JournalError> {
-        probe::check(&self.0).await.map_err(Error::at_open)
+    pub(crate) fn new(bucket: &Bucket) -> Self {
+        Self { bucket: bucket.with_retries(), lacks_conditions: Arc::default() }
     }
 
     async fn write(&self, key: String, pieces: Pieces) -> Result<(), JournalError> {
@@ -60,7 +64,12 @@ impl BucketObjects {
         if first.len() < PART && !first.starts_with(MANIFEST_MAGIC) {
             return self.create(&key, first).await;
         }
-        self.delete_abandoned_parts().await?;
+
+        // A bucket that refuses deletes still takes new objects.
+        if let Err(error) = self.delete_abandoned_parts().await {
+            tracing::warn!(%error, "cannot delete the parts of interrupted uploads");
+        }
+
         let upload = u128::from(now()) << 64 | u128::from(rand::random::<u64>());
         let mut manifest = Manifest { upload, parts: 0, size: 0 };
         let parts = stream::once(ready(Ok(first))).chain(parts).boxed();
@@ -98,17 +107,42 @@ impl BucketObjects {
 
     /// Creates a key. If an attempt failed, a key with the same content counts as created by that attempt.
     async fn create(&self, key: &str, bytes: Bytes) -> Result<(), JournalError> {
-        let failures = self.0.stats().failures();
-        let mut created = self.0.put(key, bytes.clone(), Condition::Absent).await?;
-        if !created && self.0.stats().failures() != failures {
-            created = self.0.get(key, None).await?.is_some_and(|stored| stored.bytes == bytes);
+        let failures = self.bucket.stats().failures();
+        let mut created = self.create_if_absent(key, bytes.clone()).await?;
+        if !created && self.bucket.stats().failures() != failures {
+            created = match self.bucket.get(key, None).await {
+                Err(error) if error.kind == Kind::Cold => false,
+                stored => stored?.is_some_and(|stored| stored.bytes == bytes),
+            };
         }
-        let taken = || JournalError::Occupied(format!("{}/{key} already exists", self.0.address()));
+        let taken =
+            || JournalError::Occupied(format!("{}/{key} already exists", self.bucket.address()));
         created.then_some(()).ok_or_else(taken)
     }
 
+    /// Writes an object unless it exists. A store without conditional writes, such as Backblaze B2, is asked first. That
+    /// is enough for an archive, because the name of a backup determines what it holds.
+    async fn create_if_absent(&self, key: &str, bytes: Bytes) -> Result<bool, Error> {
+        if !self.lacks_conditions.load(Ordering::Relaxed) {
+            match self.bucket.create(key, bytes.clone()).await {
+                Err(error) if error.kind == Kind::Unsupported => {}
+                created => return created,
+            }
+        }
+
+        if self.bucket.exists(key).await? {
+            return Ok(false);
+        }
+        let written = self.bucket.put(key, bytes, Condition::Always).await?;
+        if !self.lacks_conditions.swap(true, Ordering::Relaxed) {
+            let bucket = self.bucket.address();
+            tracing::info!(%bucket, "the store has no conditional writes; reading before each write");
+        }
+        Ok(written)
+    }
+
     async fn read(&self, key: String) -> Result<Option<Pieces>, JournalError> {
-        let Some(blob) = self.0.get(&key, None).await? else { return Ok(None) };
+        let Some(blob) = self.bucket.get(&key, None).await? else { return Ok(None) };
         if !blob.bytes.starts_with(MANIFEST_MAGIC) {
             return Ok(Some(stream::once(ready(Ok(blob.bytes))).boxed()));
         }
@@ -118,7 +152,7 @@ impl BucketObjects {
             let (this, key) = (this.clone(), manifest.part_key(&key, number));
             let length = manifest.size.saturating_sub(number * PART as u64).min(PART as u64);
             async move {
-                let part = this.0.get(&key, None).await?.map(|part| part.bytes);
+                let part = this.bucket.get(&key, None).await?.map(|part| part.bytes);
                 part.filter(|part| part.len() as u64 == length).ok_or_else(|| this.damaged(&key))
             }
         };
@@ -126,20 +160,21 @@ impl BucketObjects {
     }
 
     fn damaged(&self, key: &str) -> JournalError {
-        JournalError::Damaged(format!("{}/{key} was deleted or modified", self.0.address()))
+        JournalError::Damaged(format!("{}/{key} was deleted or modified", self.bucket.address()))
     }
 
     async fn manifest(&self, key: &str) -> Result<Option<Manifest>, JournalError> {
-        // Stores reject a range of an empty object.
-        let blob = match self.0.get(key, Some(Manifest::LENGTH as u64)).await {
-            Err(_) => self.0.get(key, None).await?,
-            Ok(blob) => blob,
+        let blob = match self.bucket.beginning(key, Manifest::LENGTH as u64).await {
+            // An object in a cold storage class must still be listed and deleted. If it has parts, they are then
+            // deleted as abandoned ones.
+            Err(error) if error.kind == Kind::Cold => None,
+            blob => blob?,
         };
         Ok(blob.and_then(|blob| Manifest::decode(&blob.bytes)))
     }
 
     async fn list_objects(&self) -> Result<Vec<Object>, JournalError> {
-        let listed = self.0.list("").await?;
+        let listed = self.bucket.list("").await?;
         let large: BTreeSet<&str> = listed
             .iter()
             .filter_map(|part| Some(Manifest::parse_part_key(&part.name)?.0))
@@ -156,20 +191,21 @@ impl BucketObjects {
 
     async fn remove(&self, key: String) -> Result<(), JournalError> {
         let manifest = self.manifest(&key).await?;
-        self.0.delete(&key).await?;
+        self.bucket.delete(&key).await?;
         let Some(manifest) = manifest else { return Ok(()) };
         self.delete_parts(&key, manifest).await
     }
 
     async fn delete_parts(&self, key: &str, manifest: Manifest) -> Result<(), JournalError> {
-        let delete = |number| async move { self.0.delete(&manifest.part_key(key, number)).await };
+        let delete =
+            |number| async move { self.bucket.delete(&manifest.part_key(key, number)).await };
         let numbers = stream::iter(0..manifest.parts).map(Ok);
         Ok(numbers.try_for_each_concurrent(CONCURRENCY, delete).await?)
     }
 
     /// Deletes the parts that interrupted uploads and deletions have left.
     async fn delete_abandoned_parts(&self) -> Result<(), JournalError> {
-        let listed = self.0.list("").await?;
+        let listed = self.bucket.list("").await?;
         let mut uploads = BTreeMap::<_, Vec<&str>>::new();
         for Object { name, .. } in &listed {
             let owner = Manifest::parse_part_key(name);
@@ -181,7 +217,7 @@ impl BucketObjects {
             let exists = listed.iter().any(|object| object.name == key);
             if !exists || self.manifest(key).await?.is_some_and(|found| found.upload != upload) {
                 for part in parts {
-                    self.0.delete(part).await?;
+                    self.bucket.delete(part).await?;
                 }
             }
         }

@@ -34,6 +34,12 @@ pub trait Backend: Send + Sync + 'static {
     /// The limits and timeouts of this backend.
     fn limits(&self) -> Limits;
 
+    /// True if the backend itself ends a request that makes no progress. Chunks then have no time limit, so that they
+    /// arrive over a slow link.
+    fn detects_stalls(&self) -> bool {
+        false
+    }
+
     /// Waits until background work may send its next request without starving appends.
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         ready(()).boxed()

@@ -76,7 +76,7 @@ pub(super) async fn store_body(
             let from = number as usize * pointer.chunk;
             let bytes = body.slice(from..body.len().min(from + pointer.chunk));
             // An existing chunk comes from a retry of the same append and has the same bytes.
-            background.request(move |session| session.put_chunk(owner, number, bytes.clone()))
+            background.transfer(move |session| session.put_chunk(owner, number, bytes.clone()))
         })
         .buffer_unordered(AT_ONCE)
         .try_for_each(|()| async { Ok(()) })
@@ -99,7 +99,7 @@ pub(super) async fn read_body(
     let pointer = Pointer::decode(&entry.bytes);
     let pointer = pointer.ok_or_else(|| damaged("does not say where its body is"))?;
     let owner = Owner::Entry(entry.slot, entry.nonce);
-    let chunk = |number| background.request(move |session| session.chunk(owner, number));
+    let chunk = |number| background.transfer(move |session| session.chunk(owner, number));
     let mut chunks = stream::iter((0..pointer.chunks()).map(chunk)).buffered(AT_ONCE);
     let mut body = BytesMut::with_capacity(pointer.length);
     while let Some(chunk) = chunks.try_next().await.map_err(Failure::into_journal)? {

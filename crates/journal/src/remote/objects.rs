@@ -115,7 +115,7 @@ async fn store(
         uploaded.chunks += 1;
         background.log.backend.background_turn().await;
         storing.push(
-            background.request(move |session| session.put_chunk(owner, number, bytes.clone())),
+            background.transfer(move |session| session.put_chunk(owner, number, bytes.clone())),
         );
         if storing.len() >= background.log.limits.uploads
             && let Some(stored) = storing.next().await
@@ -243,7 +243,7 @@ async fn stream(
     let chunk = |number| async move {
         background.log.backend.background_turn().await;
         let owner = Owner::Upload(object.upload);
-        let bytes = background.request(move |session| session.chunk(owner, number)).await;
+        let bytes = background.transfer(move |session| session.chunk(owner, number)).await;
         let deleted = || unavailable(format!("object {name:?} was deleted while it was read"));
         bytes.map_err(Failure::into_journal)?.ok_or_else(deleted)
     };

@@ -1,11 +1,18 @@
 //! Settings for S3: `AWS_*` variables, and the profiles in `~/.aws/credentials` and `~/.aws/config`.
 
-use object_store::aws::AmazonS3Builder;
+use std::sync::Arc;
+
+use http::HeaderValue;
+use object_store::ClientOptions;
+use object_store::aws::{AmazonS3Builder, AwsCredentialProvider};
+use object_store::client::HttpConnector;
 
 use super::ini::Section;
 use super::settings::{Environment, Settings, TOKEN_PUNCTUATION, no_retries};
 use crate::address::Address;
+use crate::store::container::ContainerCredentials;
 use crate::store::library::LibraryStore;
+use crate::store::renewal::Renewing;
 use crate::store::transport::Transport;
 
 const KEYS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
@@ -37,6 +44,12 @@ pub(super) fn resolve(address: &Address, env: &Environment) -> Result<Settings, 
         KEYS.iter().for_each(|name| drop(settings.take(name)));
     }
     if managed {
+        // The library would go on to the role of the machine, which is not the one that the pod was given.
+        if settings.has("web_identity_token_file") && !settings.has("role_arn") {
+            return Err(
+                "AWS_WEB_IDENTITY_TOKEN_FILE is set without a role: set AWS_ROLE_ARN".into()
+            );
+        }
         settings.fill("metadata_endpoint", env.get("AWS_EC2_METADATA_SERVICE_ENDPOINT"));
         settings.check_endpoint("metadata_endpoint")?;
     } else if settings.is_true("skip_signature") {
@@ -105,8 +118,54 @@ fn read_profile(address: &Address, env: &Environment) -> Result<Section, String>
     Ok(profile)
 }
 
-pub(super) fn build(settings: &Settings, transport: Transport) -> Result<LibraryStore, String> {
-    let builder = settings.apply(AmazonS3Builder::new(), AmazonS3Builder::with_config);
-    let client = builder.with_retry(no_retries()).with_http_connector(transport.clone()).build();
-    Ok(LibraryStore { client: Box::new(client.map_err(|error| error.to_string())?), transport })
+pub(super) fn build(
+    settings: &Settings,
+    env: &Environment,
+    transport: Transport,
+) -> Result<LibraryStore, String> {
+    let builder = AmazonS3Builder::new().with_client_options(Transport::options());
+    let mut builder =
+        settings.apply(builder, AmazonS3Builder::with_config).with_retry(no_retries());
+
+    if !settings.has("aws_access_key_id") {
+        let source = match container_credentials(settings, env, &transport)? {
+            Some(source) => source,
+            // The library hands out its source of credentials only as a part of a client.
+            None => {
+                let client = builder.clone().with_http_connector(transport.for_tokens()).build();
+                Arc::clone(client.map_err(|error| error.to_string())?.credentials())
+            }
+        };
+        builder = builder.with_credentials(Renewing::around(&source));
+    }
+    LibraryStore::s3(builder, transport).map_err(|error| error.to_string())
+}
+
+/// The source for a container's address without a token file, unless a source that the AWS SDKs prefer is set.
+fn container_credentials(
+    settings: &Settings,
+    env: &Environment,
+    transport: &Transport,
+) -> Result<Option<AwsCredentialProvider>, String> {
+    let Some(uri) = settings.get("aws_container_credentials_full_uri") else { return Ok(None) };
+    let left_to_library = [
+        "web_identity_token_file",
+        "aws_container_credentials_relative_uri",
+        "aws_container_authorization_token_file",
+    ];
+    if left_to_library.iter().any(|name| settings.has(name)) {
+        return Ok(None);
+    }
+
+    // The library parses the address again with `url`, and panics if that fails.
+    let uri = url::Url::parse(uri).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let uri = uri.and_then(|url| url.as_str().parse().ok());
+    let uri = uri.ok_or("AWS_CONTAINER_CREDENTIALS_FULL_URI is not an http(s):// URL")?;
+    let token = env.get("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(HeaderValue::from_str).transpose();
+    let token = token.map_err(|_| "AWS_CONTAINER_AUTHORIZATION_TOKEN has a control character")?;
+
+    let options = settings.apply(Transport::options(), ClientOptions::with_config);
+    let client = transport.for_tokens().connect(&options.with_allow_http(true));
+    let client = client.map_err(|error| error.to_string())?;
+    Ok(Some(Arc::new(ContainerCredentials::new(client, uri, token))))
 }

@@ -8,6 +8,7 @@ use super::ini::Section;
 use super::settings::{Environment, Settings, TOKEN_PUNCTUATION, no_retries, read};
 use crate::address::Address;
 use crate::store::library::LibraryStore;
+use crate::store::renewal::Renewing;
 use crate::store::transport::Transport;
 
 /// The published account and key of Azurite.
@@ -150,7 +151,18 @@ fn choose_credentials(settings: &mut Settings) -> Result<(), String> {
 }
 
 pub(super) fn build(settings: &Settings, transport: Transport) -> Result<LibraryStore, String> {
-    let builder = settings.apply(MicrosoftAzureBuilder::new(), MicrosoftAzureBuilder::with_config);
-    let client = builder.with_retry(no_retries()).with_http_connector(transport.clone()).build();
-    Ok(LibraryStore { client: Box::new(client.map_err(|error| error.to_string())?), transport })
+    let builder = MicrosoftAzureBuilder::new().with_client_options(Transport::options());
+    let mut builder =
+        settings.apply(builder, MicrosoftAzureBuilder::with_config).with_retry(no_retries());
+
+    let credential_type = settings.get("credential_type").unwrap_or_default();
+    if !["access_key", "sas_token", "bearer_token"].contains(&credential_type) {
+        // The library hands out its source of credentials only as a part of a client.
+        let client = builder.clone().with_http_connector(transport.for_tokens()).build();
+        let client = client.map_err(|error| error.to_string())?;
+        builder = builder.with_credentials(Renewing::around(client.credentials()));
+    }
+
+    let client = builder.with_http_connector(transport.clone()).build();
+    Ok(LibraryStore::azure(client.map_err(|error| error.to_string())?, transport))
 }

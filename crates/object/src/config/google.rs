@@ -2,7 +2,6 @@
 //! `STORAGE_EMULATOR_HOST`.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use object_store::ClientOptions;
 use object_store::client::HttpConnector;
@@ -12,6 +11,7 @@ use serde_json::Value;
 use super::settings::{Environment, Settings, no_retries, read};
 use crate::address::Address;
 use crate::store::google::GoogleStore;
+use crate::store::renewal::Renewing;
 use crate::store::transport::Transport;
 
 const ENDPOINT: &str = "https://storage.googleapis.com";
@@ -89,11 +89,11 @@ pub(super) fn build(settings: &Settings, transport: Transport) -> Result<GoogleS
         None
     } else {
         let builder = settings.apply(Builder::new(), Builder::with_config).with_retry(no_retries());
-        let client = builder.with_http_connector(transport.clone()).build();
+        let client = builder.with_http_connector(transport.for_tokens()).build();
         let client = client.map_err(|error| format!("invalid Google credentials: {error}"))?;
-        Some(Arc::clone(client.credentials()))
+        Some(Renewing::around(client.credentials()))
     };
-    let options = settings.apply(ClientOptions::new(), ClientOptions::with_config);
+    let options = settings.apply(Transport::options(), ClientOptions::with_config);
     let endpoint = settings.get("base_url").unwrap_or(ENDPOINT);
     Ok(GoogleStore {
         endpoint: endpoint.trim_end_matches("/storage/v1").to_owned(),

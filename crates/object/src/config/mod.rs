@@ -16,6 +16,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use object_store::Certificate;
+use object_store::client::HttpConnector;
 
 pub(crate) use settings::Environment;
 
@@ -23,11 +24,15 @@ use crate::address::{Address, Service};
 use crate::store::Store;
 use crate::store::transport::Transport;
 
-/// Builds a client from the settings and the files as they are now.
-pub(crate) fn build(address: &Address, env: &Environment) -> Result<Arc<dyn Store>, String> {
-    let transport = Transport::new(authorities(address, env)?);
+/// Builds a client from the settings and the files as they are now. All its requests go to `network`.
+pub(crate) fn build(
+    address: &Address,
+    env: &Environment,
+    network: Arc<dyn HttpConnector>,
+) -> Result<Arc<dyn Store>, String> {
+    let transport = Transport::new(network, authorities(address, env)?);
     Ok(match address.service {
-        Service::S3 => Arc::new(aws::build(&aws::resolve(address, env)?, transport)?),
+        Service::S3 => Arc::new(aws::build(&aws::resolve(address, env)?, env, transport)?),
         Service::Azure => Arc::new(azure::build(&azure::resolve(address, env)?, transport)?),
         Service::Google => Arc::new(google::build(&google::resolve(address, env)?, transport)?),
     })

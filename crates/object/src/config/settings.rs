@@ -9,7 +9,7 @@ use object_store::RetryConfig;
 use crate::address::{Address, Service, check_endpoint};
 
 /// A copy of the environment variables. An empty variable counts as unset.
-pub(crate) struct Environment(pub(super) BTreeMap<String, String>);
+pub(crate) struct Environment(pub(crate) BTreeMap<String, String>);
 
 impl Environment {
     pub(crate) fn of_process() -> Self {

@@ -81,6 +81,7 @@ fn missing_credentials_are_an_error_and_never_a_managed_identity() {
         s3://b AWS_ACCESS_KEY_ID= AWS_SECRET_ACCESS_KEY= -> no credentials
         s3://b AWS_ACCESS_KEY_ID=A -> set both
         s3://b AWS_ROLE_ARN=r AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/x -> no credentials
+        s3://b?auth=managed AWS_WEB_IDENTITY_TOKEN_FILE=f -> set AWS_ROLE_ARN
         s3://b?profile=nope HOME=~ -> profile \"nope\" is neither in
         s3://b?profile=sso HOME=~ -> sso_session in the AWS profile is not supported
         s3://b?region=a%20b HOME=~ -> region may contain only

@@ -14,7 +14,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_e
 use serde_json::{Value, json};
 
 use super::transport::Transport;
-use super::{Blob, Condition, Store};
+use super::{Blob, Condition, Lifecycle, Store};
 use crate::error::{Error, Kind};
 
 /// A client of one bucket. Without `credentials` its requests are anonymous.
@@ -73,12 +73,13 @@ impl GoogleStore {
 #[async_trait]
 impl Store for GoogleStore {
     async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<(), Error> {
-        let generation = match &condition {
-            Condition::Absent => "0",
-            Condition::Version(generation) => generation,
+        let condition = match condition {
+            Condition::Absent => "&ifGenerationMatch=0".to_owned(),
+            Condition::Version(generation) => format!("&ifGenerationMatch={generation}"),
+            Condition::Always => String::new(),
         };
         let url = format!(
-            "{}/upload/storage/v1/b/{}/o?uploadType=multipart&ifGenerationMatch={generation}",
+            "{}/upload/storage/v1/b/{}/o?uploadType=multipart{condition}",
             self.endpoint, self.bucket
         );
         let boundary = format!("{:032x}", rand::random::<u128>());
@@ -111,6 +112,12 @@ impl Store for GoogleStore {
         let (mut objects, mut url) = (Vec::new(), first.clone());
         loop {
             let page = self.send_for_json(Request::get(&url), Vec::new()).await?;
+            // An empty page has no `items`, so any other JSON would pass for one.
+            let is_listing = page["kind"].as_str().is_none_or(|kind| kind == "storage#objects");
+            if !page.is_object() || !page["error"].is_null() || !is_listing {
+                return Err(malformed());
+            }
+
             for item in page["items"].as_array().into_iter().flatten() {
                 let name = item["name"].as_str().ok_or_else(malformed)?.to_owned();
                 let size = item["size"].as_str().unwrap_or("0").parse().map_err(|_| malformed())?;
@@ -127,6 +134,20 @@ impl Store for GoogleStore {
         let request = Request::delete(format!("{}/{}", self.objects_url(), encode(key)));
         let request = self.authorize(request).await?;
         self.send(request, Vec::new()).await.map(drop).map_err(detect_missing_key)
+    }
+
+    async fn authenticate(&self) -> Result<(), Error> {
+        self.authorize(Request::builder()).await.map(drop)
+    }
+
+    /// Needs the permission `storage.buckets.get`. Without it nothing is known.
+    async fn lifecycle(&self) -> Lifecycle {
+        let url = format!("{}/storage/v1/b/{}?fields=versioning", self.endpoint, self.bucket);
+        let bucket = self.send_for_json(Request::get(url), Vec::new()).await.unwrap_or_default();
+        Lifecycle {
+            keeps_versions: bucket["versioning"]["enabled"] == true,
+            expires_objects: false,
+        }
     }
 
     fn name(&self) -> String {

@@ -1,7 +1,11 @@
-//! The four requests that Meridian sends to an object store. An implementation never retries.
+//! The four requests that Meridian sends to an object store. An implementation never repeats one that may have had an
+//! effect.
 
+pub(crate) mod container;
 pub(crate) mod google;
 pub(crate) mod library;
+pub(crate) mod patience;
+pub(crate) mod renewal;
 pub(crate) mod transport;
 
 use async_trait::async_trait;
@@ -10,13 +14,24 @@ use journal::Object;
 
 use crate::error::Error;
 
-/// The condition of a write. There is no unconditional write.
+/// The condition of a write.
 #[derive(Clone, Debug)]
 pub(crate) enum Condition {
     /// The key does not exist.
     Absent,
     /// The object still has this version.
     Version(String),
+    /// No condition. Only the archive writes so, on a store that has no conditional writes.
+    Always,
+}
+
+/// The settings of a bucket that decide how long it keeps data, as far as the store reveals them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Lifecycle {
+    /// A deleted object stays as an old version.
+    pub(crate) keeps_versions: bool,
+    /// A rule deletes objects that are in use.
+    pub(crate) expires_objects: bool,
 }
 
 /// An object as it was read.
@@ -41,6 +56,16 @@ pub(crate) trait Store: Send + Sync + 'static {
 
     /// Deletes an object. May fail with `Kind::NoKey`.
     async fn delete(&self, key: &str) -> Result<(), Error>;
+
+    /// Obtains temporary credentials, if the client uses any and has none yet.
+    async fn authenticate(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// The bucket's settings. Known only after a successful write.
+    async fn lifecycle(&self) -> Lifecycle {
+        Lifecycle::default()
+    }
 
     /// The host and the product name of the store, as far as they are known.
     fn name(&self) -> String;

@@ -1,38 +1,76 @@
-//! The HTTP client below `object_store`. It classifies error responses itself, because the library's errors expose
-//! neither the status nor the store's error code.
+//! The HTTP client below `object_store`. It ends requests that make no progress, and it judges responses itself,
+//! because the library's errors expose neither the status nor the store's error code.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
+use http::response::Parts;
+use http::{HeaderMap, Method, StatusCode};
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
-    ReqwestConnector,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+    HttpResponseBody, HttpService,
 };
 use object_store::{Certificate, ClientOptions};
 use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
 
+use super::Lifecycle;
+use super::patience::{Patience, STALL};
 use crate::error::{Error, Kind};
+use crate::refusal::Refusal;
 
 /// Bytes of an error response after which the rest is ignored.
 const MAX_ERROR_BODY: usize = 16 << 10;
 
-/// Creates the HTTP clients of one store, and remembers which server answered last.
-#[derive(Clone, Debug, Default)]
+/// Creates the HTTP clients of one store, and remembers what their responses have shown.
+#[derive(Clone, Debug)]
 pub(crate) struct Transport {
+    network: Arc<dyn HttpConnector>,
     authorities: Vec<Certificate>,
-    server: Arc<Mutex<String>>,
+    peer: Peer,
+    seen: Arc<Seen>,
+}
+
+/// The kind of server that a client talks to.
+#[derive(Clone, Copy, Debug)]
+enum Peer {
+    Store,
+    TokenService,
+}
+
+#[derive(Debug, Default)]
+struct Seen {
+    server: Mutex<String>,
+    lifecycle: Mutex<Lifecycle>,
+    patience: Patience,
 }
 
 impl Transport {
     /// A transport that trusts `authorities` in addition to those of the system.
-    pub(crate) fn new(authorities: Vec<Certificate>) -> Self {
-        Self { authorities, server: Arc::default() }
+    pub(crate) fn new(network: Arc<dyn HttpConnector>, authorities: Vec<Certificate>) -> Self {
+        Self { network, authorities, peer: Peer::Store, seen: Arc::default() }
+    }
+
+    /// The options to start from: the library's, without its limit of 30 s on a request's total time.
+    pub(crate) fn options() -> ClientOptions {
+        ClientOptions::new().with_timeout_disabled()
+    }
+
+    /// The transport for the requests that obtain credentials.
+    pub(crate) fn for_tokens(&self) -> Self {
+        Self { peer: Peer::TokenService, seen: Arc::default(), ..self.clone() }
     }
 
     /// The host and the `Server` header of the last response.
     pub(crate) fn server(&self) -> String {
-        self.server.lock().clone()
+        self.seen.server.lock().clone()
+    }
+
+    /// What the response to the last PUT has said about the bucket.
+    pub(crate) fn lifecycle(&self) -> Lifecycle {
+        *self.seen.lifecycle.lock()
     }
 }
 
@@ -40,48 +78,156 @@ impl HttpConnector for Transport {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let authorities = self.authorities.iter().cloned();
         let options = authorities.fold(options.clone(), ClientOptions::with_root_certificate);
-        let inner = ReqwestConnector::default().connect(&options)?;
-        Ok(HttpClient::new(ClassifyingClient { inner, server: Arc::clone(&self.server) }))
+        let inner = self.network.connect(&options)?;
+        Ok(HttpClient::new(JudgingClient { inner, peer: self.peer, seen: Arc::clone(&self.seen) }))
     }
 }
 
+/// Returns only complete and successful responses. Every other outcome is an [`Error`] among the causes.
 #[derive(Debug)]
-struct ClassifyingClient {
+struct JudgingClient {
     inner: HttpClient,
-    server: Arc<Mutex<String>>,
+    peer: Peer,
+    seen: Arc<Seen>,
 }
 
 #[async_trait]
-impl HttpService for ClassifyingClient {
+impl HttpService for JudgingClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
-        let failed = |Error { kind, message }| {
+        self.exchange(&host, request).await.map_err(|Error { kind, message }| {
+            let host = match self.peer {
+                Peer::Store => host,
+                Peer::TokenService => format!("cannot obtain credentials from {host}"),
+            };
             HttpError::new(HttpErrorKind::Unknown, Error::new(kind, format!("{host}: {message}")))
-        };
-        let response = self.inner.execute(request).await;
-        let response = response.map_err(|error| failed(Error::from_causes(&error)))?;
-        let product = response.headers().get(http::header::SERVER);
-        *self.server.lock() = match product.and_then(|name| name.to_str().ok()) {
-            Some(product) => format!("{host} ({product})"),
-            None => host.clone(),
-        };
-        if response.status().is_success() {
-            return Ok(response);
-        }
-        Err(failed(read_error(response).await))
+        })
     }
 }
 
-async fn read_error(response: HttpResponse) -> Error {
-    let status = response.status().as_u16();
-    let (mut pieces, mut body) = (response.into_body().bytes_stream(), Vec::new());
-    while body.len() < MAX_ERROR_BODY
-        && let Some(piece) = pieces.next().await
-    {
-        let Ok(piece) = piece else {
-            return Error::new(Kind::Unknown, "the connection closed during the response");
+impl JudgingClient {
+    async fn exchange(&self, host: &str, request: HttpRequest) -> Result<HttpResponse, Error> {
+        let intent = Intent::of(&request);
+        let (head, body) = self.send(request).await?.into_parts();
+        *self.seen.server.lock() = match header(&head.headers, "server") {
+            Some(product) => format!("{host} ({product})"),
+            None => host.to_owned(),
         };
-        body.extend_from_slice(&piece);
+
+        if !head.status.is_success() {
+            let body = receive(body, MAX_ERROR_BODY).await?;
+            let refusal = Refusal::parse(head.status.as_u16(), &String::from_utf8_lossy(&body));
+            return Err(match self.peer {
+                Peer::Store => refusal.of_store(),
+                Peer::TokenService => refusal.of_token_service(),
+            });
+        }
+
+        let body = receive(body, usize::MAX).await?;
+        match (self.peer, intent) {
+            (Peer::Store, Intent::Write) => {
+                check_write(&head, &String::from_utf8_lossy(&body))?;
+                *self.seen.lifecycle.lock() = lifecycle(&head.headers);
+            }
+            (Peer::Store, Intent::List) => check_listing(&String::from_utf8_lossy(&body))?,
+            _ => {}
+        }
+        Ok(HttpResponse::from_parts(head, body.into()))
     }
-    Error::from_response(status, &String::from_utf8_lossy(&body))
+
+    /// Sends a request and waits for the head of its response.
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, Error> {
+        let patience = &self.seen.patience;
+        let bytes = request.body().content_length();
+        let limit = patience.limit(bytes);
+        let began = Instant::now();
+
+        let Ok(response) = timeout(limit, self.inner.execute(request)).await else {
+            patience.expired(bytes);
+            return Err(Error::new(Kind::Unknown, format!("no response within {limit:?}")));
+        };
+        let response = response.map_err(|error| Error::from_causes(&error))?;
+        if response.status().is_success() {
+            patience.answered(bytes, began.elapsed());
+        }
+        Ok(response)
+    }
+}
+
+/// Reads a body for as long as it keeps arriving, or until it has `enough` bytes.
+async fn receive(body: HttpResponseBody, enough: usize) -> Result<Bytes, Error> {
+    let mut pieces = body.bytes_stream();
+    let mut received = BytesMut::new();
+    while received.len() < enough {
+        let why = match timeout(STALL, pieces.next()).await {
+            Ok(None) => break,
+            Ok(Some(Ok(piece))) => {
+                received.extend_from_slice(&piece);
+                continue;
+            }
+            Ok(Some(Err(error))) => Error::from_causes(&error).message,
+            Err(_) => format!("nothing arrived for {STALL:?}"),
+        };
+        let message = format!("the response broke off after {} bytes: {why}", received.len());
+        return Err(Error::new(Kind::Unknown, message));
+    }
+    Ok(received.freeze())
+}
+
+/// The requests to S3 and Azure for which the library believes any 2xx response.
+#[derive(Clone, Copy)]
+enum Intent {
+    Write,
+    List,
+    Other,
+}
+
+impl Intent {
+    fn of(request: &HttpRequest) -> Self {
+        let mut parameters = request.uri().query().unwrap_or_default().split('&');
+        if request.method() == Method::PUT {
+            Self::Write
+        } else if parameters.any(|parameter| matches!(parameter, "list-type=2" | "comp=list")) {
+            Self::List
+        } else {
+            Self::Other
+        }
+    }
+}
+
+/// Refuses a 2xx response that does not say that the object is stored: a 202 only promises it, some gateways put an
+/// error into a 200, and a redirect can end at a proxy's login page.
+fn check_write(head: &Parts, body: &str) -> Result<(), Error> {
+    let is_page = body.to_ascii_lowercase().contains("<html");
+    if head.status != StatusCode::ACCEPTED && !is_page && !body.contains("<Error>") {
+        return Ok(());
+    }
+    let refusal = Refusal::parse(head.status.as_u16(), body);
+    Err(refusal.error(Kind::Unknown, "the response does not confirm the write"))
+}
+
+/// Refuses what the library would take for an empty or a complete listing.
+fn check_listing(body: &str) -> Result<(), Error> {
+    let why = if !body.contains("ListBucket") && !body.contains("EnumerationResults") {
+        "the response is not a listing of objects: check the endpoint"
+    } else if body.contains("<IsTruncated>true") && !body.contains("<NextContinuationToken>") {
+        "the listing is incomplete and cannot be continued: the store must support ListObjectsV2"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(Kind::Invalid, why))
+}
+
+fn lifecycle(headers: &HeaderMap) -> Lifecycle {
+    // With versioning suspended, S3 names every version "null" and keeps no more of them.
+    let version = header(headers, "x-amz-version-id").or(header(headers, "x-ms-version-id"));
+    Lifecycle {
+        keeps_versions: version.is_some_and(|version| version != "null"),
+        expires_objects: header(headers, "x-amz-expiration")
+            .is_some_and(|rule| rule.contains("expiry-date")),
+    }
+}
+
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
 }

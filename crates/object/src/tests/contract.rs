@@ -47,7 +47,7 @@ impl Fixture {
     }
 
     fn objects(&self) -> BucketObjects {
-        BucketObjects(self.bucket.with_retries())
+        BucketObjects::new(&self.bucket)
     }
 
     fn keys(&self, folder: &str) -> Vec<String> {
@@ -93,7 +93,7 @@ fn a_large_object_is_exclusive_and_leaves_no_parts() {
     let fixture = Fixture::new();
     let (store, name) = (fixture.objects(), "a/b~~c.");
     let abandoned = Manifest { upload: 1, parts: 1, size: 1 }.part_key("old", 0);
-    block_on(store.0.put(&abandoned, "x".into(), Condition::Absent)).unwrap();
+    block_on(fixture.bucket.with_retries().put(&abandoned, "x".into(), Condition::Absent)).unwrap();
 
     block_on(store.put(name, pieces(&[PART - 1, 9]))).unwrap();
     let second = block_on(store.put(name, pieces(&[PART])));

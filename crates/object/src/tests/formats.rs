@@ -3,8 +3,9 @@
 use journal::Nonce;
 use journal::remote::items::{Item, Name};
 
+use super::memory::refused;
 use crate::Address;
-use crate::error::{Error, Kind};
+use crate::error::Kind;
 use crate::format::{decode_item, encode_item, escape, unescape};
 
 #[test]
@@ -53,7 +54,7 @@ fn responses_are_classified_by_status_and_code() {
         (403, r#"{"error":{"errors":[{"reason":"rateLimitExceeded"}]}}"#, Kind::Throttled),
         (503, "<Code>SlowDown</Code>", Kind::Unknown),
     ] {
-        assert_eq!(Error::from_response(status, body).kind, kind, "{status} {body}");
+        assert_eq!(refused(status, body).kind, kind, "{status} {body}");
     }
 }
 

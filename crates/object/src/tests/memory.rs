@@ -14,7 +14,13 @@ use tokio::runtime::Handle;
 use crate::Address;
 use crate::bucket::Bucket;
 use crate::error::Error;
+use crate::refusal::Refusal;
 use crate::store::{Blob, Condition, Store};
+
+/// The error for this response of a store.
+pub(super) fn refused(status: u16, body: &str) -> Error {
+    Refusal::parse(status, body).of_store()
+}
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Defect {
@@ -64,14 +70,15 @@ impl State {
     fn write(&mut self, Write { key, bytes, condition }: Write) -> Result<(), Error> {
         let current = self.objects.get(&key).map(|blob| &blob.version);
         let holds = match (condition, self.defect) {
-            (_, Some(Defect::Rejects(status))) => return Err(Error::from_response(status, "")),
-            (Condition::Absent, Some(Defect::IgnoresAbsent))
+            (_, Some(Defect::Rejects(status))) => return Err(refused(status, "")),
+            (Condition::Always, _)
+            | (Condition::Absent, Some(Defect::IgnoresAbsent))
             | (Condition::Version(_), Some(Defect::IgnoresVersion)) => true,
             (Condition::Absent, _) => current.is_none(),
             (Condition::Version(version), _) => current == Some(&version),
         };
         if !holds {
-            return Err(Error::from_response(412, ""));
+            return Err(refused(412, ""));
         }
         self.writes += 1;
         self.objects.insert(key, Blob { bytes, version: self.writes.to_string() });
@@ -79,11 +86,7 @@ impl State {
     }
 
     fn maybe_fail(&mut self) -> Result<(), Error> {
-        if self.random.random_bool(self.faults) {
-            Err(Error::from_response(503, ""))
-        } else {
-            Ok(())
-        }
+        if self.random.random_bool(self.faults) { Err(refused(503, "")) } else { Ok(()) }
     }
 }
 
@@ -102,8 +105,8 @@ impl Store for MemoryStore {
         match state.random.random_range(0..4) {
             0 => drop(state.write(write)),
             1 => state.late = Some(write),
-            2 => return Err(Error::from_response(409, "<Code>ConditionalRequestConflict</Code>")),
-            _ => return Err(Error::from_response(429, "")),
+            2 => return Err(refused(409, "<Code>ConditionalRequestConflict</Code>")),
+            _ => return Err(refused(429, "")),
         }
         Err(error)
     }
@@ -111,7 +114,7 @@ impl Store for MemoryStore {
     async fn get(&self, key: &str, limit: Option<u64>) -> Result<Blob, Error> {
         let mut state = self.0.lock();
         state.maybe_fail()?;
-        let missing = || Error::from_response(404, "<Code>NoSuchKey</Code>");
+        let missing = || refused(404, "<Code>NoSuchKey</Code>");
         let mut blob = state.objects.get(key).cloned().ok_or_else(missing)?;
         blob.bytes.truncate(limit.map_or(usize::MAX, |limit| limit as usize));
         Ok(blob)

@@ -1,8 +1,13 @@
 //! Tests on a store in memory. With `MERIDIAN_TEST_BUCKET=URL` the contract suites run on that bucket instead, which is
 //! how `conformance/judge bucket` runs them on real servers.
 
+mod answers;
 mod contract;
+mod credentials;
+mod fake;
 mod formats;
 mod memory;
 mod opening;
+mod settings;
 mod simulation;
+mod slow_link;

@@ -15,7 +15,7 @@ use rand::{Rng, SeedableRng};
 use tokio::runtime::{Builder, Handle};
 use tokio::time::sleep;
 
-use super::memory::MemoryStore;
+use super::memory::{MemoryStore, refused};
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::journal::options;
@@ -64,7 +64,7 @@ impl Store for World {
             sleep(delay).await;
             store.put(&key, bytes, condition).await
         });
-        Err(Error::from_response(504, ""))
+        Err(refused(504, ""))
     }
 
     async fn get(&self, key: &str, limit: Option<u64>) -> Result<Blob, Error> {

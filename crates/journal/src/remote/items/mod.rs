@@ -161,6 +161,11 @@ pub trait Items: Send + Sync + 'static {
         false
     }
 
+    /// See [`Backend::detects_stalls`].
+    fn detects_stalls(&self) -> bool {
+        false
+    }
+
     /// Looks up the write region again. Later requests are sent there.
     fn refresh(&self) -> BoxFuture<'_, Result<(), Failure>> {
         ready(Ok(())).boxed()
@@ -247,6 +252,10 @@ impl Backend for ItemBackend {
 
     fn can_lose(&self) -> bool {
         self.0.items.may_lose()
+    }
+
+    fn detects_stalls(&self) -> bool {
+        self.0.items.detects_stalls()
     }
 
     fn limits(&self) -> Limits {
