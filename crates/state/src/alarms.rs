@@ -66,7 +66,8 @@ pub fn check_alarms<'a>(
     Ok(())
 }
 
-/// True if a command is permitted whatever the alarms: it changes neither keys nor leases, or it keeps leases alive.
+/// True if a command is permitted whatever the alarms: it changes neither keys nor leases, keeps leases alive, or is the
+/// way out of the alarm.
 fn is_exempt(command: &Command) -> bool {
     matches!(
         command,
@@ -84,5 +85,6 @@ fn is_exempt(command: &Command) -> bool {
             | Command::DigestIs { .. }
             | Command::LevelRaise { .. }
             | Command::Downgrade { .. }
+            | Command::Timeline(_)
     )
 }

@@ -5,7 +5,7 @@
 //!
 //! The modules in the order of their dependencies, each using only those before it:
 //!
-//! 1. plain data: `ids`, `version`, `range`, `digest`, `command`, `selection`, `outcome`; `allowance`
+//! 1. plain data: `ids`, `version`, `timeline`, `range`, `digest`, `command`, `selection`, `outcome`; `allowance`
 //! 2. `check` for requests; `codec` and `entry` for the journal's encoding
 //! 3. the parts of the state: `mvcc` (keys), `lease`, `alarms`, `auth`, `cluster`; `keyspace` (keys and leases), `txn`
 //! 4. `checkpoint`, a pinned state and its encoding; `state`, which applies entries; `incremental`
@@ -32,6 +32,7 @@ mod outcome;
 mod range;
 mod selection;
 mod state;
+mod timeline;
 mod txn;
 mod undecided;
 mod version;
@@ -63,7 +64,8 @@ pub use mvcc::{
 pub use outcome::{Alarm, KeyValue, OpReply, Outcome, Refusal, Reply, TxnReply};
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
 pub use selection::Selection;
-pub use state::{RevisionOverflow, State, assumption, undecided};
+pub use state::{RevisionOverflow, State, Superseded, assumption, superseded, undecided};
+pub use timeline::{Base, FirstRevision, REVISION_LIMIT, Timeline, first_revision};
 pub use txn::ReadOnlyTxn;
 pub use undecided::{Assumption, Undecided};
 pub use version::{ClusterVersion, Level};

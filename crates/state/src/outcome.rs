@@ -86,6 +86,11 @@ pub enum Reply {
     Digest,
     /// To `Downgrade`.
     Downgrade,
+    /// To `Timeline`.
+    Timeline {
+        /// The last revision of the timeline that has ended.
+        last: Revision,
+    },
     /// To every command of an entry whose epoch is not the current one: none took effect. The sender may append
     /// them again.
     Void,

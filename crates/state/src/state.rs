@@ -14,6 +14,7 @@ use crate::keyspace::{Deleted, Keyspace};
 use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, StoredValues, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
+use crate::timeline::{Base, REVISION_LIMIT, Timeline};
 use crate::txn;
 use crate::undecided::{Assumption, Undecided};
 
@@ -29,6 +30,8 @@ pub struct State {
     pub(crate) clock: Timestamp,
     undecided: Option<Undecided>,
     assumption: Option<Assumption>,
+    /// Set by the entry of a timeline with a base. The keys are still those of the timeline before.
+    superseded: Option<Timeline>,
 }
 
 impl State {
@@ -45,9 +48,11 @@ impl State {
     /// [`State::maintain`].
     ///
     /// # Panics
-    /// If an entry is skipped or repeated, or the state is [`undecided`]. The member must not continue then.
+    /// If an entry is skipped or repeated, or the state is [`undecided`] or [`superseded`]. The member must not continue
+    /// then.
     pub fn apply(&mut self, position: Position, entry: &Entry) -> Vec<Outcome> {
         assert_eq!(self.undecided, None, "no entry follows one that was not applied in full");
+        assert_eq!(self.superseded, None, "the entries of a timeline follow its base");
         assert_eq!(position.0, self.position.0 + 1, "entries are applied in order");
         self.position = position;
         if entry.epoch != self.epoch {
@@ -62,6 +67,10 @@ impl State {
         let before = self.revision();
         if let Some(Undecided { value, .. }) = &self.undecided {
             return Outcome { revision: before, result: Err(Refusal::Unreadable(value.at)) };
+        }
+
+        if self.superseded.is_some() {
+            return Outcome { revision: before, result: Ok(Reply::Void) };
         }
 
         let (identity, command) = (command.identity(), command.bare());
@@ -82,6 +91,10 @@ impl State {
             let command = assumed.get_or_insert_with(|| command.clone());
             assumption.rewrite(command, &value.key);
             result = self.execute(command);
+        }
+
+        if let Ok(Reply::Timeline { .. }) = result {
+            return Outcome { revision: self.revision(), result };
         }
 
         let changed = self.keyspace.mvcc.changed();
@@ -142,6 +155,7 @@ impl State {
             }
             // The caller computes and compares digests, because that takes long.
             Command::DigestDue | Command::DigestIs { .. } => Ok(Reply::Digest),
+            Command::Timeline(timeline) => begin_timeline(self, *timeline),
         }
     }
 
@@ -268,6 +282,7 @@ impl State {
     #[must_use]
     pub fn checkpoint(&self) -> Checkpoint {
         assert_eq!(self.undecided, None, "a checkpoint holds whole entries");
+        assert_eq!(self.superseded, None, "a checkpoint of a timeline holds its base");
         Checkpoint {
             position: self.position,
             epoch: self.epoch,
@@ -296,9 +311,7 @@ impl State {
         let after = i64::try_from(by).ok().and_then(|by| before.0.checked_add(by));
         let after = after.filter(|after| *after < i64::MAX).ok_or(RevisionOverflow(before))?;
         if Revision(after) > before {
-            self.keyspace.mvcc.skip_to(Revision(after));
-            let compacted = self.keyspace.mvcc.compact(Revision(after));
-            assert!(compacted.is_ok(), "the newest revision was not compacted before");
+            jump(self, Revision(after));
             while self.maintain(usize::MAX) {}
         }
         Ok(())
@@ -327,6 +340,87 @@ pub const fn undecided(state: &State) -> Option<&Undecided> {
 /// The assumption under which `state` continues at such a command. Only `meridian salvage` sets one.
 pub const fn assumption(state: &mut State) -> &mut Option<Assumption> {
     &mut state.assumption
+}
+
+/// The timeline whose base must replace `state`, if its last entry has begun one. Whoever applies entries that may have
+/// a [`Timeline`] must ask after each, and go on with [`Superseded`].
+#[must_use]
+pub const fn superseded(state: &State) -> Option<Timeline> {
+    state.superseded
+}
+
+fn begin_timeline(state: &mut State, timeline: Timeline) -> Result<Reply, Refusal> {
+    let last = state.revision();
+    // Another timeline has come first. Its leader may have deleted this one's base since.
+    if timeline.first <= last {
+        return Err(Refusal::Compacted);
+    }
+    if timeline.first >= REVISION_LIMIT {
+        return Err(Refusal::FutureRevision);
+    }
+
+    match timeline.base {
+        Some(_) => state.superseded = Some(timeline),
+        None => jump(state, timeline.first),
+    }
+    Ok(Reply::Timeline { last })
+}
+
+/// Goes on at `revision`, which is above the newest, and compacts everything before it.
+fn jump(state: &mut State, revision: Revision) {
+    state.keyspace.mvcc.skip_to(revision);
+    let compacted = state.keyspace.mvcc.compact(revision);
+    assert!(compacted.is_ok(), "the newest revision was not compacted before");
+}
+
+/// What remains of a state whose last entry has begun a timeline with a base. It has no keys, so that the memory need
+/// not hold two stores while the base is loaded.
+#[derive(Debug)]
+pub struct Superseded {
+    timeline: Timeline,
+    rest: State,
+}
+
+impl Superseded {
+    /// Drops the keys and leases of `state`. `None` unless it is [`superseded`].
+    #[must_use]
+    pub fn of(mut state: State) -> Option<Self> {
+        let timeline = state.superseded.take()?;
+        state.keyspace = Keyspace::default();
+        Some(Self { timeline, rest: state })
+    }
+
+    /// The timeline that has begun.
+    #[must_use]
+    pub const fn timeline(&self) -> Timeline {
+        self.timeline
+    }
+
+    /// The slot of its entry.
+    #[must_use]
+    pub const fn position(&self) -> Position {
+        self.rest.position
+    }
+
+    /// The state after the timeline's entry, which is the same on every member.
+    ///
+    /// # Panics
+    /// If `base` has reached the timeline's first revision, which is chosen above it.
+    #[must_use]
+    pub fn continue_with(self, base: State) -> State {
+        let mut state = self.rest;
+        state.keyspace = base.keyspace;
+        if self.timeline.base == Some(Base::Everything) {
+            state.auth = base.auth;
+            state.alarms = base.alarms;
+        }
+
+        // The leader may have had further entries in flight. They were meant for the old keys, and are void now.
+        state.epoch = Epoch(state.epoch.max(base.epoch).0 + 1);
+        jump(&mut state, self.timeline.first);
+        while state.maintain(usize::MAX) {}
+        state
+    }
 }
 
 /// Changes a copy, because readers hold the current one.

@@ -111,7 +111,7 @@ fn an_entry_has_the_documented_bytes() {
 #[test]
 fn a_newer_format_is_not_reported_as_damage() {
     let newer_format = Entry::decode(&Bytes::from_static(b"\xe5\x02\x00\x00\x00\x00"));
-    let newer_command = Entry::decode(&Bytes::from_static(b"\xe5\x01\x00\x00\x2b\x00"));
+    let newer_command = Entry::decode(&Bytes::from_static(b"\xe5\x01\x00\x00\x7f\x00"));
     let words = [newer_format, newer_command].map(|result| match result {
         Err(error @ DecodeError::Newer { .. }) => error.to_string(),
         other => panic!("{other:?}"),
@@ -120,10 +120,10 @@ fn a_newer_format_is_not_reported_as_damage() {
         words,
         [
             "entry format 2 at byte 1 was made by a newer version; this one understands up to 1",
-            "command 43 at byte 4 was made by a newer version; this one understands up to 42",
+            "command 127 at byte 4 was made by a newer version; this one understands up to 43",
         ]
     );
-    for tag in [14, 31, 43, 255] {
+    for tag in [14, 31, 127, 255] {
         let unknown = Entry::decode(&Bytes::from(vec![0xe5, 1, 0, 0, tag, 0]));
         assert!(matches!(unknown, Err(DecodeError::Newer { .. })), "{tag}: {unknown:?}");
     }
@@ -142,8 +142,8 @@ fn raising_the_level_requires_the_second_level() {
     assert_eq!(entry(Vec::new()).level(), Level::FIRST);
 
     let read = |level| Entry::decode(&Bytes::from(vec![0xe5, 1, 1, 2, 41, level, 0, 1]));
-    let Err(error @ DecodeError::Newer { .. }) = read(3) else { panic!("{:?}", read(3)) };
-    let words = "level 3 at byte 5 was made by a newer version; this one understands up to 2";
+    let Err(error @ DecodeError::Newer { .. }) = read(4) else { panic!("{:?}", read(4)) };
+    let words = "level 4 at byte 5 was made by a newer version; this one understands up to 3";
     assert_eq!(error.to_string(), words);
     for never in [0, 1] {
         assert!(matches!(read(never), Err(DecodeError::Damaged { .. })), "{never}");

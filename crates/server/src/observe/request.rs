@@ -103,6 +103,9 @@ pub fn of_command(command: &Command) -> String {
         Command::LevelRaise { level } => {
             put_text(&mut out, format_args!("level_raise:<level:{level}>"));
         }
+        Command::Timeline(timeline) => {
+            put_text(&mut out, format_args!("timeline:<revision:{}>", timeline.first));
+        }
         Command::DigestDue => put_text(&mut out, format_args!("digest_due:<>")),
         Command::DigestIs { position, digest } => {
             put_text(&mut out, format_args!("digest:<position:{position} digest:{digest}>"));

@@ -303,6 +303,7 @@ impl StoreMetrics {
                 | Command::LevelRaise { .. }
                 | Command::MemberUpdate { .. }
                 | Command::LeaseRenew { .. }
+                | Command::Timeline(_)
                 | Command::DigestDue
                 | Command::DigestIs { .. }
                 | Command::Authenticated(_),

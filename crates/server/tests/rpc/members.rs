@@ -193,7 +193,7 @@ async fn learner_limit_is_that_of_the_receiving_member() {
     let peer_port = port().await;
     let limits = Limits { max_learners: 2, ..Limits::default() };
     let generous = start_with(&journal, "generous", peer_port, Vec::new(), limits).await;
-    eventually("the level is raised", || generous.engine.status().cluster.level() == Level(2))
+    eventually("the level is raised", || generous.engine.status().cluster.level() >= Level(2))
         .await;
     let mut strict = nodes[0].client().await;
     let mut generous = generous.client().await;

@@ -186,6 +186,7 @@ impl Auth {
             | Command::MemberRemove { .. }
             | Command::MemberPromote { .. }
             | Command::MemberUpdate { .. }
+            | Command::Timeline(_)
             | Command::Downgrade { .. } => self.may_administer(identity),
             Command::Auth(change) if change.is_of_tokens() => Ok(()),
             Command::Auth(_) => self.may_administer(identity),

@@ -25,6 +25,7 @@ pub(super) fn level(command: &Command) -> Level {
         | Command::DigestIs { .. }
         | Command::Downgrade { .. } => Level::FIRST,
         Command::LearnerAdd { .. } => Level(2),
+        Command::Timeline(_) => Level(3),
         Command::Txn(txn) => txn_level(txn),
         Command::Auth(change) => auth_level(change),
         Command::Authenticated(by) => by.command.level(),

@@ -13,6 +13,7 @@ mod size;
 
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, MemberId, Position, Revision, Timestamp};
+use crate::timeline::Timeline;
 use crate::version::{ClusterVersion, Level};
 
 pub use auth::AuthChange;
@@ -140,6 +141,8 @@ pub enum Command {
         /// The target version; `None` cancels.
         to: Option<ClusterVersion>,
     },
+    /// Begin a new timeline. With a base, it is the only command of its entry.
+    Timeline(Timeline),
 }
 
 impl Command {

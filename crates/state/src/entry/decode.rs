@@ -8,6 +8,7 @@ use crate::command::{
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, MemberId, Position, Revision};
 use crate::range::{RangeQuery, Sort, SortOrder, SortTarget};
+use crate::timeline::{Base, Timeline};
 
 /// The origin of the command at index `at` and of those after it, if the entry has one here.
 pub(super) fn origin(reader: &mut Reader<'_>, at: usize) -> Result<Option<Origin>, DecodeError> {
@@ -89,6 +90,7 @@ fn tagged(reader: &mut Reader<'_>, tag: u8, at: usize) -> Result<Command, Decode
             digest: Digest { keys: reader.fixed32()?, rest: reader.fixed32()? },
         },
         tag::LEVEL_RAISE => Command::LevelRaise { level: fields::level(reader)? },
+        tag::TIMELINE => Command::Timeline(timeline(reader)?),
         found => return Err(unknown(found, at)),
     })
 }
@@ -109,6 +111,17 @@ fn alarm(reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
     };
     let member = MemberId(reader.unsigned()?);
     Ok(Command::Alarm { action, member, alarm: fields::alarm_type(reader)? })
+}
+
+fn timeline(reader: &mut Reader<'_>) -> Result<Timeline, DecodeError> {
+    let first = Revision(reader.signed()?);
+    let base = match reader.byte()? {
+        0 => None,
+        1 => Some(Base::Keys),
+        2 => Some(Base::Everything),
+        _ => return reader.damaged("an unknown base of a timeline"),
+    };
+    Ok(Timeline { first, base })
 }
 
 fn put(reader: &mut Reader<'_>) -> Result<Put, DecodeError> {

@@ -7,6 +7,7 @@ use crate::codec::{fields, put_signed, put_string, put_unsigned};
 use crate::command::{AlarmAction, Command, DeleteRange, Op, Put, Txn};
 use crate::ids::LeaseId;
 use crate::range::{RangeQuery, SortOrder, SortTarget};
+use crate::timeline::{Base, Timeline};
 
 pub(super) fn command(out: &mut BytesMut, command: &Command) {
     match command {
@@ -53,6 +54,7 @@ pub(super) fn command(out: &mut BytesMut, command: &Command) {
             put_unsigned(out, ids.len() as u64);
             ids.iter().for_each(|id| put_signed(out, id.0));
         }
+        Command::Timeline(timeline) => self::timeline(out, *timeline),
         Command::DigestDue => out.put_u8(tag::DIGEST_COMPUTE),
         Command::DigestIs { position, digest } => {
             out.put_u8(tag::DIGEST_COMPARE);
@@ -69,6 +71,16 @@ pub(super) fn command(out: &mut BytesMut, command: &Command) {
         | Command::LevelRaise { .. }
         | Command::Downgrade { .. } => cluster_command(out, command),
     }
+}
+
+fn timeline(out: &mut BytesMut, timeline: Timeline) {
+    out.put_u8(tag::TIMELINE);
+    put_signed(out, timeline.first.0);
+    out.put_u8(match timeline.base {
+        None => 0,
+        Some(Base::Keys) => 1,
+        Some(Base::Everything) => 2,
+    });
 }
 
 fn cluster_command(out: &mut BytesMut, command: &Command) {

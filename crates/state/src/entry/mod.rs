@@ -57,6 +57,8 @@
 //! * `41` **level raise**: u level, 2 or more
 //! * `42` **learner add**: u member, u count of peer URLs, a string for each; u with how many
 //!   learners there is no room for it
+//! * `43` **timeline**: s its first revision; byte 0 (no base), 1 (keys and leases from the base) or
+//!   2 (users and alarms too)
 //!
 //! A command without 11 or 12 comes from an anonymous client; while authentication is off, every
 //! client is. Neither may precede itself, the other, a 13, or a claim.
@@ -91,6 +93,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::codec::{DecodeError, Reader, put_unsigned};
 use crate::command::{Command, Entry, Origin};
 use crate::ids::{Epoch, Timestamp};
+use crate::timeline::Timeline;
 use crate::version::Level;
 
 const MAGIC: u8 = 0xe5;
@@ -126,7 +129,8 @@ mod tag {
     pub(super) const DIGEST_COMPARE: u8 = 40;
     pub(super) const LEVEL_RAISE: u8 = 41;
     pub(super) const LEARNER_ADD: u8 = 42;
-    pub(super) const GREATEST: u8 = LEARNER_ADD;
+    pub(super) const TIMELINE: u8 = 43;
+    pub(super) const GREATEST: u8 = TIMELINE;
 
     /// True if this version knows the tag. 14 to 31 are reserved.
     pub(super) fn is_known(tag: u8) -> bool {
@@ -194,6 +198,16 @@ impl Entry {
     #[must_use]
     pub fn level(&self) -> Level {
         self.commands.iter().map(Command::level).max().unwrap_or_default()
+    }
+
+    /// The timeline that the entry asks for. Like any command it has no effect if the entry's epoch is over, or if it
+    /// is refused.
+    #[must_use]
+    pub fn timeline(&self) -> Option<Timeline> {
+        self.commands.iter().find_map(|command| match command.bare() {
+            Command::Timeline(timeline) => Some(*timeline),
+            _ => None,
+        })
     }
 
     /// Encodes the entry.

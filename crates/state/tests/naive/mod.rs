@@ -209,6 +209,7 @@ fn touches_keys_or_leases(command: &Command) -> bool {
         | Command::DigestDue
         | Command::DigestIs { .. }
         | Command::Downgrade { .. }
+        | Command::Timeline(_)
         | Command::Auth(_) => false,
         Command::Authenticated(by) => touches_keys_or_leases(&by.command),
     }
