@@ -101,6 +101,11 @@ impl Bucket {
         self.store().name()
     }
 
+    /// See [`Store::is_receiving`].
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.store().is_receiving()
+    }
+
     fn store(&self) -> Arc<dyn Store> {
         Arc::clone(&self.shared.store.lock())
     }

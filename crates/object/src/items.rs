@@ -132,6 +132,10 @@ impl Items for BucketItems {
         true
     }
 
+    fn is_receiving(&self) -> bool {
+        self.0.is_receiving()
+    }
+
     /// A bucket can fail over to an asynchronous copy, or be restored to an earlier time.
     fn may_lose(&self) -> bool {
         true

@@ -26,6 +26,9 @@ use crate::{Append, JournalError, Slot};
 /// The limit on pending appends, including those in flight.
 pub(super) const MAX_WAITING: usize = 8192;
 
+/// Bytes per second that an append gets of a slow link: a quarter of 1 Mbit/s.
+const SLOW_LINK: u64 = 32 << 10;
+
 /// The limit on remembered appends of unknown outcome. Beyond it, refusals are reported as unknown.
 const MAX_UNCERTAIN: usize = 1 << 16;
 
@@ -163,7 +166,7 @@ impl Appender {
                 Event::Connected(session) => self.connected(session),
                 Event::TailPolled(state) => self.tail_polled(state),
                 Event::TimedOut => {
-                    let why = format!("no answer within {:?}", self.timeout.get());
+                    let why = format!("no answer within {:?}", self.patience());
                     self.timeout.expired();
                     self.disconnect(&why);
                 }
@@ -174,8 +177,19 @@ impl Appender {
         }
     }
 
+    /// The time that the oldest sent append may take. Once the backend has been slow, that includes the time which the
+    /// entry needs on a slow link; otherwise a large one would be abandoned and sent again for ever.
+    fn patience(&self) -> Duration {
+        let timeout = self.timeout.get();
+        if timeout <= SOON || !self.log.backend.detects_stalls() {
+            return timeout;
+        }
+        let bytes = self.sent.front().map_or(0, |sent| sent.append.entry.bytes.len());
+        timeout + Duration::from_secs(bytes as u64 / SLOW_LINK)
+    }
+
     async fn next(&mut self, requests: &mut mpsc::Receiver<Pending>, open: bool) -> Event {
-        let overdue = self.sent.front().map(|sent| sent.at + self.timeout.get());
+        let overdue = self.sent.front().map(|sent| sent.at + self.patience());
         tokio::select! {
             biased;
             Some(answer) = self.answers.next() => Event::Answered(answer),

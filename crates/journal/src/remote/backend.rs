@@ -34,8 +34,8 @@ pub trait Backend: Send + Sync + 'static {
     /// The limits and timeouts of this backend.
     fn limits(&self) -> Limits;
 
-    /// True if the backend itself ends a request that makes no progress. Chunks then have no time limit, so that they
-    /// arrive over a slow link.
+    /// True if the backend itself ends a request that makes no progress. Chunks then have no time limit and large
+    /// entries a longer one, so that they arrive over a slow link.
     fn detects_stalls(&self) -> bool {
         false
     }

@@ -150,6 +150,10 @@ impl Store for GoogleStore {
         }
     }
 
+    fn is_receiving(&self) -> bool {
+        self.transport.is_receiving()
+    }
+
     fn name(&self) -> String {
         self.transport.server()
     }

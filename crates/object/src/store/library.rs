@@ -146,6 +146,10 @@ impl Store for LibraryStore {
         self.transport.lifecycle()
     }
 
+    fn is_receiving(&self) -> bool {
+        self.transport.is_receiving()
+    }
+
     fn name(&self) -> String {
         self.transport.server()
     }

@@ -67,6 +67,11 @@ pub(crate) trait Store: Send + Sync + 'static {
         Lifecycle::default()
     }
 
+    /// True while the body of a response is arriving slowly.
+    fn is_receiving(&self) -> bool {
+        false
+    }
+
     /// The host and the product name of the store, as far as they are known.
     fn name(&self) -> String;
 }

@@ -2,6 +2,7 @@
 //! because the library's errors expose neither the status nor the store's error code.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
@@ -24,6 +25,11 @@ use crate::refusal::Refusal;
 /// Bytes of an error response after which the rest is ignored.
 const MAX_ERROR_BODY: usize = 16 << 10;
 
+/// A body is slow once it has been arriving for this long. It counts as still arriving for the second duration after
+/// each piece, which covers the turns of many transfers on one link.
+const SLOW_AFTER: Duration = Duration::from_millis(200);
+const ARRIVING_FOR: Duration = Duration::from_secs(5);
+
 /// Creates the HTTP clients of one store, and remembers what their responses have shown.
 #[derive(Clone, Debug)]
 pub(crate) struct Transport {
@@ -45,6 +51,8 @@ struct Seen {
     server: Mutex<String>,
     lifecycle: Mutex<Lifecycle>,
     patience: Patience,
+    /// The time at which a piece of a slow body has last arrived.
+    slow_piece: Mutex<Option<Instant>>,
 }
 
 impl Transport {
@@ -66,6 +74,11 @@ impl Transport {
     /// The host and the `Server` header of the last response.
     pub(crate) fn server(&self) -> String {
         self.seen.server.lock().clone()
+    }
+
+    /// True while the body of a response is arriving slowly.
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.seen.slow_piece.lock().is_some_and(|at| at.elapsed() < ARRIVING_FOR)
     }
 
     /// What the response to the last PUT has said about the bucket.
@@ -115,7 +128,7 @@ impl JudgingClient {
         };
 
         if !head.status.is_success() {
-            let body = receive(body, MAX_ERROR_BODY).await?;
+            let body = self.receive(body, MAX_ERROR_BODY).await?;
             let refusal = Refusal::parse(head.status.as_u16(), &String::from_utf8_lossy(&body));
             return Err(match self.peer {
                 Peer::Store => refusal.of_store(),
@@ -123,7 +136,7 @@ impl JudgingClient {
             });
         }
 
-        let body = receive(body, usize::MAX).await?;
+        let body = self.receive(body, usize::MAX).await?;
         match (self.peer, intent) {
             (Peer::Store, Intent::Write) => {
                 check_write(&head, &String::from_utf8_lossy(&body))?;
@@ -152,26 +165,30 @@ impl JudgingClient {
         }
         Ok(response)
     }
-}
 
-/// Reads a body for as long as it keeps arriving, or until it has `enough` bytes.
-async fn receive(body: HttpResponseBody, enough: usize) -> Result<Bytes, Error> {
-    let mut pieces = body.bytes_stream();
-    let mut received = BytesMut::new();
-    while received.len() < enough {
-        let why = match timeout(STALL, pieces.next()).await {
-            Ok(None) => break,
-            Ok(Some(Ok(piece))) => {
-                received.extend_from_slice(&piece);
-                continue;
-            }
-            Ok(Some(Err(error))) => Error::from_causes(&error).message,
-            Err(_) => format!("nothing arrived for {STALL:?}"),
-        };
-        let message = format!("the response broke off after {} bytes: {why}", received.len());
-        return Err(Error::new(Kind::Unknown, message));
+    /// Reads a body for as long as it keeps arriving, or until it has `enough` bytes.
+    async fn receive(&self, body: HttpResponseBody, enough: usize) -> Result<Bytes, Error> {
+        let mut pieces = body.bytes_stream();
+        let mut received = BytesMut::new();
+        let began = Instant::now();
+        while received.len() < enough {
+            let why = match timeout(STALL, pieces.next()).await {
+                Ok(None) => break,
+                Ok(Some(Ok(piece))) => {
+                    received.extend_from_slice(&piece);
+                    if began.elapsed() >= SLOW_AFTER {
+                        *self.seen.slow_piece.lock() = Some(Instant::now());
+                    }
+                    continue;
+                }
+                Ok(Some(Err(error))) => Error::from_causes(&error).message,
+                Err(_) => format!("nothing arrived for {STALL:?}"),
+            };
+            let message = format!("the response broke off after {} bytes: {why}", received.len());
+            return Err(Error::new(Kind::Unknown, message));
+        }
+        Ok(received.freeze())
     }
-    Ok(received.freeze())
 }
 
 /// The requests to S3 and Azure for which the library believes any 2xx response.

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use http::Method;
-use journal::Objects;
+use journal::remote::SOON;
+use journal::{Append, Journal, Nonce, Objects, Slot};
 use tokio::time::Instant;
 
 use super::fake::{AZURE, Answer, Fake, GOOGLE, S3, get, put, response, unavailable};
@@ -63,6 +64,41 @@ async fn a_shared_checkpoint_is_written_and_read_at_one_megabit() {
 
     assert!(get(&journal, "checkpoint").await.unwrap() == checkpoint);
     assert_crossed_once(&fake, checkpoint.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_entries_are_appended_and_read_at_one_megabit() {
+    const ENTRY: usize = 3 << 19;
+    let fake = Fake::default();
+    let journal = fake.journal().await.unwrap();
+    fake.0.lock().rate = Some(MEGABIT);
+
+    for slot in 1..=8 {
+        let append = || journal.append(Slot(slot), Nonce(slot.into()), vec![7; ENTRY].into());
+        let mut unknown = 0;
+        while !matches!(append().await, Append::Committed) {
+            unknown += 1;
+            assert!(unknown <= 1, "slot {slot}");
+        }
+    }
+
+    let reader = fake.journal().await.unwrap();
+    let mut next = Slot(1);
+    while next <= Slot(8) {
+        next = reader.read(next, 16 << 20).await.unwrap().last().unwrap().slot.next();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_hangs_on_a_fast_link_is_repeated_soon() {
+    let fake = Fake::default();
+    let journal = fake.journal().await.unwrap();
+    let mut hangs = Some(Answer::Never);
+    fake.intercept(move |request| hangs.take_if(|_| request.uri().path().ends_with("001")));
+
+    let began = Instant::now();
+    journal.read(Slot(1), 1).await.unwrap();
+    assert!((SOON..SOON * 2).contains(&began.elapsed()), "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

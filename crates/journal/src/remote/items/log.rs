@@ -320,8 +320,15 @@ impl ItemLog {
         let retry = Retry { within: SOON, deadline: self.options.deadline };
         let request = &request;
         let limited = |within| async move {
-            let late = || Failure::Unknown(format!("no answer within {within:?}"));
-            timeout(within, request()).await.unwrap_or_else(|_| Err(late()))
+            let mut response = request();
+            let mut wait = within;
+            loop {
+                match timeout(wait, &mut response).await {
+                    Ok(answer) => return answer,
+                    Err(_) if self.items.is_receiving() => wait = SOON,
+                    Err(_) => return Err(Failure::Unknown(format!("no answer within {within:?}"))),
+                }
+            }
         };
         retry.run(limited).await
     }

@@ -166,6 +166,12 @@ pub trait Items: Send + Sync + 'static {
         false
     }
 
+    /// True while a response is arriving slowly. A read that is late is then not repeated, because that would only
+    /// start its transfer again.
+    fn is_receiving(&self) -> bool {
+        false
+    }
+
     /// Looks up the write region again. Later requests are sent there.
     fn refresh(&self) -> BoxFuture<'_, Result<(), Failure>> {
         ready(Ok(())).boxed()
@@ -260,6 +266,8 @@ impl Backend for ItemBackend {
 
     fn limits(&self) -> Limits {
         let options = &self.0.options;
+        // A batch is several requests, each of which ends in time, or goes on while its response keeps arriving.
+        let batch = options.deadline * if self.detects_stalls() { 120 } else { 6 };
         Limits {
             slots: MAX_SLOT,
             inline: options.inline,
@@ -268,8 +276,7 @@ impl Backend for ItemBackend {
             appends: 1,
             one_instant: false,
             look_interval: Duration::ZERO,
-            // A batch is several requests, each of which ends in time.
-            look_within: [options.deadline * 6; 2],
+            look_within: [batch; 2],
             look_advice: "is the service reached from here?",
             retry: Retry { within: SOON, deadline: options.deadline },
             remove_every: Some(options.remove_every),
