@@ -63,9 +63,9 @@ start)
   [ "$(id -u)" != 0 ] || chown "$user" "$dir"
   as "$(bin)/initdb" -D "$dir/data" -U postgres -A trust --no-sync -E UTF8 --locale=C.UTF-8 >"$dir/initdb.log" 2>&1 || die "$(cat "$dir/initdb.log")"
   certificates
-  # Two roles must authenticate; all other local connections are trusted.
+  # Two roles must authenticate, and one may not use TLS; all other local connections are trusted.
   { printf '%s\n' 'host all meridian_secret all scram-sha-256' 'hostssl all meridian_cert all cert' \
-      'hostnossl all meridian_cert all reject'; as cat "$dir/data/pg_hba.conf"; } | as tee "$dir/hba" >/dev/null
+      'hostnossl all meridian_cert all reject' 'hostssl all meridian_plain all reject'; as cat "$dir/data/pg_hba.conf"; } | as tee "$dir/hba" >/dev/null
   as mv "$dir/hba" "$dir/data/pg_hba.conf"
   {
     printf '%s\n' "port = $port" "listen_addresses = '127.0.0.1'" "unix_socket_directories = '$dir'" \

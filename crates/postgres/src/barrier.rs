@@ -1,11 +1,13 @@
-//! The read barrier. Once it returns, the server was the primary when it answered the preceding
-//! reads, and everything they saw is as durable as an acknowledged write.
+//! The read barrier. Once it returns, everything that the preceding reads saw is as durable as an
+//! acknowledged write, and the server could still commit after it answered them.
 //!
 //! A commit proves both, but consumes a transaction id. A non-transactional WAL record proves the
 //! same once it is flushed locally and on as many synchronous standbys as a commit waits for.
 //! Standbys receive the WAL in order, so they also have everything that was visible before the
-//! record, and a promoted standby receives nothing more from this server. `SyncRepReleaseWaiters`
-//! releases a commit on the same condition.
+//! record. `SyncRepReleaseWaiters` releases a commit on the same condition.
+//!
+//! A server that can commit is the only primary only if a failover fences the old one. A promoted
+//! standby receives nothing more from this server, but with `ANY 1 (s2, s3)` the other one still does.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -172,10 +172,23 @@ fn derive_guarantee(settings: &Settings) -> Result<Guarantee, Failure> {
         Some(count) => format!(", {count} connected"),
         None => String::new(),
     };
+    let fence = if has_spare_standby(names) {
+        "; a failover must stop the old primary, which could go on with another standby"
+    } else {
+        ""
+    };
     replicated(format!(
         "{version}: an acknowledged write is on the primary and on synchronous standbys \
-         ({names}{seen}); it survives the death of one machine{torn}"
+         ({names}{seen}); it survives the death of one machine{fence}{torn}"
     ))
+}
+
+/// True if `synchronous_standby_names` admits more standbys than a commit waits for, so that commits go on after one of
+/// them was promoted. The setting reads `s2, s3` or `[FIRST | ANY] N (s2, s3)`, and `*` stands for every standby.
+fn has_spare_standby(names: &str) -> bool {
+    let (number, list) = names.split_once('(').unwrap_or(("1", names));
+    let needed = number.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or(1);
+    list.contains('*') || list.split(',').count() > needed
 }
 
 /// Reads all relevant settings in one row.
@@ -298,6 +311,23 @@ mod tests {
         let torn =
             evaluate(&Settings { full_page_writes: false, ..settings() }).expect("fsync is on");
         assert!(torn.description.contains("full_page_writes=off"));
+    }
+
+    #[test]
+    fn a_spare_standby_calls_for_fencing() {
+        for (names, spare) in [
+            ("s2", false),
+            ("FIRST 1 (s2)", false),
+            ("ANY 2 (s2, s3)", false),
+            ("2(s2,s3)", false),
+            ("ANY 1 (s2, s3)", true),
+            ("s2, s3", true),
+            ("any 2 (*)", true),
+        ] {
+            let found = evaluate(&Settings { standby_names: names.into(), ..settings() });
+            let description = found.expect("fsync is on").description;
+            assert_eq!(description.contains("must stop the old primary"), spare, "{names}");
+        }
     }
 
     #[test]

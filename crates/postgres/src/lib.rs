@@ -23,6 +23,7 @@ mod password;
 mod query;
 mod records;
 mod removal;
+mod requirements;
 mod schema;
 mod session;
 mod statements;

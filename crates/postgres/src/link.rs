@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
@@ -157,16 +157,8 @@ impl Link {
         purpose: Purpose,
     ) -> SqlResult<Self> {
         let config = configure(address, host, ip)?;
-        let unix = host.name.starts_with('/');
         let warnings = Arc::new(AtomicU64::new(0));
-        let (client, driver) = if unix || address.ssl.mode == SslMode::Disable {
-            let (client, connection) = config.connect(NoTls).await.map_err(unreachable)?;
-            (client, tokio::spawn(drive(connection, Arc::clone(&warnings))))
-        } else {
-            let tls = Tls::read(&address.ssl).map_err(|why| Failure::new(Kind::Local, why))?;
-            let (client, connection) = config.connect(tls).await.map_err(unreachable)?;
-            (client, tokio::spawn(drive(connection, Arc::clone(&warnings))))
-        };
+        let (client, driver) = connect(address, host, config, &warnings).await?;
         let mut link = Self {
             client: Arc::new(client),
             warnings,
@@ -298,6 +290,68 @@ impl Link {
     }
 }
 
+/// Connects and authenticates. Returns the client and the task that drives its connection.
+///
+/// As in libpq, `sslmode=prefer` tries again without TLS if the handshake or the authentication over TLS fails, because
+/// `pg_hba.conf` may admit the role only with `hostnossl`.
+async fn connect(
+    address: &Address,
+    host: &Host,
+    mut config: Config,
+    warnings: &Arc<AtomicU64>,
+) -> SqlResult<(Client, JoinHandle<()>)> {
+    let mut with_tls = None;
+    if !host.name.starts_with('/') && address.ssl.mode != SslMode::Disable {
+        let tls = Tls::read(&address.ssl).map_err(|why| Failure::new(Kind::Local, why))?;
+        let error = match config.connect(tls.clone()).await {
+            Ok((client, connection)) => {
+                return Ok((client, tokio::spawn(drive(connection, Arc::clone(warnings)))));
+            }
+            Err(error) => error,
+        };
+
+        let may_omit_tls =
+            address.ssl.mode == SslMode::Prefer && address.binding != ChannelBinding::Require;
+        if !(may_omit_tls && tls.was_offered() && may_depend_on_tls(&error)) {
+            return Err(unreachable(error));
+        }
+        with_tls = Some(unreachable(error));
+        config.ssl_mode(tokio_postgres::config::SslMode::Disable);
+    }
+
+    let (client, connection) = match (config.connect(NoTls).await.map_err(unreachable), with_tls) {
+        (Err(plain), Some(with_tls)) => return Err(both_failed(with_tls, plain)),
+        (Ok(connected), Some(with_tls)) => {
+            static WARNED: Once = Once::new();
+            WARNED.call_once(|| {
+                let why = with_tls.text;
+                tracing::warn!(%host, why, "connected to the database without TLS (sslmode=prefer)");
+            });
+            connected
+        }
+        (connected, None) => connected?,
+    };
+    Ok((client, tokio::spawn(drive(connection, Arc::clone(warnings)))))
+}
+
+/// True for a failed handshake and a refused authentication (class 28), false for example for a missing database.
+fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
+    match error.code() {
+        Some(state) => state.code().starts_with("28"),
+        // The library does not expose the kind of its own errors.
+        None => error.to_string().contains("TLS handshake"),
+    }
+}
+
+/// Names both failures. The class is that of the attempt which `pg_hba.conf` let pass.
+fn both_failed(with_tls: Failure, plain: Failure) -> Failure {
+    if with_tls == plain {
+        return plain;
+    }
+    let kind = if plain.kind == Kind::Rights { with_tls.kind } else { plain.kind };
+    Failure::new(kind, format!("{with_tls}; and without TLS: {plain}"))
+}
+
 /// Returns the first success of staggered attempts. The next starts when one fails or is slow.
 async fn first_of<T, F: Future<Output = (String, SqlResult<T>)>>(
     mut attempts: impl ExactSizeIterator<Item = F>,
@@ -339,7 +393,8 @@ fn unreachable(error: tokio_postgres::Error) -> Failure {
     let says = |words: &str| text.contains(words);
     let (kind, advice) = if says("password missing") {
         let why = "the server asks for a password and there is none: use password_file=FILE, \
-                   passfile=FILE, ~/.pgpass or PGPASSWORD";
+                   passfile=FILE, ~/.pgpass or PGPASSWORD; a passfile that others can access is \
+                   ignored until you chmod 0600 it";
         return Failure::new(Kind::Password, why);
     } else if says("does not support TLS") {
         (Kind::Local, ": set ssl=on on the server, or sslmode=prefer in the address")

@@ -1,10 +1,14 @@
 //! Finds the password. It is read for each connection, so it can be rotated without a restart, and
 //! is never kept, printed or logged.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
 
 use crate::host::Host;
 
@@ -55,25 +59,37 @@ impl Passwords {
         let Some(path) = self.passfile.as_ref().or(environment.passfile.as_ref()) else {
             return Ok(None);
         };
-        let text = match text::read(path) {
-            Ok(text) => text,
-            // As libpq does, a file that only the environment names need not be there.
-            Err(error) if self.passfile.is_none() && error.cause.io().is_some() => return Ok(None),
-            Err(error) => return Err(format!("passfile {error}")),
-        };
-        private(path)?;
-        Ok(lookup(&text, host, database, user))
+
+        // As in libpq, a file that cannot be used is no error: the server may not ask for a password.
+        match read_passfile(path) {
+            Ok(text) => Ok(lookup(&text, host, database, user)),
+            Err(_) if self.passfile.is_none() && !path.exists() => Ok(None),
+            Err(why) => {
+                warn_once(why);
+                Ok(None)
+            }
+        }
     }
 }
 
-/// As libpq does, a file that others can read is not used.
-fn private(path: &Path) -> Result<(), String> {
-    use std::os::unix::fs::PermissionsExt;
-    let mode = fs::metadata(path).map_or(0, |meta| meta.permissions().mode());
-    if mode & 0o077 == 0 {
-        return Ok(());
+fn read_passfile(path: &Path) -> Result<String, String> {
+    let name = path.display();
+    let metadata = fs::metadata(path).map_err(|error| format!("{name}: {error}"))?;
+    if !metadata.is_file() {
+        return Err(format!("{name} is not a plain file"));
     }
-    Err(format!("passfile {} can be read by others: chmod 0600 it", path.display()))
+    if metadata.permissions().mode() & 0o077 != 0 {
+        return Err(format!("{name} has group or world access: chmod 0600 it"));
+    }
+    text::read(path).map_err(|error| error.to_string())
+}
+
+/// The file is read for every connection, and a member that reconnects opens many.
+fn warn_once(why: String) {
+    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if WARNED.lock().insert(why.clone()) {
+        tracing::warn!(why, "the passfile is ignored");
+    }
 }
 
 /// The first line `host:port:database:user:password` that fits; `*` fits everything.
@@ -109,8 +125,6 @@ fn fields(line: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
     use super::*;
 
     const NOTHING: PasswordEnvironment = PasswordEnvironment { password: None, passfile: None };
@@ -154,7 +168,7 @@ mod tests {
         fs::write(&path, text).expect("written");
         let passwords = Passwords { file: None, passfile: Some(path.clone()) };
         fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).expect("chmod");
-        assert!(find(&passwords, &NOTHING).expect_err("others").contains("0600"));
+        assert_eq!(find(&passwords, &NOTHING), Ok(None));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("chmod");
         assert_eq!(find(&passwords, &NOTHING), Ok(Some(b"a:b\\c:d".to_vec())));
         let environment = PasswordEnvironment { password: None, passfile: Some(path) };

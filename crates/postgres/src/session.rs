@@ -17,6 +17,7 @@ use crate::barrier::{Barrier, Identity};
 use crate::failure::{Failure, Kind};
 use crate::guarantee::{Durability, Server};
 use crate::query::{SqlResult, Value, column, nonce_of, query};
+use crate::requirements;
 use crate::statements::{self as sql, prepare};
 
 /// The maximum interval between full barriers on an idle log.
@@ -45,6 +46,7 @@ impl Session {
     ) -> SqlResult<Self> {
         let mark = format!("{:032x}", rand::rng().random::<u128>());
         client.batch_execute(&settings(&mark, timeouts)).await?;
+        requirements::check(client, server.version).await?;
         hide_values(client).await;
         let check = match durability {
             Durability::Standby => Some(prepare(client, sql::CONFIGURED).await?),

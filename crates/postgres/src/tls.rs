@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use rustls::ClientConfig;
@@ -25,7 +26,11 @@ const SYSTEM_ROOTS: [&str; 3] =
 
 /// Makes encrypted streams.
 #[derive(Clone)]
-pub(crate) struct Tls(TlsConnector);
+pub(crate) struct Tls {
+    connector: TlsConnector,
+    /// Set when a server has agreed to TLS. Clones share it.
+    offered: Arc<AtomicBool>,
+}
 
 impl Tls {
     /// Reads the files. The error names the file.
@@ -42,7 +47,12 @@ impl Tls {
             }
             _ => config.with_no_client_auth(),
         };
-        Ok(Self(TlsConnector::from(Arc::new(config))))
+        Ok(Self { connector: TlsConnector::from(Arc::new(config)), offered: Arc::default() })
+    }
+
+    /// True if a handshake was begun. With `sslmode=prefer` a server may decline that.
+    pub(crate) fn was_offered(&self) -> bool {
+        self.offered.load(Ordering::Relaxed)
     }
 }
 
@@ -102,13 +112,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for T
     type Error = rustls::pki_types::InvalidDnsNameError;
 
     fn make_tls_connect(&mut self, domain: &str) -> Result<Connect, Self::Error> {
-        Ok(Connect { tls: self.0.clone(), name: ServerName::try_from(domain.to_owned())? })
+        Ok(Connect { tls: self.clone(), name: ServerName::try_from(domain.to_owned())? })
     }
 }
 
 /// A pending handshake.
 pub(crate) struct Connect {
-    tls: TlsConnector,
+    tls: Tls,
     name: ServerName<'static>,
 }
 
@@ -118,8 +128,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Conne
     type Future = Pin<Box<dyn Future<Output = io::Result<Stream<S>>> + Send>>;
 
     fn connect(self, stream: S) -> Self::Future {
+        self.tls.offered.store(true, Ordering::Relaxed);
         Box::pin(async move {
-            self.tls.connect(self.name, stream).await.map(Stream).map_err(with_advice)
+            self.tls.connector.connect(self.name, stream).await.map(Stream).map_err(with_advice)
         })
     }
 }

@@ -4,15 +4,17 @@
 #[allow(dead_code)]
 mod server;
 
+use std::fs::Permissions;
 use std::io::{Read, Write};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
 use futures::executor::block_on;
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use postgres_journal::{Kind, Options};
 
-use crate::server::{address, name, open_at as open, run, url};
+use crate::server::{address, logged, name, open_at as open, run, run_at, url};
 
 fn options() -> Options {
     Options { log: name(), open_timeout: Duration::ZERO, ..Options::default() }
@@ -183,8 +185,12 @@ fn a_body_that_is_too_long_is_refused() {
 
 /// The address with a role that has a password, and it was given this one.
 fn secret(word: &str) -> String {
-    run("DO $$ BEGIN CREATE ROLE meridian_secret LOGIN SUPERUSER; EXCEPTION WHEN \
-         duplicate_object THEN NULL; END $$; ALTER ROLE meridian_secret PASSWORD 'first-word'");
+    // Concurrent changes of one role fail.
+    static CREATED: std::sync::Once = std::sync::Once::new();
+    CREATED.call_once(|| {
+        run("DO $$ BEGIN CREATE ROLE meridian_secret LOGIN SUPERUSER; EXCEPTION WHEN \
+             duplicate_object THEN NULL; END $$; ALTER ROLE meridian_secret PASSWORD 'first-word'");
+    });
     format!("{}{word}", other("postgres@", "meridian_secret@"))
 }
 
@@ -288,4 +294,82 @@ fn client_certificate_authenticates() {
     let journal = open(&ours, options()).expect("our certificate");
     let won = block_on(journal.append(Slot(1), Nonce(1), vec![1; 100_000].into()));
     assert!(matches!(won, Append::Committed), "{won:?}");
+}
+
+#[test]
+fn sslmode_prefer_tries_again_without_tls() {
+    let Some(certs) = certificates() else { return };
+    run("DO $$ BEGIN CREATE ROLE meridian_plain LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
+         THEN NULL; END $$");
+    let with = |role: &str, mode: &str| {
+        other("sslmode=disable", mode).replacen("postgres@", &format!("{role}@"), 1)
+    };
+
+    // pg_hba.conf rejects this role over TLS.
+    drop(open(&with("meridian_plain", "sslmode=prefer"), options()).expect("without TLS"));
+    for mode in ["sslmode=require", "sslmode=prefer&channel_binding=require"] {
+        let (refused, text) = kind(&with("meridian_plain", mode), options());
+        assert!(refused == Kind::Rights && !text.contains("without TLS"), "{mode}: {text}");
+    }
+
+    // The handshake fails, because another CA has signed the server's certificate.
+    let foreign =
+        format!("sslmode=prefer&sslrootcert={}", certs.join("meridian_cert.pem").display());
+    drop(open(&with("postgres", &foreign), options()).expect("without TLS"));
+    let (wrong, text) = kind(&with("meridian_cert", &foreign), options());
+    assert_eq!(wrong, Kind::Local, "{text}");
+    assert!(text.contains("see sslrootcert") && text.contains("and without TLS"), "{text}");
+}
+
+#[test]
+fn a_passfile_that_others_can_read_is_ignored_with_a_warning() {
+    if address().is_none() {
+        return;
+    }
+    logged();
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("pgpass");
+    let chmod =
+        |mode| std::fs::set_permissions(&file, Permissions::from_mode(mode)).expect("chmod");
+    std::fs::write(&file, "*:*:*:*:first-word\n").expect("written");
+    chmod(0o644);
+    let parameter = format!("&passfile={}", file.display());
+
+    let trusted = format!("{}{parameter}", url().expect("looked at before"));
+    drop(open(&trusted, options()).expect("no password is needed"));
+    let warning = format!("{} has group or world access", file.display());
+    assert_eq!(logged().matches(&warning).count(), 1);
+
+    let url = secret(&parameter);
+    let (none, text) = kind(&url, options());
+    assert!(none == Kind::Password && text.contains("chmod 0600"), "{text}");
+    chmod(0o600);
+    drop(open(&url, options()).expect("the file is used"));
+}
+
+#[test]
+fn a_role_without_the_right_to_the_barrier_is_told_the_grant() {
+    if address().is_none() {
+        return;
+    }
+    // Rights to functions belong to a database, so other tests keep theirs.
+    run("DROP DATABASE IF EXISTS hardened");
+    run("DO $$ BEGIN CREATE ROLE meridian_hardened LOGIN; EXCEPTION WHEN duplicate_object THEN \
+         NULL; END $$");
+    run("CREATE DATABASE hardened OWNER meridian_hardened");
+    let administrator = other("/meridian", "/hardened");
+    run_at(
+        &administrator,
+        "DO $$ DECLARE f regprocedure; BEGIN FOR f IN SELECT oid FROM pg_proc WHERE proname = \
+         'pg_logical_emit_message' LOOP EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', f); \
+         END LOOP; END $$",
+    );
+
+    let url = administrator.replacen("postgres@", "meridian_hardened@", 1);
+    let (refused, text) = kind(&url, options());
+    assert_eq!(refused, Kind::Rights, "{text}");
+
+    run_at(&administrator, &text[text.find("GRANT EXECUTE").expect(&text)..]);
+    let journal = open(&url, options()).expect("granted");
+    assert_eq!(block_on(journal.tail()), Ok(Slot(1)));
 }

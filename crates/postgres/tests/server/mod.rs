@@ -55,9 +55,13 @@ pub(crate) fn open_at(url: &str, options: Options) -> Result<PostgresJournal, Fa
 
 /// Runs statements there, one after the other, as the role of the tests.
 pub(crate) fn run(statements: &str) {
-    let url = url().expect("looked at before");
+    run_at(&url().expect("looked at before"), statements);
+}
+
+/// Runs statements at another address.
+pub(crate) fn run_at(url: &str, statements: &str) {
     runtime().block_on(async {
-        let (client, connection) = tokio_postgres::connect(&url, NoTls).await.expect("connect");
+        let (client, connection) = tokio_postgres::connect(url, NoTls).await.expect("connect");
         tokio::spawn(connection);
         client.batch_execute(statements).await.expect(statements);
     });
