@@ -15,7 +15,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader: no writes, no linearizable reads"
-          description: "Check that the members reach the journal's database; /readyz?verbose shows it."
+          description: "Check that this member reaches the journal's database; its log has the error. If it is still starting, /readyz says what it waits for."
       - alert: MeridianAlarm
         expr: etcd_debugging_server_alarms{job="meridian"} > 0
         labels: {severity: critical}

@@ -18,7 +18,7 @@ pub enum Role {
     Follower,
     /// A follower that reaches the journal but not the leader. It appends in the leader's epoch.
     Detached,
-    /// A follower that claims the next epoch.
+    /// A follower that claims the next epoch. [`Status`] also reports a leader so while it is cut off from the journal.
     Candidate,
 }
 
@@ -42,7 +42,7 @@ pub enum StopReason {
 pub struct Status {
     /// This member.
     pub member: MemberId,
-    /// The leader; 0 if none is known.
+    /// The leader; 0 if none is known, or if it cannot reach the journal.
     pub leader: MemberId,
     /// The changes of leader seen since the start.
     pub leader_changes: u64,
@@ -112,7 +112,11 @@ pub(crate) struct Progress {
 
 impl Status {
     pub(crate) fn update(&mut self, state: &State, progress: Progress) {
-        self.role = progress.role;
+        self.role = match progress.role {
+            // Another member may well lead by now.
+            Role::Leader if progress.leader_lost => Role::Candidate,
+            role => role,
+        };
         self.pending = progress.pending;
         self.leases = state.leases().count();
         let standalone = state.cluster().members().is_empty();

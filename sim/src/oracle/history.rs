@@ -38,9 +38,11 @@ pub struct LeaseTolerance {
     /// The clock error: how early a lease may expire, and for how long an expired one may still be
     /// renewed.
     pub early: u64,
-    /// How late a lease may expire because of the expiry interval, leader changes and pauses.
+    /// How late a lease may expire because of the expiry interval and the grace after an outage.
     /// `None` disables the check.
     pub late: Option<u64>,
+    /// When the last fault was over. Outages and leader changes before it may have given a lease all its time again.
+    pub recovered_at: Time,
 }
 
 /// One request and its outcome.

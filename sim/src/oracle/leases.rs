@@ -342,7 +342,8 @@ fn check_late(context: &Context<'_>, leases: &Leases, ends: &[LeaseEnd], finding
         let calls = leases.by_id.get(&lease)?;
         let ttl = calls.granted.last().map_or(0, |seconds| u64::try_from(*seconds).unwrap_or(0));
         let ttl = ttl.saturating_mul(1_000_000_000);
-        Some(calls.last_attempt?.0.saturating_add(ttl).saturating_add(late))
+        let renewed = calls.last_attempt?.max(context.history.limits.recovered_at);
+        Some(renewed.0.saturating_add(ttl).saturating_add(late))
     };
     for end in ends.iter().filter(|end| end.expired) {
         let alive_at = context.visibility.absent_until(end.revision);

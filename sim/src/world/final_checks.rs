@@ -16,11 +16,14 @@ use super::{
     levels, memory_cap, nemesis,
 };
 use crate::oracle;
-use crate::oracle::history::{DigestAt, GroundTruth, HashAt, Revision};
+use crate::oracle::history::{DigestAt, GroundTruth, HashAt, LeaseTolerance, Revision};
 use meridian::wire::etcdserverpb as pb;
 
 /// The time within which the cluster must recover once all faults are healed.
 const RECOVERY: Nanos = 60 * SECOND;
+/// How long a lease may outlive its TTL after the recovery. Neither an outage nor its grace makes the remaining time
+/// longer than the TTL, so this only covers the expiry interval, the append, and revocations that are tried again.
+const LEASES_LATE: Nanos = 5 * SECOND;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn run(world: &mut World) {
@@ -32,6 +35,11 @@ pub(super) fn run(world: &mut World) {
         return world.findings.push(format!("not all members serve again: {text}"));
     }
     world.run_for(5 * SECOND);
+    world.workload.history.lock().limits = LeaseTolerance {
+        late: Some(LEASES_LATE),
+        recovered_at: super::server::to_time(world.now()),
+        ..LeaseTolerance::default()
+    };
     world.workload.closed.store(true, Ordering::Relaxed);
     if !run_until(world, RECOVERY, |world| world.workload.working.load(Ordering::Relaxed) == 0) {
         return world.findings.push("clients do not finish".to_owned());

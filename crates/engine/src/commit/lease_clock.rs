@@ -1,7 +1,7 @@
 //! The deadlines of leases. The state machine has the leases and their keys, but no time.
 //!
 //! Renewals are not journalled: a renewal moves a deadline in memory. After a restart every lease has
-//! its full time again, as in etcd.
+//! its full time again, as in etcd. The time of an outage is [given back](LeaseClock::make_up_for).
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -18,14 +18,42 @@ const MAX_REVOCATIONS: usize = 500;
 /// A revocation that had no effect is proposed again after this long.
 const RETRY: Duration = Duration::from_secs(3);
 
+/// After an outage, a client gets as long as the outage and this margin to renew, but no more than the maximum. It may be
+/// backing off, or its member may still be reconnecting to the journal.
+const GRACE_MARGIN: Duration = Duration::from_secs(1);
+const MAX_GRACE: Duration = Duration::from_secs(10);
+
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     at: Duration,
     ttl: Duration,
+    /// The grace that outages have added since the last renewal. It is limited, or frequent outages would keep a lease
+    /// alive that nobody renews.
+    grace_used: Duration,
     /// The lease can no longer be renewed.
     expired: bool,
     /// Its revocation is in flight. A second one could revoke a new lease with the same id.
     proposed: bool,
+}
+
+impl Deadline {
+    fn reset(&mut self, now: Duration) {
+        self.at = now.saturating_add(self.ttl);
+        self.grace_used = Duration::ZERO;
+        self.expired = false;
+    }
+
+    fn make_up_for(&mut self, outage: Duration, now: Duration) {
+        // A lease that was renewed during the outage has lost only a part of it.
+        let full = now.saturating_add(self.ttl);
+        self.at = self.at.saturating_add(outage).min(full);
+
+        let max_grace = self.ttl.min(MAX_GRACE);
+        let wanted = now.saturating_add((outage + GRACE_MARGIN).min(max_grace));
+        let grace = wanted.saturating_sub(self.at).min(max_grace - self.grace_used);
+        self.at += grace;
+        self.grace_used += grace;
+    }
 }
 
 #[derive(Default)]
@@ -94,7 +122,8 @@ impl LeaseClock {
         let ttl = Duration::from_secs(u64::try_from(ttl_seconds).unwrap_or(0));
         let at = now.saturating_add(ttl);
         let mut deadlines = self.deadlines.lock();
-        deadlines.leases.insert(id, Deadline { at, ttl, expired: false, proposed: false });
+        let due = Deadline { at, ttl, grace_used: Duration::ZERO, expired: false, proposed: false };
+        deadlines.leases.insert(id, due);
         deadlines.queue.push(Reverse((at, id)));
         deadlines.shrink_queue();
     }
@@ -103,9 +132,20 @@ impl LeaseClock {
     pub(crate) fn restart(&self, now: Duration) {
         let mut deadlines = self.deadlines.lock();
         for due in deadlines.leases.values_mut().filter(|due| !due.proposed) {
-            due.expired = false;
-            due.at = now.saturating_add(due.ttl);
+            due.reset(now);
         }
+    }
+
+    /// Postpones all deadlines after an outage in which no lease could be renewed. A lease that had expired before stays so.
+    ///
+    /// A lease that nobody renews therefore ends after its TTL and a grace of at most the same again, up to
+    /// [`MAX_GRACE`], not counting the outages themselves.
+    pub(crate) fn make_up_for(&self, outage: Duration, now: Duration) {
+        for due in self.deadlines.lock().leases.values_mut().filter(|due| !due.expired) {
+            due.make_up_for(outage, now);
+        }
+        // A renewal that came before this call has found its lease overdue, and waits for the revocation.
+        self.removed.notify_waiters();
     }
 
     /// Reports no lease as due from now on.
@@ -141,7 +181,7 @@ impl LeaseClock {
         if due.expired || due.at <= now {
             return Renewal::Expiring;
         }
-        due.at = now.saturating_add(due.ttl);
+        due.reset(now);
         Renewal::Renewed(i64::try_from(due.ttl.as_secs()).unwrap_or(i64::MAX))
     }
 
@@ -149,11 +189,10 @@ impl LeaseClock {
     pub(crate) fn renewed(&self, id: LeaseId, now: Duration) {
         let mut deadlines = self.deadlines.lock();
         let Some(due) = deadlines.leases.get_mut(&id) else { return };
-        due.expired = false;
-        due.at = now.saturating_add(due.ttl);
+        due.reset(now);
     }
 
-    /// Resolves at the next revocation. Create it before checking a lease, so that none is missed.
+    /// Resolves at the next revocation, and after an outage. Create it before checking a lease, so that none is missed.
     pub(crate) fn removed(&self) -> tokio::sync::futures::Notified<'_> {
         self.removed.notified()
     }
@@ -172,6 +211,11 @@ impl LeaseClock {
             self.deadlines.lock().leases.iter().map(|(id, due)| (due.at, *id)).collect();
         all.sort_unstable();
         all.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// True while the revocation of an expired lease is in flight.
+    pub(crate) fn is_revoking(&self) -> bool {
+        self.deadlines.lock().proposed > 0
     }
 
     /// True if [`LeaseClock::take_due`] would return a lease.
@@ -244,6 +288,35 @@ mod tests {
         assert_eq!(clock.renew(LeaseId(7), 19 * SECOND), Renewal::Renewed(10));
         assert_eq!(clock.take_due(29 * SECOND), vec![LeaseId(7)]);
         clock.remove(LeaseId(7));
+    }
+
+    #[test]
+    fn an_outage_is_given_back_and_adds_a_grace_only_to_leases_about_to_end() {
+        let clock = LeaseClock::default();
+        for (id, ttl) in [(1, 5), (2, 20), (3, 3600)] {
+            clock.start(LeaseId(id), ttl, Duration::ZERO);
+        }
+        clock.make_up_for(60 * SECOND, 64 * SECOND);
+        let remaining = [1, 2, 3].map(|id| clock.remaining(LeaseId(id), 64 * SECOND).unwrap());
+        assert_eq!(remaining, [5, 16, 3596]);
+    }
+
+    #[test]
+    fn the_grace_is_used_up_by_repeated_outages_and_refilled_by_a_renewal() {
+        let clock = LeaseClock::default();
+        clock.start(LeaseId(7), 5, Duration::ZERO);
+        let mut now = Duration::ZERO;
+        let mut after_a_second_and_an_outage = || {
+            now += 21 * SECOND;
+            clock.make_up_for(20 * SECOND, now);
+            (clock.remaining(LeaseId(7), now).unwrap(), now)
+        };
+
+        let rounds = [(); 9].map(|()| after_a_second_and_an_outage());
+        assert_eq!(rounds.map(|(remaining, _)| remaining), [5, 5, 5, 5, 5, 4, 3, 2, 1]);
+
+        assert_eq!(clock.renew(LeaseId(7), rounds[8].1), Renewal::Renewed(5));
+        assert_eq!(after_a_second_and_an_outage().0, 5);
     }
 
     #[test]

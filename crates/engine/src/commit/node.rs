@@ -12,6 +12,7 @@ use super::applier::{Applier, EntryTimes};
 use super::backlog::{Backlog, Batch};
 use super::deletions::KeptDeletions;
 use super::inbox::Query;
+use super::outages::{JournalAnswers, Outages};
 use super::pipeline::{InFlight, Pipeline};
 use super::quota::{Quota, check_shortage};
 use super::shared::Shared;
@@ -32,8 +33,13 @@ pub(crate) struct Node {
     quota: Quota,
     kept_deletions: KeptDeletions,
     pub(crate) role: Role,
-    /// Set while the leader that the state names has been silent for too long.
+    /// Set while the leader that the state names has been silent for too long, or is cut off from the journal.
     pub(crate) leader_lost: bool,
+    /// Set by the coordinator if the journal is shared.
+    pub(crate) journal_answers: Option<JournalAnswers>,
+    outages: Outages,
+    /// Leases whose deadline is not after this moment have expired.
+    expired_by: Duration,
     /// Leases have expired. Their revocation goes before all other commands.
     leases_due: bool,
     /// The member cannot continue: it starts no append and applies no further entry of others.
@@ -53,6 +59,9 @@ impl Node {
             kept_deletions: KeptDeletions::default(),
             role: Role::Leader,
             leader_lost: false,
+            journal_answers: None,
+            outages: Outages::new(),
+            expired_by: Duration::ZERO,
             leases_due: false,
             stopped: is_halted,
             shared,
@@ -133,7 +142,8 @@ impl Node {
             return false;
         }
         self.leases_due = false;
-        let due = self.shared.leases.take_due(self.shared.clock.monotonic());
+        // Not the present time: the pipeline may have taken a whole outage to drain.
+        let due = self.shared.leases.take_due(self.expired_by);
         if !due.is_empty() {
             self.shared.status.lock().leases_expired += due.len() as u64;
             let revocations =
@@ -241,8 +251,13 @@ impl Node {
         if state::undecided(self.state()).is_some() {
             return;
         }
+        let answers = self.journal_answers.unwrap_or_else(|| self.standalone_answers(now));
+        if let Some(moment) = self.outages.tick(&self.shared.leases, answers, now) {
+            self.expired_by = moment;
+        }
+
         let is_leader = self.role == Role::Leader;
-        self.leases_due = is_leader && self.shared.leases.is_due(now);
+        self.leases_due = is_leader && self.shared.leases.is_due(self.expired_by);
         self.pipeline.expire(self.shared.options.request_timeout, now);
         self.backlog.expire(self.shared.options.request_timeout, now);
         self.maintain();
@@ -257,6 +272,14 @@ impl Node {
         self.applier.checkpoint_if_due(is_leader);
         self.applier.record_applied_if_due(now);
         self.publish_status();
+    }
+
+    /// A standalone member renews without its journal. But the renewal of an expired lease waits for the revocation,
+    /// and holds up all later ones on its stream.
+    fn standalone_answers(&self, now: Duration) -> JournalAnswers {
+        let is_revoking = self.leases_due || self.shared.leases.is_revoking();
+        let wait = if is_revoking { self.pipeline.longest_wait(now) } else { Duration::ZERO };
+        JournalAnswers { last: now, wait }
     }
 
     fn progress(&self) -> Progress {

@@ -71,6 +71,15 @@ impl Pipeline {
         self.appends.iter().map(|append| append.entry.commands.len()).sum()
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.appends.iter().map(|append| append.record.body.len()).sum()
+    }
+
+    /// For how long the oldest append has been in flight.
+    pub(super) fn longest_wait(&self, now: Duration) -> Duration {
+        self.appends.front().map_or(Duration::ZERO, |oldest| now.saturating_sub(oldest.sent_at))
+    }
+
     /// Encodes a batch as the entry for `slot`.
     pub(super) fn prepare(&self, slot: Slot, epoch: Epoch, batch: Batch) -> InFlight {
         let Batch { commands, waiters, origins, load } = batch;

@@ -12,13 +12,12 @@ use tokio::time::{Interval, MissedTickBehavior};
 use super::applier::EntryTimes;
 use super::coordinator::Coordinator;
 use super::node::Node;
+use super::outages::TICK;
 use super::pipeline::{InFlight, transient};
 use crate::append::AppendOutcome;
 use crate::error::EngineError;
 use crate::status::{Role, StopReason};
 
-/// How often deadlines and the quota are checked (etcd: 500 ms).
-const TICK: Duration = Duration::from_millis(250);
 /// How long a shutdown waits for the appends in flight.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The queries that run between two entries.

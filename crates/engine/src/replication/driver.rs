@@ -12,7 +12,7 @@ use super::connection::LeaderConnection;
 use super::handle::{DriverHandle, Input, Outgoing};
 use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
 use super::options::ClusterOptions;
-use super::protocol::{self, Action, Config, Event, Local, Numbered, Protocol};
+use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
 use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal};
 use crate::entries::{Stored, decode};
 use crate::error::EngineError;
@@ -84,15 +84,24 @@ impl Driver {
             state: node.state(),
             has_backlog: !node.backlog.is_empty(),
             appending: !node.pipeline.is_empty(),
+            append_bytes: node.pipeline.bytes(),
             at_tail: node.is_at_tail(),
         };
         let actions = self.protocol.step(now, event, local);
-        let before = (node.role, node.leader_lost);
-        (node.role, node.leader_lost) = (self.protocol.role(), self.protocol.has_lost_leader(now));
+
+        let (old_role, was_lost) = (node.role, node.leader_lost);
+        node.role = self.protocol.role();
+        node.leader_lost = self.protocol.leadership() != Leadership::Present;
+        node.journal_answers = Some(self.protocol.journal_answers(now));
+        if was_lost && !node.leader_lost {
+            // Before the status admits new streams, which would otherwise end at once.
+            self.handle.leader_gone.send_replace(false);
+        }
+
         for action in actions {
             self.execute(node, action);
         }
-        if before != (node.role, node.leader_lost) {
+        if (old_role, was_lost) != (node.role, node.leader_lost) {
             node.publish_status();
         }
     }
@@ -118,12 +127,17 @@ impl Driver {
                 self.decode_and_apply(node, Stored { slot, nonce, body: &body })
             }
             Action::ReadJournal(from) => self.read_journal(from),
+            Action::ProbeJournal { timeout } => self.handle.probe_journal(timeout),
             Action::RepeatReadWaiting { position, after } => self.handle.spawn(async move {
                 tokio::time::sleep(after).await;
                 Input::Event(Event::ReadWaiting(position))
             }),
             Action::Connect { leader, urls, hello } => self.leader.connect(leader, urls, hello),
             Action::Disconnect => self.leader.close(),
+            Action::DismissFollowers => *self.handle.followers.lock() = None,
+            Action::AdmitFollowers => {
+                *self.handle.followers.lock() = Some(broadcast::Sender::new(FOLLOWER_BUFFER))
+            }
             Action::SendToLeader(message) => self.send_to_leader(node, message),
             Action::SendToFollower { member, session, message } => {
                 if let Some(followers) = &*self.handle.followers.lock() {
@@ -371,6 +385,15 @@ impl Coordinator for Driver {
             self.step(node, Event::TransferCancelled);
         }
         self.step(node, Event::Tick);
+
+        let (leases, answered) = (&node.shared.leases, self.protocol.journal_answers(now).last);
+        if node.role == Role::Leader && !leases.is_due(answered) && leases.is_due(now) {
+            self.step(node, Event::LeaseOverdue);
+        }
+
+        // The status has been published by now, so a client whose stream ends cannot open another.
+        let is_gone = self.protocol.leadership() == Leadership::Gone;
+        self.handle.leader_gone.send_if_modified(|old| std::mem::replace(old, is_gone) != is_gone);
     }
 
     fn dispatch(&mut self, node: &mut Node) {

@@ -56,7 +56,7 @@ pub(crate) struct DriverHandle {
     pub(super) shared: Arc<Shared>,
     pub(super) journal: Arc<dyn Journal>,
     pub(super) inputs: mpsc::Sender<Input>,
-    /// Present while this member leads. Dropping it closes the connections of all followers.
+    /// Present while this member leads and reaches the journal. Dropping it closes the connections of all followers.
     pub(super) followers: Mutex<Option<broadcast::Sender<Outgoing>>>,
     /// Numbers the connections of followers.
     pub(super) next_connection: AtomicU64,
@@ -67,6 +67,8 @@ pub(crate) struct DriverHandle {
     pub(super) applied: watch::Sender<Position>,
     /// The newest published entry that this member appended.
     pub(super) applied_own: watch::Sender<Position>,
+    /// True while streams that require a leader must end.
+    pub(super) leader_gone: watch::Sender<bool>,
 }
 
 impl DriverHandle {
@@ -86,6 +88,7 @@ impl DriverHandle {
             barrier: Barrier::default(),
             applied: watch::Sender::new(applied),
             applied_own: watch::Sender::new(Position::default()),
+            leader_gone: watch::Sender::new(false),
         };
         (Arc::new(handle), receiver)
     }
@@ -99,6 +102,21 @@ impl DriverHandle {
         let inputs = self.inputs.clone();
         let task = async move { drop(inputs.send(work.await).await) };
         tokio::spawn(self.shared.options.failure.guard_task("the replication", task));
+    }
+
+    /// Asks for the end of the journal. The read barrier is not used, because it may be stuck on an older request.
+    pub(super) fn probe_journal(&self, timeout: Duration) {
+        let journal = Arc::clone(&self.journal);
+        self.spawn(async move {
+            let end = match tokio::time::timeout(timeout, journal.tail()).await {
+                Ok(Ok(tail)) => Some(Position(tail.0.saturating_sub(1))),
+                Ok(Err(JournalError::Diverged(why))) => {
+                    return Input::Stop(StopReason::Diverged, why);
+                }
+                Ok(Err(_)) | Err(_) => None,
+            };
+            Input::Event(Event::JournalProbed(end))
+        });
     }
 
     /// Sends a request to the lease clock of the leader, which may be this member.

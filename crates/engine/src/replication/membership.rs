@@ -41,6 +41,13 @@ impl Membership<'_> {
         self.shared.status.lock().leader.0 != 0
     }
 
+    /// Waits until this member has been without a working leader for about four election time-outs. A standalone member
+    /// never is.
+    pub async fn leader_gone(self) {
+        let Some(driver) = self.driver else { return std::future::pending().await };
+        drop(driver.leader_gone.subscribe().wait_for(|is_gone| *is_gone).await);
+    }
+
     /// The highest level that this member declares it can apply.
     #[must_use]
     pub fn level(self) -> Level {

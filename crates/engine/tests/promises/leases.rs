@@ -163,3 +163,41 @@ async fn a_mass_expiry_does_not_stop_the_traffic() {
     assert_eq!(engine.view().len(), 1);
     node.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_suspended_member_ends_no_lease_that_is_renewed_afterwards() {
+    let node = Node::start(memory(), Options::default()).await;
+    node.grant(7, 5).await;
+    node.grant(8, 5).await;
+
+    // Both clocks move, and no task runs meanwhile.
+    node.clock.advance(Duration::from_secs(60));
+    tokio::time::advance(Duration::from_secs(60)).await;
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(5));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(8)).await, Ok(5));
+
+    node.clock.advance(Duration::from_millis(5_001));
+    until("both end", || node.engine.leases().by_expiry().is_empty()).await;
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_revocation_that_waits_for_the_disk_ends_no_other_lease() {
+    let backend = Arc::new(TestJournal::memory());
+    let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
+    node.grant(7, 1).await;
+    node.grant(8, 5).await;
+
+    // A client that renews both on one stream would be waiting for the end of the first.
+    backend.stuck.send_replace(true);
+    for _ in 0..60 {
+        node.clock.advance(Duration::from_millis(100));
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    backend.stuck.send_replace(false);
+
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(7)).await, Ok(0));
+    assert_eq!(node.engine.leases().keep_alive(LeaseId(8)).await, Ok(5));
+    node.stop().await;
+}

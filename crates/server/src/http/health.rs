@@ -51,6 +51,10 @@ impl Check {
                 if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
             }
             Self::SerializableRead => read(services, true).await,
+            // The read would fail too, but only after longer than a probe waits.
+            Self::LinearizableRead if !services.engine.cluster().has_leader() => {
+                Err("etcdserver: no leader".to_owned())
+            }
             Self::LinearizableRead => read(services, false).await,
             Self::NonLearner if services.engine.cluster().is_learner() => {
                 Err("not supported for learner".to_owned())
@@ -121,8 +125,7 @@ fn level(services: &Services, status: &engine::Status) -> String {
     format!("{now}; this member supports up to {own}{held}")
 }
 
-/// Returns informational lines on a shared journal and the leader. They are not checks: a member
-/// without a leader still serves reads and starts an election.
+/// Returns informational lines on a shared journal and the leader. They are not checks.
 fn cluster_info(services: &Services) -> String {
     let Some(journal) = &services.shared_journal else { return String::new() };
     let status = services.engine.status();

@@ -30,7 +30,11 @@ pub(super) fn generate(seed: u64, shape: Shape) -> (History, GroundTruth) {
         store: Store::new(),
         now: 1_000_000,
         history: History {
-            limits: LeaseTolerance { early: 0, late: Some(3_000_000_000) },
+            limits: LeaseTolerance {
+                early: 0,
+                late: Some(3_000_000_000),
+                ..LeaseTolerance::default()
+            },
             ..History::default()
         },
         running: (0..shape.clients).map(|_| None).collect(),

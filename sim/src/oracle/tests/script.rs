@@ -139,7 +139,7 @@ fn watches(script: &mut Script) {
 
 pub(super) fn valid_history() -> (History, GroundTruth) {
     let history = History {
-        limits: LeaseTolerance { early: 0, late: Some(2_000_000_000) },
+        limits: LeaseTolerance { early: 0, late: Some(2_000_000_000), ..LeaseTolerance::default() },
         ..History::default()
     };
     let mut script = Script { store: Store::new(), history, now: 10 * MILLISECOND };

@@ -26,6 +26,9 @@ const MAX_EARLY_BYTES: usize = 16 << 20;
 /// The member's reads of the journal, at most one at a time.
 pub(super) struct CatchUp {
     reading: bool,
+    read_began: Duration,
+    /// The duration of the last read.
+    latency: Duration,
     /// When the last read ended.
     last_read: Duration,
     /// Since when every read has succeeded.
@@ -41,6 +44,8 @@ impl CatchUp {
     pub(super) fn new(now: Duration) -> Self {
         Self {
             reading: false,
+            read_began: now,
+            latency: Duration::ZERO,
             last_read: now,
             reachable_since: None,
             wanted: Position::default(),
@@ -52,8 +57,17 @@ impl CatchUp {
     pub(super) fn read(&mut self, step: &mut Step<'_>) {
         if !self.reading && !step.local.appending {
             self.reading = true;
+            self.read_began = step.now;
             step.push(Action::ReadJournal(Slot(step.applied().0).next()));
         }
+    }
+
+    pub(super) fn latency(&self) -> Duration {
+        self.latency
+    }
+
+    pub(super) fn is_reading(&self) -> bool {
+        self.reading
     }
 
     pub(super) fn poll(&mut self, step: &mut Step<'_>, interval: Duration) {
@@ -96,6 +110,7 @@ impl CatchUp {
     ) {
         self.reading = false;
         self.last_read = step.now;
+        self.latency = step.since(self.read_began);
         self.reachable_since = result.is_ok().then(|| self.reachable_since.unwrap_or(step.now));
         match result {
             // There may be more.

@@ -99,7 +99,13 @@ mod tests {
     #[test]
     fn a_difference_is_found_whichever_digest_comes_first() {
         let (state, now) = (State::new(), Duration::ZERO);
-        let local = Local { state: &state, has_backlog: false, appending: false, at_tail: true };
+        let local = Local {
+            state: &state,
+            has_backlog: false,
+            appending: false,
+            append_bytes: 0,
+            at_tail: true,
+        };
         let mut digests = Digests::new(now, Position(0));
         for slot in 0..100 {
             let mut step = Step { now, config: config(MemberId(1)), local, actions: Vec::new() };

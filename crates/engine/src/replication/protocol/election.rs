@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::catch_up::SLOW_POLL;
+use super::contact::patience;
 use super::event::{Config, Step};
 
 /// A new leader that appends is not replaced for this many election time-outs. Otherwise two members that cannot
@@ -31,6 +33,10 @@ pub(super) struct FailureDetector {
     last_progress: Option<Duration>,
     /// Since when there is no connection, and the failed attempts since then.
     outage: Option<(Duration, u32)>,
+    /// Until when the leader is excused, because the journal was away for this member too.
+    excused_until: Option<Duration>,
+    /// The journal has answered since then. A journal that is always slow excuses a silent leader only once.
+    is_excuse_final: bool,
 }
 
 impl FailureDetector {
@@ -41,12 +47,27 @@ impl FailureDetector {
             last_applied: now,
             last_progress: None,
             outage: None,
+            excused_until: None,
+            is_excuse_final: false,
         }
     }
 
     pub(super) fn message_received(&mut self, now: Duration) {
         self.last_message = now;
         self.outage = None;
+        self.excused_until = None;
+        self.is_excuse_final = false;
+    }
+
+    /// Notes for how long this member has been waiting for the journal. If the journal is away for all, the leader sends
+    /// its followers away, and needs a moment to notice its return. Replacing it then would gain nothing.
+    pub(super) fn journal_waited(&mut self, step: &Step<'_>, wait: Duration) {
+        // The leader's wait may have begun one read earlier.
+        if wait + SLOW_POLL < patience(&step.config) {
+            self.is_excuse_final = self.excused_until.is_some();
+        } else if !self.is_excuse_final {
+            self.excused_until = Some(step.now + patience(&step.config) / 2);
+        }
     }
 
     pub(super) fn entry_applied(&mut self, now: Duration) {
@@ -65,14 +86,21 @@ impl FailureDetector {
         self.outage.get_or_insert((now, 0)).1 += 1;
     }
 
-    /// Judges the leader. `blocked` is how long a forwarded command has waited while the journal was reachable. A
-    /// learner never finds a failure, because it may not lead.
-    pub(super) fn failure(&self, step: &Step<'_>, blocked: Duration) -> Option<Failure> {
+    /// Judges the leader. `blocked` is how long a forwarded command has waited while the journal was reachable, and
+    /// `expected` how long its append should take. A learner never finds a failure, because it may not lead.
+    pub(super) fn failure(
+        &self,
+        step: &Step<'_>,
+        blocked: Duration,
+        expected: impl FnOnce() -> Duration,
+    ) -> Option<Failure> {
         let (timeout, delay) = (step.config.election_timeout, stagger(step)?);
         let (silence, after) =
             (step.since(self.last_message), |limit: Duration| limit.saturating_add(delay));
         if step.cluster().leader().is_none() && silence >= after(timeout / 20) {
             Some(Failure::Removed)
+        } else if self.excused_until.is_some_and(|until| step.now < until) {
+            None
         } else if silence >= after(timeout) {
             Some(Failure::Silent)
         } else if self.outage.is_some_and(|(since, attempts)| {
@@ -80,8 +108,9 @@ impl FailureDetector {
         }) {
             Some(Failure::Unreachable)
         } else {
-            (blocked.min(step.since(self.last_applied)) > after(2 * timeout))
-                .then_some(Failure::Stalled)
+            let waited = blocked.min(step.since(self.last_applied));
+            let overdue = waited.saturating_sub(after(2 * timeout));
+            (!overdue.is_zero() && overdue > expected()).then_some(Failure::Stalled)
         }
     }
 

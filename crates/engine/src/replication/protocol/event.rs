@@ -36,6 +36,8 @@ pub(crate) struct Local<'a> {
     pub(crate) has_backlog: bool,
     /// An append is in flight.
     pub(crate) appending: bool,
+    /// The size of the appends in flight.
+    pub(crate) append_bytes: usize,
     /// No append is in flight, and every committed one is applied.
     pub(crate) at_tail: bool,
 }
@@ -59,6 +61,10 @@ pub(crate) enum Event<'a> {
     Entry(Stored<'a>),
     /// [`Action::ReadJournal`] has ended; `true` if any of its entries was applied.
     JournalRead(Result<bool, JournalError>),
+    /// [`Action::ProbeJournal`] has found the last entry, or has failed.
+    JournalProbed(Option<Position>),
+    /// A lease's deadline has passed since the journal last answered.
+    LeaseOverdue,
     /// A linearizable read waits for this entry.
     ReadWaiting(Position),
 
@@ -154,6 +160,10 @@ pub(crate) enum Action {
         body: Bytes,
     },
     ReadJournal(Slot),
+    /// Ask for the end of the journal, for [`Event::JournalProbed`].
+    ProbeJournal {
+        timeout: Duration,
+    },
     /// Deliver [`Event::ReadWaiting`] again after a delay.
     RepeatReadWaiting {
         position: Position,
@@ -168,6 +178,10 @@ pub(crate) enum Action {
     },
     /// Close the connection to the leader. No event of it may follow.
     Disconnect,
+    /// Close the connections of all followers and refuse new ones, as a member does that does not lead.
+    DismissFollowers,
+    /// Accept followers again.
+    AdmitFollowers,
     SendToLeader(FollowerMessage),
     SendToFollower {
         member: MemberId,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use state::{Entry, Outcome};
 
 use super::catch_up::{CatchUp, FAST_POLL, SLOW_POLL};
+use super::contact::{JournalContact, transfer_time};
 use super::election::{Failure, FailureDetector};
 use super::event::{Action, Config, Event, Step};
 use super::forwarding::Outstanding;
@@ -74,6 +75,14 @@ impl Follower {
 
     pub(super) fn has_lost_leader(&self, config: &Config, now: Duration) -> bool {
         self.detector.has_lost_leader(config, now)
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.connection == Connection::Open
+    }
+
+    pub(super) fn follow_contact(&mut self, step: &Step<'_>, contact: &JournalContact) {
+        self.detector.journal_waited(step, contact.wait(step.now));
     }
 
     pub(super) fn handle(
@@ -146,8 +155,10 @@ impl Follower {
         catch_up.poll(step, interval);
         self.connect_if_due(step);
         let blocked = self.outstanding.longest_wait(step).min(catch_up.reachable_for(step));
+        // On a slow journal, another leader would be no faster.
+        let expected = || catch_up.latency() + transfer_time(self.outstanding.bytes());
         if self.mode != Mode::Candidate
-            && let Some(failure) = self.detector.failure(step, blocked)
+            && let Some(failure) = self.detector.failure(step, blocked, expected)
         {
             self.leader_failed(step, failure, leases);
         }

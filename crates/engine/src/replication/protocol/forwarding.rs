@@ -34,6 +34,10 @@ impl Outstanding {
         self.commands.values().next().map_or(Duration::ZERO, |oldest| step.since(oldest.since))
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.commands.values().map(|outstanding| outstanding.command.size()).sum()
+    }
+
     pub(super) fn forward(&mut self, step: &mut Step<'_>, commands: Vec<Numbered>) {
         self.epoch = Some(step.epoch());
         send(step, commands.iter());

@@ -6,6 +6,7 @@ use std::time::Duration;
 use state::{Cluster, Command, MemberId, Origin};
 
 use super::catch_up::{CatchUp, SLOW_POLL};
+use super::contact::JournalContact;
 use super::event::{Action, Event, Forwarded, Step};
 use crate::commit::ForwardedId;
 use crate::error::EngineError;
@@ -38,6 +39,8 @@ pub(super) struct Leader {
     ticks: u32,
     /// The duration of the newest append.
     last_append: Duration,
+    /// The followers were sent away, because the journal does not answer.
+    has_dismissed: bool,
 }
 
 impl Leader {
@@ -48,6 +51,17 @@ impl Leader {
 
     pub(super) fn is_transferring(&self) -> bool {
         self.successor.is_some()
+    }
+
+    /// A leader without the journal sends its followers away. Its heartbeats would tell them that there is a leader,
+    /// and keep those that reach the journal from electing one that works.
+    pub(super) fn follow_contact(&mut self, step: &mut Step<'_>, contact: &JournalContact) {
+        match (self.has_dismissed, contact.is_cut_off()) {
+            (false, true) => step.push(Action::DismissFollowers),
+            (true, false) => step.push(Action::AdmitFollowers),
+            _ => {}
+        }
+        self.has_dismissed = contact.is_cut_off();
     }
 
     pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event<'_>, catch_up: &mut CatchUp) {

@@ -4,6 +4,7 @@
 //! two roles, and the other modules serve both. The files in `transcripts/` show it at work.
 
 mod catch_up;
+mod contact;
 mod digests;
 mod election;
 mod event;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use state::{Entry, Epoch, Level, Outcome, State};
 
 use self::catch_up::CatchUp;
+use self::contact::JournalContact;
 use self::digests::Digests;
 use self::event::Step;
 pub(crate) use self::event::{Action, Config, Event, Forwarded, Local, Numbered};
@@ -24,12 +26,25 @@ use self::follower::Follower;
 use self::leader::Leader;
 use self::leases::{LeaseRequests, Route};
 use super::message::LeaderMessage;
+use crate::commit::JournalAnswers;
 use crate::entries::Stored;
+use crate::error::EngineError;
 use crate::level::held_back;
 use crate::status::{Role, StopReason};
 
 /// The interval of [`Event::Tick`].
 pub(super) const TICK: Duration = Duration::from_millis(25);
+
+/// What a member tells its clients about the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Leadership {
+    /// There is a leader, as far as this member knows.
+    Present,
+    /// There has been no sign of one for longer than an election should take. Requests that require one are refused.
+    Missing,
+    /// None is to be expected soon. Streams that require one end too.
+    Gone,
+}
 
 /// One member's side of the protocol. It decides who leads and where commands go. Whether an entry counts is decided by
 /// its slot and epoch alone, so a wrong time-out here costs time and never data.
@@ -39,6 +54,10 @@ pub(super) struct Protocol {
     epoch: Epoch,
     role: RoleState,
     catch_up: CatchUp,
+    contact: JournalContact,
+    leadership: Leadership,
+    /// When this member first found the leader missing, if it still is.
+    missing_since: Option<Duration>,
     leases: LeaseRequests,
     digests: Digests,
     /// The journal has refused an append since the last tick. A claim is not repeated before the next one.
@@ -78,6 +97,9 @@ impl Protocol {
             epoch: state.epoch(),
             role: RoleState::new(&config, state, now, None),
             catch_up: CatchUp::new(now),
+            contact: JournalContact::new(now),
+            leadership: Leadership::Present,
+            missing_since: None,
             leases: LeaseRequests::default(),
             digests: Digests::new(now, state.position()),
             refused: false,
@@ -92,9 +114,13 @@ impl Protocol {
         }
     }
 
-    /// True if there has been no sign of a leader for longer than an election should take.
-    pub(super) fn has_lost_leader(&self, now: Duration) -> bool {
-        matches!(&self.role, RoleState::Follower(follower) if follower.has_lost_leader(&self.config, now))
+    /// As of the last step.
+    pub(super) fn leadership(&self) -> Leadership {
+        self.leadership
+    }
+
+    pub(super) fn journal_answers(&self, now: Duration) -> JournalAnswers {
+        JournalAnswers { last: self.contact.last_answer(), wait: self.contact.wait(now) }
     }
 
     /// True while the leader appends nothing but the claim for its successor.
@@ -110,6 +136,7 @@ impl Protocol {
         local: Local<'_>,
     ) -> Vec<Action> {
         let mut step = Step { now, config: self.config, local, actions: Vec::new() };
+        self.watch_journal(&mut step, &event);
         self.handle_in_any_role(&mut step, &event);
         match (event, &mut self.role) {
             (Event::Applied { entry, outcomes, append }, _) => {
@@ -122,10 +149,54 @@ impl Protocol {
                 follower.handle(&mut step, event, &mut self.catch_up, &mut self.leases)
             }
         }
+        self.judge_leadership(&mut step);
         if self.refused {
             step.actions.retain(|action| !matches!(action, Action::Append(_)));
         }
         step.actions
+    }
+
+    fn watch_journal(&mut self, step: &mut Step<'_>, event: &Event<'_>) {
+        self.contact.begin_step(step.now);
+        match event {
+            Event::Tick => self.contact.tick(step, self.catch_up.is_reading()),
+            Event::JournalRead(Ok(_)) => self.contact.read_answered(step),
+            Event::JournalRead(Err(_)) => self.contact.read_failed(step.now),
+            Event::JournalProbed(end) => self.contact.probe_ended(step, *end),
+            Event::Applied { append: Some(_), .. }
+            | Event::AppendRefused(_, EngineError::NoSpace) => {
+                self.contact.append_answered(step.now)
+            }
+            Event::Applied { append: None, .. } => self.contact.append_overtaken(),
+            Event::LeaseOverdue => self.contact.confirm(step),
+            _ => {}
+        }
+    }
+
+    fn judge_leadership(&mut self, step: &mut Step<'_>) {
+        let (is_cut_off, is_missing) = match &mut self.role {
+            RoleState::Leader(leader) => {
+                leader.follow_contact(step, &self.contact);
+                (self.contact.is_cut_off(), false)
+            }
+            RoleState::Follower(follower) => {
+                follower.follow_contact(step, &self.contact);
+                // A follower that hears its leader gets all entries, even without the journal.
+                let is_cut_off = self.contact.is_cut_off() && !follower.is_connected();
+                (is_cut_off, follower.has_lost_leader(&step.config, step.now))
+            }
+        };
+
+        // This counts from the member's own observation, not from the leader's last message. After a suspension that
+        // message is old, but newer ones are about to be read.
+        self.missing_since = is_missing.then(|| self.missing_since.unwrap_or(step.now));
+        let limit = 2 * step.config.election_timeout;
+        self.leadership = match self.missing_since {
+            _ if is_cut_off => Leadership::Gone,
+            Some(since) if step.since(since) >= limit => Leadership::Gone,
+            Some(_) => Leadership::Missing,
+            None => Leadership::Present,
+        };
     }
 
     fn handle_in_any_role(&mut self, step: &mut Step<'_>, event: &Event<'_>) {

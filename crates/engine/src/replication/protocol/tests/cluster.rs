@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::time::Duration;
 
-use journal::Slot;
+use journal::{JournalError, Slot};
 use state::{Command, Entry, Epoch, MemberId, Origin, Outcome, Position, Put, State, Timestamp};
 
 use super::config;
 use crate::commit::ForwardedId;
 use crate::entries::Stored;
 use crate::replication::protocol::{
-    Action, Config, Event, Forwarded, Local, Numbered, Protocol, TICK,
+    Action, Config, Event, Forwarded, Leadership, Local, Numbered, Protocol, TICK,
 };
 use crate::replication::{FollowerMessage, LeaderMessage, Role};
 
@@ -23,6 +23,8 @@ struct Member {
     connected_to: Option<MemberId>,
     /// Repeated failures to connect are printed once.
     connect_failed: bool,
+    /// An append waits for the journal. When that is back, the protocol is left to ask for it again.
+    appending: bool,
 }
 
 #[derive(Default)]
@@ -35,6 +37,10 @@ pub(super) struct Cluster {
     halted: BTreeSet<MemberId>,
     /// The directions in which messages are lost.
     dropped: BTreeSet<(MemberId, MemberId)>,
+    /// The members that the journal does not answer.
+    cut: BTreeSet<MemberId>,
+    /// The leaders that accept no follower.
+    dismissing: BTreeSet<MemberId>,
     events: VecDeque<(MemberId, Event<'static>)>,
     output: String,
 }
@@ -70,6 +76,11 @@ impl Cluster {
             ["resume", member] => assert!(self.halted.remove(&id(member))),
             ["drop", from, to] => assert!(self.dropped.insert((id(from), id(to)))),
             ["heal"] => self.dropped.clear(),
+            ["cut", member] => assert!(self.cut.insert(id(member))),
+            ["mend", member] => {
+                assert!(self.cut.remove(&id(member)));
+                self.member(id(member)).appending = false;
+            }
             ["reset", member] => self.step(id(member), Event::Disconnected),
             ["status"] => {
                 for id in self.running() {
@@ -126,6 +137,7 @@ impl Cluster {
                 last_number: 0,
                 connected_to: None,
                 connect_failed: false,
+                appending: false,
             },
         );
         self.halted.remove(&id);
@@ -193,14 +205,27 @@ impl Cluster {
             return;
         }
         let now = self.now;
-        let Member { protocol, state, backlog, .. } = self.member(id);
-        let before = protocol.role();
-        let local =
-            Local { state, has_backlog: !backlog.is_empty(), appending: false, at_tail: true };
+        let Member { protocol, state, backlog, appending, .. } = self.member(id);
+        let (before, leadership_before) = (protocol.role(), protocol.leadership());
+        let local = Local {
+            state,
+            has_backlog: !backlog.is_empty(),
+            appending: *appending,
+            append_bytes: 0,
+            at_tail: !*appending,
+        };
         let actions = protocol.step(now, event, local);
-        let role = protocol.role();
+        let (role, leadership) = (protocol.role(), protocol.leadership());
         if role != before {
             self.print(id, format!("{before:?} -> {role:?}"));
+        }
+        match leadership {
+            _ if leadership == leadership_before => {}
+            Leadership::Present => self.print(id, "reports a leader"),
+            Leadership::Missing => self.print(id, "reports no leader"),
+            Leadership::Gone => {
+                self.print(id, "reports no leader, and ends the streams that require one")
+            }
         }
         actions.into_iter().for_each(|action| self.execute(id, action));
     }
@@ -209,7 +234,12 @@ impl Cluster {
         match action {
             Action::BeginEpoch | Action::Disconnect => {
                 self.member(id).backlog.retain(|(_, from)| from.is_none());
+                self.dismissing.remove(&id);
                 self.close_connections(id);
+            }
+            Action::Append(_) if self.cut.contains(&id) => self.member(id).appending = true,
+            Action::AppendBacklog | Action::AppendOneBatch if self.cut.contains(&id) => {
+                self.member(id).appending |= !self.members[&id].backlog.is_empty();
             }
             Action::Append(commands) => {
                 drop(self.append(id, entry(self.members[&id].state.epoch(), commands)))
@@ -258,6 +288,27 @@ impl Cluster {
             Action::CompleteTransfer(Ok(to)) => {
                 self.print(id, format!("has transferred leadership to m{}", to.0))
             }
+            other => self.execute_rare(id, other),
+        }
+    }
+
+    fn execute_rare(&mut self, id: MemberId, action: Action) {
+        match action {
+            Action::ProbeJournal { .. } => {
+                let end = Position(self.journal.len() as u64);
+                self.step(id, Event::JournalProbed((!self.cut.contains(&id)).then_some(end)));
+            }
+            Action::DismissFollowers => {
+                self.print(id, "sends its followers away");
+                self.dismissing.insert(id);
+                for follower in self.followers_of(id) {
+                    self.send(id, follower, Event::Disconnected);
+                }
+            }
+            Action::AdmitFollowers => {
+                self.print(id, "accepts followers again");
+                self.dismissing.remove(&id);
+            }
             Action::Stop(reason, _) => {
                 self.print(id, format!("stops: {reason:?}"));
                 self.kill(id);
@@ -267,6 +318,10 @@ impl Cluster {
     }
 
     fn read_journal(&mut self, id: MemberId, from: Slot) {
+        if self.cut.contains(&id) {
+            let error = JournalError::Unavailable("cut off".to_owned());
+            return self.step(id, Event::JournalRead(Err(error)));
+        }
         let entries = self.journal[from.0 as usize - 1..].to_vec();
         for (slot, entry) in (from.0..).map(Slot).zip(&entries) {
             if slot.0 > self.member(id).state.position().0 {
@@ -279,6 +334,7 @@ impl Cluster {
 
     fn connect(&mut self, id: MemberId, leader: MemberId) {
         let failed = self.halted.contains(&leader)
+            || self.dismissing.contains(&leader)
             || self.members[&leader].protocol.role() != Role::Leader
             || [(id, leader), (leader, id)]
                 .iter()

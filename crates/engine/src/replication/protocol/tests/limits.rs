@@ -17,7 +17,13 @@ fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
     state.apply(Position(1), &entry(Epoch(0), vec![add(leader), add(member), claim]));
     let mut protocol = Protocol::new(config(member), &state, Duration::ZERO);
     let mut step = move |seconds, event: Event<'_>| {
-        let local = Local { state: &state, has_backlog: false, appending: false, at_tail: true };
+        let local = Local {
+            state: &state,
+            has_backlog: false,
+            appending: false,
+            append_bytes: 0,
+            at_tail: true,
+        };
         protocol.step(Duration::from_secs(seconds), event, local)
     };
     step(0, Event::Connected);
