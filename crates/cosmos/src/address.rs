@@ -99,6 +99,17 @@ impl Address {
     pub fn endpoint(&self) -> &str {
         &self.endpoint
     }
+
+    /// `ACCOUNT/DATABASE/CONTAINER`, however the account was written.
+    #[must_use]
+    pub fn container_name(&self) -> String {
+        format!("{}/{}/{}", account_name(&self.account), self.database, self.container)
+    }
+}
+
+/// The account's name in a bare name, a host name, or either with a port.
+fn account_name(account: &str) -> String {
+    account.split(['.', ':']).next().unwrap_or_default().to_ascii_lowercase()
 }
 
 /// A bare name is an account in the public cloud.

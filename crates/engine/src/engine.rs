@@ -5,20 +5,22 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select};
 use journal::{FailureSignal, Journal};
 use state::{Auth, Command, Epoch, MemberId, Outcome, State, View};
 use tokio::sync::watch;
 
 use crate::checkpoint::{self, Checkpointer, Written};
 use crate::clock::Clock;
-use crate::commit::{self, Applier, Committed, Node, Shared, Standalone};
+use crate::commit::{self, Applier, Committed, Continuity, Node, Shared, Standalone, gate};
 use crate::damage::{self, Admission, Copies, Scrubber};
 use crate::error::{EngineError, OpenError};
+use crate::incarnation::{self, Witness};
 use crate::leases::Leases;
 use crate::observer::{CommitTimes, Observer};
 use crate::options::Options;
 use crate::readers::Readers;
+use crate::recover::Recovered;
 use crate::replication::{ClusterOptions, Driver, DriverHandle, Membership, join};
 use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
@@ -60,7 +62,7 @@ pub struct Tasks {
 /// any number of engines.
 #[derive(Clone)]
 pub struct Engine {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     /// `None` for a standalone member.
     driver: Option<Arc<DriverHandle>>,
     hub: Hub,
@@ -115,6 +117,7 @@ impl Engine {
         if let Some(driver) = &self.driver {
             driver.catch_up().await?;
         }
+        self.shared.check_not_superseded()?;
         self.serializable_view()
     }
 
@@ -270,31 +273,13 @@ impl Engine {
 
 /// Recovers the state, and puts an engine together around it.
 async fn assemble(parts: Parts) -> Result<(Engine, Tasks), OpenError> {
-    let Parts { journal, checkpoints, clock, spawner, member, cluster, observer, options } = parts;
-    let began = clock.monotonic();
+    let began = parts.clock.monotonic();
+    let Entered { found, member, copies, continuity } = enter(&parts).await?;
+    let Parts { journal, checkpoints, clock, spawner, cluster, observer, options, .. } = parts;
     let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
-    let own = options.level;
     let folder = checkpoints.as_deref();
-    let copies = folder.map(|folder| Copies::new(&journal, objects.clone(), folder, &options));
-    checkpoint::recycle_unfinished(folder, &options.reserve);
-    let found = recover::recover_member(
-        &*journal,
-        folder,
-        objects.as_deref(),
-        copies.as_ref(),
-        &*spawner,
-        &options,
-    )
-    .await?;
-    let mut state = found.state;
-    let member = match &cluster {
-        None => member,
-        Some(cluster) => join(&mut state, &journal, &*clock, cluster, own).await?,
-    };
-    let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
-    if claims && state::undecided(&state).is_none() {
-        recover::claim(&mut state, &journal, &*clock, member, own).await?;
-    }
+
+    let state = found.state;
     let checkpoint = found.checkpoint;
     let recovery = clock.monotonic().saturating_sub(began);
     let status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
@@ -311,7 +296,7 @@ async fn assemble(parts: Parts) -> Result<(Engine, Tasks), OpenError> {
         found.tail_bytes,
     );
     let mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
-    let shared = Arc::new(Shared::new(&state, status, admission, clock, options));
+    let shared = Arc::new(Shared::new(&state, status, admission, continuity, clock, options));
     let (hub, watches) = start_hub(&shared);
     let applier = Applier::new(
         state,
@@ -327,12 +312,74 @@ async fn assemble(parts: Parts) -> Result<(Engine, Tasks), OpenError> {
     let (commit_loop, driver) = match cluster {
         None => (commit::run(node, Standalone).boxed(), None),
         Some(cluster) => {
+            let objects = Arc::clone(&cluster.objects);
+            let recording = gate::keep_record(Arc::clone(&shared), Arc::clone(&journal), objects);
             let (driver, handle) = Driver::new(&mut node, member, cluster, journal, spawner);
-            (commit::run(node, driver).boxed(), Some(handle))
+            let both = select(commit::run(node, driver).boxed(), recording.boxed());
+            (both.map(drop).boxed(), Some(handle))
         }
     };
     let compactor = compactor::run(Arc::clone(&shared)).boxed();
     Ok((Engine { shared, driver, hub }, Tasks { commit_loop, watches: watches.boxed(), compactor }))
+}
+
+/// A process that has become a member, and has the state at the journal's end.
+struct Entered {
+    found: Recovered,
+    member: MemberId,
+    copies: Option<Copies>,
+    continuity: Continuity,
+}
+
+/// Recovers, joins and claims. Begins again if a new timeline replaces the state meanwhile.
+async fn enter(parts: &Parts) -> Result<Entered, OpenError> {
+    loop {
+        match try_to_enter(parts).await {
+            Err(OpenError::Superseded(_)) if parts.checkpoints.is_some() => {}
+            entered => return entered,
+        }
+    }
+}
+
+async fn try_to_enter(parts: &Parts) -> Result<Entered, OpenError> {
+    let Parts { journal, clock, spawner, cluster, options, .. } = parts;
+    let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
+    let (folder, own) = (parts.checkpoints.as_deref(), options.level);
+    let copies = folder.map(|folder| Copies::new(journal, objects.clone(), folder, options));
+    checkpoint::recycle_unfinished(folder, &options.reserve);
+    let mut found = recover::recover_member(
+        &**journal,
+        folder,
+        objects.as_deref(),
+        copies.as_ref(),
+        &**spawner,
+        options,
+    )
+    .await?;
+
+    let state = &mut found.state;
+    let member = match cluster {
+        None => parts.member,
+        Some(cluster) => join(state, journal, &**clock, cluster, own).await?,
+    };
+    let witness = match folder.and_then(checkpoint::read_applied) {
+        None => Witness::Ignorant,
+        Some(_) if state.cluster().leader() == Some(member) => Witness::Recent,
+        Some(_) => Witness::Earlier,
+    };
+    let present = options.database.as_ref().and_then(|database| database.incarnation());
+    let recorded = match objects.zip(present) {
+        Some((objects, present)) => incarnation::recorded(&*objects, present).await?,
+        None => None,
+    };
+    let database = options.database.clone();
+    let continuity = Continuity::new(database, recorded, witness);
+
+    let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
+    if claims && state::undecided(state).is_none() {
+        recover::claim(state, journal, &**clock, member, own).await?;
+    }
+    Ok(Entered { found, member, copies, continuity })
 }
 
 /// The status of a member that has recovered `state` from `checkpoint` and the journal.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use journal::{Journal, JournalError, Nonce, Record, Slot};
+use journal::{Journal, JournalError, Nonce, Objects, Record, Slot};
 use state::{DecodeError, Entry, Level, Outcome, Position, Reply, State};
 
 use crate::error::{NEWER, OpenError, REPLACE};
@@ -112,6 +112,21 @@ pub(crate) async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
         pause = (pause * 2).min(MAX_BACKOFF);
     }
     Ok(journal.tail().await?)
+}
+
+/// The names of the objects beside the journal. Retries while the backend is unavailable.
+pub(crate) async fn object_names(objects: &dyn Objects) -> Result<Vec<String>, JournalError> {
+    let mut pause = MIN_BACKOFF;
+    let mut listed = objects.list().await;
+    for _ in 1..TRIES {
+        if !matches!(listed, Err(JournalError::Unavailable(_))) {
+            break;
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(MAX_BACKOFF);
+        listed = objects.list().await;
+    }
+    Ok(listed?.into_iter().map(|object| object.name).collect())
 }
 
 fn missing(slot: Slot) -> OpenError {

@@ -69,6 +69,8 @@ pub enum OpenError {
     Newer(String),
     /// An entry of the journal cannot be understood or does not follow.
     Entry(String),
+    /// The entry at this slot has begun a timeline with a base, which only a member's recovery loads.
+    Superseded(state::Position),
     /// A file could not be read or written.
     Io(String),
     /// The journal's disk failed during the start, or a part of the store panicked.
@@ -76,8 +78,11 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Fails if `state` has stopped at a command that needs a damaged value.
+    /// Fails if `state` has stopped at a command that needs a damaged value, or at the entry of a timeline with a base.
     pub(crate) fn check_decided(state: &state::State) -> Result<(), Self> {
+        if state::superseded(state).is_some() {
+            return Err(Self::Superseded(state.position()));
+        }
         state::undecided(state)
             .map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
     }
@@ -88,6 +93,11 @@ impl fmt::Display for OpenError {
         match self {
             Self::Journal(error) => error.fmt(f),
             Self::Failed(failure) => failure.fmt(f),
+            Self::Superseded(position) => write!(
+                f,
+                "a new timeline begins at slot {position}, and its state has not been loaded yet: \
+                 start the server once, which does that"
+            ),
             Self::Checkpoint(what) | Self::Newer(what) | Self::Entry(what) | Self::Io(what) => {
                 f.write_str(what)
             }

@@ -9,6 +9,7 @@ use journal::file::Reserve;
 use state::Level;
 
 use crate::archive::Archive;
+use crate::incarnation::Database;
 use crate::values::ValueOptions;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
@@ -42,6 +43,10 @@ pub struct Options {
     pub values: ValueOptions,
     /// The archive, from which damaged values are healed.
     pub archive: Option<Arc<dyn Archive>>,
+    /// The database below a shared journal, if it tells its incarnation.
+    pub database: Option<Arc<dyn Database>>,
+    /// How often a member of a shared journal records its last applied entry. A killed member can prove no later loss.
+    pub record_applied_every: Duration,
     /// The limits of watches.
     pub watch: crate::watch::Options,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
@@ -67,6 +72,8 @@ impl Default for Options {
             reserve: Reserve::default(),
             values: ValueOptions::default(),
             archive: None,
+            database: None,
+            record_applied_every: Duration::from_secs(5),
             watch: crate::watch::Options::default(),
             encryption: Encryption::default(),
             failure: FailureSignal::default(),

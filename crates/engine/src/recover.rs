@@ -8,11 +8,11 @@ use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
-use state::{Command, Entry, Epoch, Level, MemberId, Position, State};
+use state::{Command, Entry, Epoch, Level, MemberId, Position, State, Superseded};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_apply;
-use crate::checkpoint::{self, Repair, Written, salvaged};
+use crate::checkpoint::{self, Repair, Written, base, repaired, salvaged};
 use crate::clock::{Clock, timestamp};
 use crate::damage::{Copies, spare};
 use crate::entries::{check_origin, decode, read, tail};
@@ -53,6 +53,10 @@ pub(crate) async fn recover_member(
         .with_reserve(&options.reserve);
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
+    let last_repair = match folder.zip(objects) {
+        Some((folder, objects)) => repaired::obey(folder, objects).await?,
+        None => None,
+    };
     if let Some(marker) = folder.map(|folder| folder.join(DAMAGED))
         && let Ok(damage) = std::fs::read_to_string(&marker)
         && folder.is_some_and(has_room_for_copy)
@@ -95,8 +99,16 @@ pub(crate) async fn recover_member(
     }
 
     let mut recovered = result?;
-    if objects.is_some() {
+    if let Some(objects) = objects {
         OpenError::check_decided(&recovered.state)?;
+        if checkpoint::has_used_base(objects, recovered.state.revision()).await? {
+            // A checkpoint is due at once, so that later members need not load the timeline before.
+            recovered.tail_bytes = u64::MAX;
+        }
+    }
+    if let Some(folder) = folder {
+        base::clear(folder);
+        last_repair.inspect(|first| repaired::enter(folder, *first));
     }
     recovered.values.remove_orphans()?;
     recovered.values.resume_checks();
@@ -191,7 +203,13 @@ pub(crate) async fn recover(
         if objects.is_some() {
             compare(journal, folder, begun).await?;
         }
-        match replay(journal, state, values, checkpoint, own, &mut |_, _, _| {}).await {
+        match replay_timeline(journal, state, values, checkpoint, own, &mut |_, _, _| {}).await {
+            Ok(found)
+                if let (Some(_), Some(folder)) = (state::superseded(&found.state), folder) =>
+            {
+                let superseded = Superseded::of(found.state).expect("the guard has checked it");
+                base::install(superseded, folder, objects, encryption, no_values).await?;
+            }
             // A newer checkpoint was written meanwhile, and the journal trimmed behind that.
             Err(OpenError::Journal(JournalError::Trimmed { .. }))
                 if newest_position(folder) > begun => {}
@@ -207,6 +225,10 @@ pub(crate) async fn recover(
                      missing from {}; {REPLACE}",
                     folder.unwrap_or(Path::new("the data directory")).display()
                 )));
+            }
+            // Without a folder there is no room for a base.
+            Ok(found) if state::superseded(&found.state).is_some() => {
+                return Err(OpenError::Superseded(found.state.position()));
             }
             done => return done,
         }
@@ -236,8 +258,24 @@ fn newest_position(folder: Option<&Path>) -> Position {
 }
 
 /// Applies all entries after a checkpoint. `applied` is called with each and the state after it. Ends early
-/// at a command that is [undecided](state::undecided).
+/// at a command that is [undecided](state::undecided). Fails at the entry of a timeline with a base.
 pub(crate) async fn replay(
+    journal: &dyn Journal,
+    state: State,
+    values: ValueFolder,
+    checkpoint: Written,
+    own: Level,
+    applied: &mut impl FnMut(&Record, &Entry, &State),
+) -> Result<Recovered, OpenError> {
+    let found = replay_timeline(journal, state, values, checkpoint, own, applied).await?;
+    match state::superseded(&found.state) {
+        Some(_) => Err(OpenError::Superseded(found.state.position())),
+        None => Ok(found),
+    }
+}
+
+/// As [`replay`], but the result may be [superseded](state::superseded).
+async fn replay_timeline(
     journal: &dyn Journal,
     mut state: State,
     mut values: ValueFolder,
@@ -263,7 +301,7 @@ pub(crate) async fn replay(
             check_origin(&state, &entry)?;
             tail_bytes += record.body.len() as u64;
             state.apply(Position(record.slot.0), &entry);
-            if state::undecided(&state).is_some() {
+            if state::undecided(&state).is_some() || state::superseded(&state).is_some() {
                 return Ok(Recovered { state, values, checkpoint, tail_bytes });
             }
             applied(&record, &entry, &state);

@@ -1,33 +1,19 @@
 //! Repairs a shared journal whose database has lost entries. The database's state is compared with that of a stopped
-//! member, and the operator chooses the one that all members start from.
-//!
-//! That state becomes the shared checkpoint of a slot after all that any member has applied, and the journal is trimmed up
-//! to it. The revision jumps forward and is compacted, so that clients that saw the lost history list again.
+//! member, and the operator chooses the one with which a new [timeline](crate::timeline) begins.
 
-use std::cmp::Ordering;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
 use encryption::Encryption;
-use futures::future::join_all;
-use journal::{Journal, Objects, Slot};
-use state::{Entry, Level, Position, Revision, State, Timestamp, View};
+use journal::remote::Mark;
+use journal::{Journal, JournalError};
+use state::{KvRef, Position, Revision, State, View};
 
-use crate::append::{AppendOutcome, append_until_known, random_nonce};
-use crate::checkpoint::{self, PRESERVED};
-use crate::entries::tail;
-use crate::recover;
+use crate::checkpoint::{self, PRESERVED, repaired};
 use crate::restore::StoreError;
-use crate::values::ValueFolder;
+use crate::timeline::{Begun, Difference, OpenStore, SharedStore};
 
-/// The temporary folder for the database's state, beside the checkpoints.
+/// The temporary folder for the database's state, among the member's checkpoints.
 const SCRATCH: &str = "repair";
-/// Slots to skip after this member's last: other members may have applied a few more.
-const MARGIN: u64 = 100;
-/// Concurrent appends.
-const CONCURRENT_APPENDS: usize = 32;
-/// Revisions to skip, for the same reason.
-const JUMP: u64 = 1_000_000;
 
 /// The state to keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,224 +35,189 @@ pub struct Side {
     pub keys: u64,
 }
 
-/// The differences between the two states.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What the member's data directory can say about the entries that the member had applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberSide {
+    /// It holds the state after the last of them.
+    Whole {
+        /// That state.
+        side: Side,
+        /// The last revision that both histories have in common; `None` if a compaction hides it.
+        common: Option<Revision>,
+        /// What keeping the member's state does to the database's keys.
+        difference: Difference,
+    },
+    /// It holds only the slot of the last one. A member saves its state when it notices a loss, so this one has stopped
+    /// before.
+    Mark {
+        /// That slot.
+        applied: Position,
+        /// Whether the database has that entry; `None` if it was trimmed or its nonce is not known.
+        is_in_database: Option<bool>,
+    },
+    /// It holds nothing.
+    Empty,
+}
+
+/// The two states, and what tells them apart.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comparison {
     /// The database's state.
     pub database: Side,
-    /// The member's state.
-    pub member: Side,
-    /// The last revision of their common history.
-    pub common: Revision,
-    /// Keys that are not the same in both.
-    pub differing: u64,
+    /// The member's.
+    pub member: MemberSide,
 }
 
-impl Comparison {
-    /// How many revisions are lost if the other side is kept.
-    #[must_use]
-    pub fn lost(&self, keep: Keep) -> u64 {
-        let other = match keep {
-            Keep::Database => self.member,
-            Keep::Member => self.database,
-        };
-        u64::try_from(other.revision.0 - self.common.0).unwrap_or_default()
-    }
+/// A finished repair.
+pub struct Repaired {
+    /// The new timeline.
+    pub begun: Begun,
+    /// What the repair has done to the database's keys, including those that running members wrote after the comparison.
+    pub difference: Difference,
 }
 
 /// A journal that is to be repaired. Nothing is changed until [`Repair::keep`].
 pub struct Repair {
-    journal: Arc<dyn Journal>,
-    objects: Arc<dyn Objects>,
-    folder: PathBuf,
-    own: Level,
-    encryption: Encryption,
-    database: State,
-    member: State,
-}
-
-/// The result of a repair.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Repaired {
-    /// The slot of the checkpoint that all members start from.
-    pub position: Position,
-    /// The newest revision: all before is compacted.
-    pub revision: Revision,
+    database: OpenStore,
+    /// Present only if it is the state after the member's last applied entry.
+    member: Option<State>,
+    comparison: Comparison,
 }
 
 impl Repair {
-    /// Reads both sides. `folder` is where the member has its checkpoints; the member is stopped.
+    /// Reads and compares both sides. `folder` is where the member has its checkpoints; that member is stopped.
     ///
     /// # Errors
     /// [`StoreError`] if one of the two cannot be read.
-    pub async fn open(
-        journal: Arc<dyn Journal>,
-        objects: Arc<dyn Objects>,
-        folder: &Path,
-        own: Level,
-        encryption: &Encryption,
-    ) -> Result<Self, StoreError> {
-        let member = newest_of(folder, &encryption.for_other_store())?;
-        let scratch = folder.join(SCRATCH);
-        clear(&scratch)?;
-        let found = recover::recover(
-            &*journal,
-            Some(&scratch),
-            Some(&*objects),
-            own,
-            encryption,
-            &ValueFolder::temporary(),
-        )
-        .await;
-        clear(&scratch)?;
-        let database = found?.state;
-        let (folder, encryption) = (folder.to_path_buf(), encryption.clone());
-        Ok(Self { journal, objects, folder, own, encryption, database, member })
-    }
+    pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
+        let mark = checkpoint::read_applied(folder);
+        let member = applied_state(folder, mark, &store.encryption.for_other_store())?;
+        let journal = store.journal.clone();
+        let database = OpenStore::open(store, &folder.join(SCRATCH)).await?;
 
-    /// Compares the two states.
-    #[must_use]
-    pub fn compare(&self) -> Comparison {
-        let (database, member) = (self.database.view(), self.member.view());
-        let side = |state: &State, view: &View| Side {
-            position: state.position(),
-            revision: state.revision(),
-            keys: view.len() as u64,
+        let theirs = database.state().view();
+        let member_side = match (&member, mark) {
+            (Some(state), _) => MemberSide::Whole {
+                side: side(state),
+                common: common(&theirs, &state.view()),
+                difference: Difference::between(&theirs, &state.view()),
+            },
+            (None, Some(mark)) => MemberSide::Mark {
+                applied: Position(mark.slot.0),
+                is_in_database: holds(&*journal, mark).await?,
+            },
+            (None, None) => MemberSide::Empty,
         };
-        Comparison {
-            database: side(&self.database, &database),
-            member: side(&self.member, &member),
-            common: common(&database, &member),
-            differing: differing(&database, &member),
-        }
+        let comparison = Comparison { database: side(database.state()), member: member_side };
+        Ok(Self { database, member, comparison })
     }
 
-    /// Makes one side the state that all members start from. No member may run. Can be repeated after an interruption.
+    /// The two states, as they were when the repair was opened.
+    #[must_use]
+    pub const fn comparison(&self) -> &Comparison {
+        &self.comparison
+    }
+
+    /// Begins a timeline with one side. Other members may run. Can be repeated after an interruption.
     ///
     /// # Errors
-    /// [`StoreError`] if a member is at work, or the database does not answer.
+    /// [`StoreError`] if the member's state is to be kept but is not whole, or the database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
-        let known = checkpoint::read_applied(&self.folder).map_or(0, |mark| mark.slot.0);
-        let newest = self.member.revision().max(self.database.revision());
-        let last = self.member.position().0.max(known) + MARGIN;
-        let free = tail(&*self.journal).await?;
-        // The trim below must remove every earlier entry, or a member could replay them instead of
-        // loading the repaired state. It would keep those with an anchor that is this near.
-        let last = last.max(free.0 + encryption::ANCHOR_REACH);
-        let mut state = match keep {
-            Keep::Database => self.database,
-            Keep::Member => self.member,
+        let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
+        let content = match keep {
+            Keep::Database => None,
+            Keep::Member => Some(self.member.ok_or_else(not_whole)?),
         };
-        let nothing = Entry {
-            epoch: state.epoch(),
-            clock: Timestamp::default(),
-            commands: Vec::new(),
-            origins: Vec::new(),
-        };
-        for from in (free.0..=last).step_by(CONCURRENT_APPENDS) {
-            let slots = (from..=last).take(CONCURRENT_APPENDS).map(Slot);
-            let fill = |slot| {
-                let (journal, body) = (Arc::clone(&self.journal), nothing.encode());
-                append_until_known(journal, (slot, random_nonce()), body, self.own)
-            };
-            for settled in join_all(slots.map(fill)).await {
-                if !matches!(settled, AppendOutcome::Committed) {
-                    return Err(StoreError(
-                        "the journal takes no entries, or a member is at work: stop all members"
-                            .to_owned(),
-                    ));
-                }
+
+        let kept = content.as_ref().map(State::view);
+        let begun = self.database.begin_timeline(content, highest).await?;
+        let difference = kept.map(|kept| Difference::between(&begun.before, &kept));
+        Ok(Repaired { begun, difference: difference.unwrap_or_default() })
+    }
+}
+
+/// The state after the last entry that the member has applied, if a file has it.
+///
+/// That is the copy which the member kept when it noticed the loss, or a checkpoint after which it applied nothing.
+fn applied_state(
+    folder: &Path,
+    mark: Option<Mark>,
+    encryption: &Encryption,
+) -> Result<Option<State>, StoreError> {
+    let mut files = Vec::new();
+    for folder in [folder.to_owned(), folder.join(PRESERVED)] {
+        let listing = checkpoint::list(&folder).map_err(|error| StoreError::io(&folder, &error))?;
+        files.extend(listing.checkpoints);
+    }
+    let applied = mark.map(|mark| Position(mark.slot.0));
+    files.retain(|path| checkpoint::position_of(path) >= applied);
+    files.sort_by_key(|path| checkpoint::position_of(path));
+
+    for path in files.iter().rev() {
+        let state = checkpoint::read(path, encryption)?;
+        // A copy from an earlier loss can have a later slot, because the journal has gone back since.
+        if state.revision() >= repaired::entered(folder) {
+            return Ok(Some(state));
+        }
+    }
+    Ok(None)
+}
+
+fn not_whole() -> StoreError {
+    StoreError(
+        "nothing has changed, because this data directory does not hold all that its member had \
+         applied. Run the command on a member that was running when the entries were lost, restore \
+         from the archive with `meridian restore --replace`, or use --keep=database"
+            .to_owned(),
+    )
+}
+
+fn side(state: &State) -> Side {
+    Side { position: state.position(), revision: state.revision(), keys: state.view().len() as u64 }
+}
+
+/// Whether the journal has the entry of `mark`, if that can be told.
+async fn holds(journal: &dyn Journal, mark: Mark) -> Result<Option<bool>, StoreError> {
+    match journal.read(mark.slot, 1).await {
+        Ok(records) => Ok(match records.first() {
+            Some(record) => mark.nonce.map(|nonce| nonce == record.nonce),
+            None => Some(false),
+        }),
+        Err(JournalError::Trimmed { .. }) => Ok(None),
+        Err(error) => Err(StoreError(error.to_string())),
+    }
+}
+
+/// The newest revision up to which both have the same events.
+///
+/// What a compaction has removed cannot be compared, and the histories may part there. So after a compaction, the answer
+/// needs at least one revision that both have.
+fn common(one: &View, other: &View) -> Option<Revision> {
+    let compacted = one.compact_revision().max(other.compact_revision()).max(Revision::FIRST);
+    let mut ours = one.events(compacted.next()).ok()?;
+    let mut theirs = other.events(compacted.next()).ok()?;
+
+    let mut last_same = compacted;
+    let common = loop {
+        match (ours.next(), theirs.next()) {
+            (Some(our), Some(their)) if is_same_event(&our, &their) => last_same = our.mod_revision,
+            // If either has a further event of the same revision, the histories part within it.
+            (our, their) => {
+                let parts = our.iter().chain(&their).any(|event| event.mod_revision == last_same);
+                break Revision(last_same.0 - i64::from(parts));
             }
         }
-        for position in state.position().0 + 1..=last {
-            state.apply(Position(position), &nothing);
-        }
-        let by = newest.0.saturating_sub(state.revision().0).unsigned_abs() + JUMP;
-        state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
-        let scratch = self.folder.join(SCRATCH);
-        let done = checkpoint::replace(
-            &scratch,
-            &state.checkpoint(),
-            &*self.journal,
-            &*self.objects,
-            &self.encryption,
-        )
-        .await;
-        clear(&scratch)?;
-        done.map_err(StoreError)?;
-        Ok(Repaired { position: state.position(), revision: state.revision() })
-    }
-}
-
-/// The state that a member kept when its journal had lost entries, or its newest checkpoint if that is newer.
-fn newest_of(folder: &Path, encryption: &Encryption) -> Result<State, StoreError> {
-    let folders = [folder.join(PRESERVED), folder.to_path_buf()];
-    let mut found = Vec::new();
-    for folder in folders {
-        found.extend(checkpoint::newest(&folder).map_err(|error| StoreError::io(&folder, &error))?);
-    }
-    let newest = found.into_iter().max_by_key(|path| checkpoint::position_of(path));
-    let newest = newest.ok_or_else(|| {
-        StoreError(format!(
-            "{} holds no state of a member: name another --data-dir",
-            folder.display()
-        ))
-    })?;
-    Ok(checkpoint::read(&newest, encryption)?)
-}
-
-fn clear(folder: &Path) -> Result<(), StoreError> {
-    if !folder.exists() {
-        return Ok(());
-    }
-    std::fs::remove_dir_all(folder).map_err(|error| StoreError::io(folder, &error))
-}
-
-/// The newest revision up to which both have the same events, as far as neither has compacted them.
-fn common(one: &View, other: &View) -> Revision {
-    let shorter = one.revision().min(other.revision());
-    let compacted = one.compact_revision().max(other.compact_revision()).max(Revision(0));
-    let from = Revision(compacted.0 + 1);
-    let (Ok(mut ours), Ok(mut theirs)) = (one.events(from), other.events(from)) else {
-        return shorter;
     };
-    loop {
-        let (our, their) = (ours.next(), theirs.next());
-        let same = match (&our, &their) {
-            (None, None) => return shorter,
-            (Some(our), Some(their)) => {
-                (our.at(), our.key, our.value, our.tombstone)
-                    == (their.at(), their.key, their.value, their.tombstone)
-            }
-            _ => false,
-        };
-        if !same {
-            let first = [our, their].into_iter().flatten().map(|event| event.mod_revision).min();
-            return first.map_or(shorter, |first| shorter.min(Revision(first.0 - 1)));
-        }
-    }
+    (common > compacted || compacted == Revision::FIRST).then_some(common)
 }
 
-/// How many keys are in one of them alone, or have another value.
-fn differing(one: &View, other: &View) -> u64 {
-    let (mut ours, mut theirs, mut count) = (0, 0, 0);
-    loop {
-        let (our, their) = (one.nth(ours), other.nth(theirs));
-        let order = match (&our, &their) {
-            (None, None) => return count,
-            (Some(our), Some(their)) => our.key.cmp(their.key),
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-        };
-        let same = our.zip(their).is_some_and(|(our, their)| our.value == their.value);
-        count += u64::from(order != Ordering::Equal || !same);
-        ours += usize::from(order != Ordering::Greater);
-        theirs += usize::from(order != Ordering::Less);
-    }
+fn is_same_event(our: &KvRef<'_>, their: &KvRef<'_>) -> bool {
+    (our.at(), our.key, our.value, our.tombstone)
+        == (their.at(), their.key, their.value, their.tombstone)
 }
 
 /// The last entry that the member with this checkpoint folder has recorded as applied.
 #[must_use]
-pub fn last_applied(folder: &Path) -> Option<journal::remote::Mark> {
+pub fn last_applied(folder: &Path) -> Option<Mark> {
     checkpoint::read_applied(folder)
 }

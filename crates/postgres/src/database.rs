@@ -9,10 +9,12 @@ use journal::{FailureSignal, Nonce};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use crate::address::Address;
 use crate::failure::{Failure, Kind};
 use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};
+use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose, SqlResult};
 use crate::query::Value;
 use crate::session::hide_values;
@@ -79,6 +81,8 @@ pub(crate) struct Database {
     pub(crate) log: Arc<str>,
     pub(crate) stats: Arc<Stats>,
     guarantee: Mutex<Guarantee>,
+    /// As the newest connection has found it.
+    pub(crate) lifetime: Mutex<Option<Lifetime>>,
     /// Incremented to invalidate all existing connections.
     generation: AtomicU64,
     /// Set once a check has ruled out a pooler in transaction mode.
@@ -101,6 +105,7 @@ impl Database {
             options,
             stats: Arc::default(),
             guarantee: Mutex::default(),
+            lifetime: Mutex::default(),
             generation: AtomicU64::new(0),
             direct: AtomicBool::new(false),
             removal: Removal::default(),
@@ -119,8 +124,24 @@ impl Database {
             self.direct.store(true, Ordering::Relaxed);
         }
         link.generation = generation;
+        // The lifetime goes first, so that a new server's guarantee is never taken for the old one's.
+        self.record_lifetime(&link).await?;
         self.record_guarantee(&link.host, &link.guarantee);
         Ok(link)
+    }
+
+    /// Notes the server's lifetime. No entry may go through `link` before.
+    pub(crate) async fn record_lifetime(&self, link: &Link) -> SqlResult<()> {
+        if link.dialect != Dialect::Postgres {
+            return Ok(());
+        }
+        let found = timeout(self.options.deadline, lifetime::of(&link.client())).await;
+        let late =
+            |_| Failure::new(Kind::Unreachable, "the server does not tell its timeline in time");
+        if let Some(found) = found.map_err(late)?? {
+            *self.lifetime.lock() = Some(found);
+        }
+        Ok(())
     }
 
     /// Repeats the pooler check on the next connection if this failure suggests a pooler.
@@ -181,6 +202,10 @@ impl Database {
 
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.guarantee.lock().survives_a_machine()
     }
 
     pub(crate) fn guarantee(&self) -> Guarantee {

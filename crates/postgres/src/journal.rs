@@ -12,6 +12,7 @@ use crate::backend::PostgresBackend;
 use crate::database::{Database, Options};
 use crate::failure::{Failure, Kind};
 use crate::guarantee::Guarantee;
+use crate::lifetime::Lifetime;
 use crate::link::Link;
 use crate::schema;
 use crate::stats::Stats;
@@ -58,6 +59,8 @@ impl PostgresJournal {
             let why = format!("no answer within {limit:?}; is a synchronous standby missing?");
             Failure::new(Kind::Unreachable, format!("the tables cannot be written to: {why}"))
         })??;
+        // The first connection of a new database has found no tables.
+        database.record_lifetime(&link).await?;
         let options = journal::remote::Options {
             deadline: database.options.deadline,
             appends_from: database.options.appends_from.clone(),
@@ -80,6 +83,18 @@ impl PostgresJournal {
     #[must_use]
     pub fn guarantee(&self) -> Guarantee {
         self.database.guarantee()
+    }
+
+    /// [`Guarantee::survives_a_machine`], cheap enough for the commit path.
+    #[must_use]
+    pub fn is_replicated(&self) -> bool {
+        self.database.is_replicated()
+    }
+
+    /// The life of the server that the newest connection has reached; `None` for a compatible database.
+    #[must_use]
+    pub fn lifetime(&self) -> Option<Lifetime> {
+        *self.database.lifetime.lock()
     }
 
     /// Counts for `/metrics`.

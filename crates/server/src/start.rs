@@ -11,17 +11,16 @@ mod journal;
 mod listen;
 mod postgres;
 mod rotation;
+mod stopped;
 mod values;
 
 use std::fmt;
-use std::fs::File;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
 use encryption::{Encryption, unblock};
-use engine::repair::Repair;
 use engine::restore::EmptyJournal;
 use engine::{Options, SystemClock, Threads};
 use futures::FutureExt;
@@ -32,6 +31,7 @@ use self::directory::SharedDirectory;
 pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
 use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
+pub use self::stopped::repair;
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::dashboard::Dashboard;
 use crate::grpc;
@@ -50,6 +50,9 @@ use crate::serve::Lobby;
 const MAX_REQUEST_BYTES: u64 = 60 << 20;
 /// The same limit for shared journals, whose maximum entry is smaller.
 const MAX_SHARED_REQUEST_BYTES: u64 = 56 << 20;
+
+/// At each tick of the commit loop. Only a loss of the entries of this last moment escapes a killed member.
+const RECORD_APPLIED_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// A startup error. The message gives the cause and the remedy.
 #[derive(Debug)]
@@ -278,6 +281,7 @@ impl Storage {
             options: Options {
                 encryption: self.encrypted.encryption.clone(),
                 archive: self.archive.as_ref().map(BoundArchive::copy),
+                database: self.opened.database.clone(),
                 failure: self.failure.clone(),
                 reserve: self.reserve.clone(),
                 ..engine_options(config)
@@ -310,30 +314,6 @@ impl Storage {
         member.extras.lock = Some(self.lock);
         Ok(())
     }
-}
-
-/// Opens the journal of a stopped member for `meridian repair`. The returned lock file prevents the
-/// member from starting.
-///
-/// # Errors
-/// If the journal is not shared, or the database or the data directory cannot be read.
-pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
-    if !config.journal.is_shared() {
-        let why =
-            "repair is for members that share a journal in a database: name it with --journal";
-        return Err(StartError(why.to_owned()));
-    }
-    let lock = directory::open_shared(config)?.lock;
-    let store = Arc::clone(&Services::metrics(metrics_settings(config)).store);
-    let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
-    let opened = backend::open(config, Context::of_command(store)).await?;
-    let journal = keys.journal(opened.journal);
-    let Some(objects) = opened.objects else {
-        return Err(StartError("the journal has no checkpoint storage".to_owned()));
-    };
-    let folder = config.data_dir.join("checkpoints");
-    let repair = Repair::open(journal, objects, &folder, config.level, &keys).await;
-    Ok((repair.map_err(|why| StartError(why.to_string()))?, lock))
 }
 
 fn check_request_limit(config: &Config) -> Result<(), StartError> {
@@ -430,6 +410,7 @@ fn engine_options(config: &Config) -> Options {
         quota: config.quota_backend_bytes.map(|bytes| bytes.0),
         auto_compaction,
         level: config.level,
+        record_applied_every: RECORD_APPLIED_EVERY,
         values: values::options(config),
         watch,
         ..Options::default()

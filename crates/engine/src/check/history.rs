@@ -69,6 +69,7 @@ pub(super) async fn verify(
             }
         }
         Err(OpenError::Journal(JournalError::Encrypted(why))) => return Err(StoreError(why)),
+        Err(error @ OpenError::Superseded(_)) => return Err(error.into()),
         Err(OpenError::Journal(JournalError::Damaged(what))) => {
             report.findings.push(altered(survey, replay.next, Severity::Damage, &what));
         }

@@ -23,6 +23,11 @@ impl AppliedFile {
         Self { folder, written: Mutex::default() }
     }
 
+    /// True if a write of `mark` would change the file, and no other write is under way.
+    pub(crate) fn lacks(&self, mark: Mark) -> bool {
+        self.written.try_lock().is_some_and(|written| *written < mark.slot)
+    }
+
     /// Records `mark` durably, unless a later entry is already recorded.
     pub(crate) fn write(&self, mark: Mark) {
         let mut written = self.written.lock();
@@ -63,6 +68,14 @@ fn replace(folder: &Path, mark: Mark) -> io::Result<()> {
     file.sync_all()?;
     fs::rename(&new, &path)?;
     File::open(folder)?.sync_all()
+}
+
+/// Forgets the recorded entry.
+pub(super) fn remove(folder: &Path) -> io::Result<()> {
+    match fs::remove_file(folder.join(NAME)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
 /// The recorded entry. A damaged file is ignored with a warning, because it holds no user data.

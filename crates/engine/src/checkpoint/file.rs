@@ -26,6 +26,8 @@ pub(super) const BLOCK_PREFIX: usize = 8;
 pub(super) const SUFFIX: &str = ".checkpoint";
 /// The extension of the files with spare copies of values.
 pub(crate) const SPARE: &str = "spare";
+/// The file that names the newest timeline that the member has reached.
+pub(super) const TIMELINE: &str = "timeline";
 const UNFINISHED: &str = ".unfinished";
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
 const SYNC_EVERY: usize = 4 << 20;
@@ -219,6 +221,7 @@ pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
         } else if let Some(owner) = companion::owner(&path) {
             listing.with_parity.extend(position_of(&owner).map(|_| owner));
         } else if !path.ends_with(values::DAMAGED)
+            && !path.ends_with(TIMELINE)
             && path.extension().is_none_or(|end| end != SPARE)
         {
             listing.foreign.push(path);

@@ -123,13 +123,22 @@ impl Job {
                 } else {
                     shared::share_file(&folder, position, &*journal, &*objects)
                 };
-                if let Err(error) = shared {
-                    tracing::warn!(error, "cannot share the checkpoint");
+                match shared {
+                    Ok(()) => remove_bases(&*objects, full),
+                    Err(error) => tracing::warn!(error, "cannot share the checkpoint"),
                 }
             }
             Scope::Local(_) => {}
         }
         Ok(Written { position, bytes, full_due_in, took, sync, at: None })
+    }
+}
+
+/// A failure is made up for after the next shared checkpoint.
+fn remove_bases(objects: &dyn Objects, shared: &Checkpoint) {
+    let removal = shared::remove_bases(objects, shared.view().revision());
+    if let Err(error) = futures::executor::block_on(removal) {
+        tracing::warn!(%error, "cannot remove the base of an earlier timeline");
     }
 }
 

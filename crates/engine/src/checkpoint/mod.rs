@@ -4,12 +4,14 @@
 //! it, and only then trims the journal. A store without value files gets full checkpoints, others incremental ones.
 
 mod applied;
+pub(crate) mod base;
 mod file;
 mod job;
 mod keys;
 mod parallel;
 mod parity;
 mod reader;
+pub(crate) mod repaired;
 pub(crate) mod salvaged;
 mod shared;
 
@@ -21,7 +23,7 @@ use std::time::Duration;
 use encryption::Encryption;
 use journal::remote::Mark;
 use journal::{Journal, Objects, Slot};
-use state::{IncrementalCheckpoint, State};
+use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
 
 pub(crate) use applied::read as read_applied;
@@ -31,7 +33,9 @@ pub use keys::CheckpointKeys;
 pub(crate) use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub(crate) use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
-pub(crate) use shared::{discard_local, fetch, replace, unreachable};
+pub(crate) use shared::{
+    discard_local, fetch, has_used_base, remove_beyond_end, replace, unreachable,
+};
 
 use self::applied::AppliedFile;
 use self::file::Room;
@@ -48,8 +52,6 @@ const RETRY: Duration = Duration::from_secs(30);
 const RETRY_IN_SHORTAGE: Duration = Duration::from_secs(2);
 /// The subfolder for the state of a member whose journal has lost entries.
 pub(crate) const PRESERVED: &str = "lost";
-/// The interval at which the last applied entry is recorded.
-const APPLIED_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Decides when a checkpoint is due and runs the job. The commit loop owns it. It never trims the
 /// journal past the newest durable checkpoint.
@@ -86,6 +88,7 @@ pub(crate) struct Checkpointer {
     applied: Option<Arc<AppliedFile>>,
     /// The time of the last write to `applied`.
     kept: Duration,
+    keep_every: Duration,
 }
 
 impl Checkpointer {
@@ -102,6 +105,7 @@ impl Checkpointer {
         Self {
             applied: shared.map(|folder| Arc::new(AppliedFile::new(folder))),
             kept: Duration::ZERO,
+            keep_every: options.record_applied_every,
             folder,
             journal,
             objects,
@@ -132,7 +136,7 @@ impl Checkpointer {
     /// Records the last applied entry, at most once per interval.
     pub(crate) fn follow(&mut self, last: Mark, now: Duration) {
         let Some(applied) = &self.applied else { return };
-        if last.slot == Slot(0) || now.saturating_sub(self.kept) < APPLIED_INTERVAL {
+        if now.saturating_sub(self.kept) < self.keep_every || !applied.lacks(last) {
             return;
         }
         self.kept = now;
@@ -146,6 +150,13 @@ impl Checkpointer {
     pub(crate) fn remember(&self, last: Mark) {
         if let Some(applied) = &self.applied {
             applied.write(last);
+        }
+    }
+
+    /// Notes that a member of a shared journal has reached a new timeline.
+    pub(crate) fn enter_timeline(&self, first: Revision) {
+        if let (Some(folder), Some(_)) = (&self.folder, &self.objects) {
+            repaired::enter(folder, first);
         }
     }
 

@@ -13,9 +13,10 @@ use futures::executor::block_on;
 use futures::{StreamExt, future, stream};
 use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
-use state::{Checkpoint, Position};
+use state::{Checkpoint, Position, Revision};
 
 use super::file::{self, Room, SUFFIX, Unfinished, position_of, remove_before};
+use crate::entries::object_names;
 use crate::error::OpenError;
 use crate::space;
 
@@ -23,6 +24,8 @@ use crate::space;
 const KEPT: usize = 2;
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
+/// The beginning of the name of a timeline's [base](super::base). Its first revision follows.
+const BASE: &str = "base.";
 
 /// Shares the full checkpoint at `position` in `folder`.
 pub(super) fn share_file(
@@ -43,6 +46,17 @@ pub(super) fn share_state(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), String> {
+    let upload = |pieces| share(pieces, checkpoint.position(), journal, objects);
+    encode_during(upload, checkpoint, sealer, stopping)
+}
+
+/// Runs `upload` with the bytes of a full checkpoint, which are encoded as it takes them. Blocks.
+pub(super) fn encode_during<F: Future<Output = Result<(), String>>>(
+    upload: impl FnOnce(Pieces) -> F,
+    checkpoint: &Checkpoint,
+    sealer: &mut CheckpointSealer,
+    stopping: &AtomicBool,
+) -> Result<(), String> {
     let mut piece = Vec::new();
     file::write_start(&mut piece, sealer.header()).map_err(|error| error.to_string())?;
     let encoded = checkpoint.try_chunks().map(Some).chain([None]).map(|chunk| {
@@ -57,7 +71,7 @@ pub(super) fn share_state(
     });
     // An upload owns its stream, and `encoded` borrows. The channel closes when the upload fails.
     let (sender, pieces) = mpsc::channel(0);
-    let upload = share(pieces.boxed(), checkpoint.position(), journal, objects);
+    let upload = upload(pieces.boxed());
     block_on(future::join(upload, stream::iter(encoded).map(Ok).forward(sender))).0
 }
 
@@ -92,8 +106,53 @@ async fn share(
     Ok(())
 }
 
-/// Makes `checkpoint` the only shared one and trims the journal up to it, so that every member
-/// recovers from it. `folder` holds the temporary file.
+/// Deletes the bases that a shared checkpoint at `revision` has made unnecessary. An entry that names one of them has
+/// come before that checkpoint, or is refused.
+pub(super) async fn remove_bases(
+    objects: &dyn Objects,
+    revision: Revision,
+) -> Result<(), JournalError> {
+    for object in objects.list().await? {
+        if is_used_base(&object.name, revision) {
+            objects.delete(&object.name).await?;
+        }
+    }
+    Ok(())
+}
+
+/// True if a store at `revision` still keeps the base of one of its timelines.
+pub(crate) async fn has_used_base(
+    objects: &dyn Objects,
+    revision: Revision,
+) -> Result<bool, JournalError> {
+    Ok(object_names(objects).await?.iter().any(|name| is_used_base(name, revision)))
+}
+
+fn is_used_base(name: &str, revision: Revision) -> bool {
+    let first = name.strip_prefix(BASE).and_then(|first| first.parse().ok());
+    first.is_some_and(|first| Revision(first) <= revision)
+}
+
+pub(super) fn base_name(first: Revision) -> String {
+    format!("{BASE}{first}")
+}
+
+/// Deletes the shared checkpoints of entries that the journal has lost.
+pub(crate) async fn remove_beyond_end(
+    journal: &dyn Journal,
+    objects: &dyn Objects,
+) -> Result<(), JournalError> {
+    // In this order, a checkpoint that a running leader has just shared is below the tail.
+    let listed = positions(objects).await?;
+    let tail = journal.tail().await?;
+    for position in listed.into_iter().filter(|position| position.0 >= tail.0) {
+        objects.delete(&name(position)).await?;
+    }
+    Ok(())
+}
+
+/// Makes `checkpoint` the oldest shared one and trims the journal up to it, so that no member
+/// replays an earlier entry. `folder` holds the temporary file.
 pub(crate) async fn replace(
     folder: &Path,
     checkpoint: &Checkpoint,
@@ -107,9 +166,9 @@ pub(crate) async fn replace(
         .map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
-    // Delete first: after the trim, members download the newest checkpoint that they find.
+    // A later one is from a leader that has gone on meanwhile, and may have trimmed the journal behind it.
     for other in positions(objects).await.map_err(failed)? {
-        if other != position {
+        if other < position {
             objects.delete(&name(other)).await.map_err(failed)?;
         }
     }
@@ -134,11 +193,9 @@ pub(crate) async fn fetch(
 ) -> Result<bool, OpenError> {
     let newest = positions(objects).await?.into_iter().next_back();
     let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
-    let Some(mut pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
+    let Some(pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
     tracing::info!(position = %newest, "fetching a shared checkpoint");
-    let failed = |error: io::Error| {
-        OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
-    };
+    let failed = |error| cannot_save(folder, &error);
     if reserve.is_disk_full() || reserve.looks_full() {
         // The journal no longer reaches back to these files, and the download needs their space.
         clear(folder, reserve).map_err(failed)?;
@@ -147,13 +204,39 @@ pub(crate) async fn fetch(
     // The size is not known, so this asks for the largest piece if the disk is full.
     let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
     let room = Room { reserve: reserve.clone(), bytes };
-    let mut file = Unfinished::create(folder, newest, &room).map_err(failed)?;
+    save(pieces, folder, newest, &room).await?;
+    remove_before(folder, newest, reserve).map_err(failed)?;
+    Ok(true)
+}
+
+/// Downloads the object `name` as the checkpoint of `position`. Returns false if there is no such object.
+pub(super) async fn download(
+    objects: &dyn Objects,
+    name: &str,
+    folder: &Path,
+    position: Position,
+    room: &Room,
+) -> Result<bool, OpenError> {
+    let Some(pieces) = objects.get(name).await? else { return Ok(false) };
+    save(pieces, folder, position, room).await.map(|()| true)
+}
+
+async fn save(
+    mut pieces: Pieces,
+    folder: &Path,
+    position: Position,
+    room: &Room,
+) -> Result<(), OpenError> {
+    let failed = |error| cannot_save(folder, &error);
+    let mut file = Unfinished::create(folder, position, room).map_err(failed)?;
     while let Some(piece) = pieces.next().await {
         file.copy(&piece?).map_err(failed)?;
     }
-    file.install().map_err(failed)?;
-    remove_before(folder, newest, reserve).map_err(failed)?;
-    Ok(true)
+    file.install().map(drop).map_err(failed)
+}
+
+fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
+    OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
 }
 
 /// Removes a member's checkpoints and value files, so that it recovers from the shared ones. Returns false and keeps
@@ -172,7 +255,7 @@ pub(crate) async fn discard_local(
 }
 
 /// Removes the checkpoints, and then the value files that they name.
-fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
+pub(super) fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
     let listing = file::list(folder)?;
     listing
         .checkpoints

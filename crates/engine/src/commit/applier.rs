@@ -1,6 +1,7 @@
 //! Applies durable entries to the state machine and publishes the result.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use journal::remote::Mark;
@@ -91,6 +92,11 @@ impl Applier {
         }
         self.last = Mark { slot: stored.slot, nonce: stored.nonce };
         self.update_leases(&entry.commands, &outcomes);
+        if let [command] = &entry.commands[..]
+            && matches!(command.bare(), Command::Timeline(_))
+        {
+            self.timeline_applied(&outcomes[0], times);
+        }
         self.mover.free_memory(&mut self.state, started);
         let values = self.mover.report(self.state.sizes(), started);
         {
@@ -118,6 +124,23 @@ impl Applier {
             apply: ended.saturating_sub(started),
         });
         outcomes
+    }
+
+    /// Runs before anything of the entry is published.
+    fn timeline_applied(&self, outcome: &Outcome, times: EntryTimes) {
+        if state::superseded(&self.state).is_some() {
+            self.shared.superseded.store(true, Ordering::Release);
+            return;
+        }
+        if let Ok(Reply::Timeline { last }) = outcome.result {
+            tracing::info!(last_revision = %last, revision = %outcome.revision, "a new timeline has begun");
+            self.checkpointer.enter_timeline(outcome.revision);
+        }
+
+        // Another member's entry may be from before the event that is in doubt.
+        if times.append.is_some() && outcome.result != Ok(Reply::Void) {
+            self.shared.continuity.lock().settle();
+        }
     }
 
     fn update_leases(&self, commands: &[Command], outcomes: &[Outcome]) {
@@ -189,7 +212,7 @@ impl Applier {
     }
 
     pub(super) fn checkpoint_if_due(&mut self, is_leader: bool) {
-        if state::undecided(&self.state).is_some() {
+        if state::undecided(&self.state).is_some() || state::superseded(&self.state).is_some() {
             return;
         }
         self.checkpointer.consider(
@@ -233,7 +256,7 @@ impl Applier {
         if self.mover.is_running() {
             self.mover.finished().await;
         }
-        if self.shared.diverged.get().is_some() {
+        if self.shared.diverged.get().is_some() && state::superseded(&self.state).is_none() {
             self.checkpointer.preserve(&self.state);
         }
     }

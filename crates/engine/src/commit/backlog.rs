@@ -255,6 +255,7 @@ fn forwarded_ids(origin: Origin) -> impl Iterator<Item = (usize, ForwardedId)> {
     (at..).zip((first..first + count).map(move |number| ForwardedId { member, session, number }))
 }
 
+/// A new timeline compacts too.
 pub(super) fn is_compaction(command: &Command) -> bool {
-    matches!(command.bare(), Command::Compact { .. })
+    matches!(command.bare(), Command::Compact { .. } | Command::Timeline(_))
 }

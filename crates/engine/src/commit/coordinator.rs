@@ -7,6 +7,7 @@ use state::{Command, Entry, Epoch, Outcome};
 
 use super::applier::EntryTimes;
 use super::backlog::Batch;
+use super::gate::may_order;
 use super::node::Node;
 use super::pipeline::InFlight;
 use crate::entries::Stored;
@@ -83,7 +84,7 @@ impl Coordinator for Standalone {
                     (Epoch(node.state().epoch().0 + 1), node.shared.status.lock().member);
                 node.append(Batch::internal(vec![Command::Claim { epoch, member }]));
             }
-        } else if node.revoke_expired_leases() {
+        } else if may_order(node, || true) && node.revoke_expired_leases() {
             while let Some(batch) = node.next_batch(node.shared.options.max_in_flight) {
                 node.append(batch);
             }

@@ -5,8 +5,10 @@
 
 mod applier;
 mod backlog;
+mod continuity;
 mod coordinator;
 mod deletions;
+pub(crate) mod gate;
 mod inbox;
 mod journal_room;
 mod lease_clock;
@@ -19,6 +21,7 @@ mod shared;
 
 pub(crate) use applier::{Applier, EntryTimes};
 pub(crate) use backlog::Batch;
+pub(crate) use continuity::Continuity;
 pub(crate) use coordinator::{Coordinator, Standalone};
 pub use inbox::Committed;
 pub(crate) use inbox::ForwardedId;

@@ -169,6 +169,8 @@ impl Node {
             self.queries.clear();
             return outcomes;
         }
+        // The commit loop stops the member after the entry's own client has its response.
+        self.stopped |= state::superseded(self.state()).is_some();
         self.quota.applied(&self.shared.raising_alarm, &entry.commands, &outcomes);
         outcomes
     }
@@ -302,7 +304,7 @@ impl Node {
             );
             self.shared.diverged.get_or_init(|| why.clone());
         }
-        if reason != StopReason::Removed {
+        if reason != StopReason::Removed && state::superseded(self.state()).is_none() {
             tracing::error!(error = %why, "this member stops");
         }
         self.stopped = true;

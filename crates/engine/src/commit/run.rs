@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{JournalError, StoreFailure};
+use state::Timeline;
 use tokio::time::{Interval, MissedTickBehavior};
 
 use super::applier::EntryTimes;
@@ -62,6 +63,10 @@ impl<C: Coordinator> CommitLoop<C> {
         let (mut tick, mut coordinator_tick) = (interval(TICK), interval(C::TICK.unwrap_or(TICK)));
         let shared = Arc::clone(&self.node.shared);
         loop {
+            if let Some(timeline) = state::superseded(self.node.state()) {
+                self.make_way_for(timeline);
+                break;
+            }
             let closed = self.node.take_requests();
             self.run_queries();
             self.dispatch();
@@ -91,6 +96,17 @@ impl<C: Coordinator> CommitLoop<C> {
     fn fail(&mut self, failure: &StoreFailure) {
         self.node.stop(StopReason::Failed, failure.to_string());
         self.node.abort(&EngineError::outcome_unknown());
+    }
+
+    /// Stops the member, whose next start loads the timeline's base. The entries in flight are void in that timeline.
+    fn make_way_for(&mut self, timeline: Timeline) {
+        let (last, first) = (self.node.state().revision(), timeline.first);
+        tracing::warn!(last_revision = %last, revision = %first, "a new timeline replaces the store");
+
+        let why = "the member is loading a new timeline".to_owned();
+        let error = self.node.stop(StopReason::Overtaken, why);
+        self.node.abort(&error);
+        self.node.queries.clear();
     }
 
     fn run_queries(&mut self) {

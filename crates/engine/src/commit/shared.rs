@@ -1,12 +1,13 @@
 //! The data that the commit loop shares with the engine's handles.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use state::{Auth, Command, Identity, KeyRange, Level, Outcome, State, View};
 use tokio::sync::{oneshot, watch};
 
+use super::continuity::Continuity;
 use super::inbox::{Committed, Inbox};
 use super::journal_room::JournalRoom;
 use super::lease_clock::LeaseClock;
@@ -37,6 +38,9 @@ pub(crate) struct Shared {
     pub(super) raising_alarm: AtomicBool,
     /// Set once the journal is known to have lost applied entries. No read is served afterwards.
     pub(crate) diverged: OnceLock<String>,
+    /// Set once the entry of a timeline with a base is applied. The published view is out of date from then on.
+    pub(crate) superseded: AtomicBool,
+    pub(crate) continuity: Mutex<Continuity>,
     /// Set if the replay has stopped at a command that needs a damaged value. The state lacks acknowledged writes then,
     /// so only serializable reads are served.
     halted: Option<String>,
@@ -53,6 +57,7 @@ impl Shared {
         state: &State,
         status: Status,
         admission: Admission,
+        continuity: Continuity,
         clock: Arc<dyn Clock>,
         options: Options,
     ) -> Self {
@@ -74,6 +79,8 @@ impl Shared {
             alarm_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
+            superseded: AtomicBool::new(false),
+            continuity: Mutex::new(continuity),
             readers,
             journal_room: JournalRoom::default(),
             clock,
@@ -94,6 +101,11 @@ impl Shared {
     /// Fails once the journal has lost entries that the published view may show.
     pub(crate) fn check_not_diverged(&self) -> Result<(), EngineError> {
         self.diverged.get().map_or(Ok(()), |why| Err(EngineError::Unavailable(why.clone())))
+    }
+
+    /// Fails once a new timeline has replaced the published view.
+    pub(crate) fn check_not_superseded(&self) -> Result<(), EngineError> {
+        if self.superseded.load(Ordering::Acquire) { Err(EngineError::Stopped) } else { Ok(()) }
     }
 
     /// Fails if the published view lacks acknowledged writes for good.

@@ -13,7 +13,7 @@ use super::handle::{DriverHandle, Input, Outgoing};
 use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
 use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
-use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal};
+use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal, gate};
 use crate::entries::{Stored, decode};
 use crate::error::EngineError;
 use crate::spawner::Spawner;
@@ -111,6 +111,7 @@ impl Driver {
             Action::BeginEpoch => self.begin_epoch(node),
             Action::Append(commands) => node.append(Batch::internal(commands)),
             Action::AppendBacklog => self.append_backlog(node),
+            Action::AppendOneBatch if !gate::may_append_detached(node) => {}
             Action::AppendOneBatch => {
                 node.next_batch(1).into_iter().for_each(|batch| node.append(batch))
             }
@@ -176,7 +177,12 @@ impl Driver {
     }
 
     fn append_backlog(&mut self, node: &mut Node) {
-        if !node.revoke_expired_leases() {
+        let others = node.state().cluster().members().len().saturating_sub(1);
+        let is_followed_by_all = || {
+            let followers = self.handle.followers.lock();
+            followers.as_ref().map_or(0, broadcast::Sender::receiver_count) >= others
+        };
+        if !gate::may_order(node, is_followed_by_all) || !node.revoke_expired_leases() {
             return;
         }
         while let Some(batch) = node.next_batch(node.shared.options.max_in_flight) {

@@ -84,6 +84,11 @@ impl ValueFolder {
         }
     }
 
+    /// For a state that is not served, within the memory limit of this one.
+    pub(crate) fn scratch_in(&self, folder: PathBuf) -> Self {
+        Self::scratch(folder, self.options.memory_limit)
+    }
+
     pub(crate) const fn failed_reads(&self) -> &FailedReads {
         &self.destination.damage
     }

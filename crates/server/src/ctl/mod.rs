@@ -1,6 +1,7 @@
 //! The subcommands.
 
 pub mod backup;
+mod changes;
 pub mod check;
 pub mod cosmos;
 pub mod doctor;

@@ -4,8 +4,10 @@
 use std::ffi::OsString;
 use std::io::Write;
 
-use engine::repair::{Comparison, Keep, Side};
+use engine::repair::{Comparison, Keep, MemberSide, Repaired, Side};
+use state::Revision;
 
+use super::changes;
 use crate::config::Config;
 use crate::start;
 
@@ -16,7 +18,8 @@ pub const HELP: &str = "Usage:
 
 For members that stopped because the journal's database has lost entries: after a failover to a standby
 that lacked them, or with a restored backup. FLAGS are those that the member is started with; --data-dir,
---journal, --archive and --initial-cluster-token count. All members must be stopped.
+--journal, --archive, --encryption-config and --initial-cluster-token count. That member must be stopped.
+The others may run.
 
 Without --keep nothing is changed: it prints what the database has, what this member had applied, and what
 each choice would lose. Run it on the member with the newest revision.
@@ -25,8 +28,9 @@ Flags:
   --keep=database   go on from what the database has
   --keep=member     put back what this member had applied
 
-Either way revisions jump forward by a million and all before is compacted, so that every client that
-watches lists again. Members start as usual afterwards. Interrupted, it is run again.
+Either way a new timeline begins: the revision jumps above all earlier ones, which are compacted, so that every
+client that watches lists again. Running members follow by themselves; start the stopped ones as usual.
+If the command is interrupted, run it again.
 
 Exit code: 0 if it was done, or printed; 1 if not; 2 for a wrong command.
 ";
@@ -83,45 +87,89 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
     runtime.block_on(async {
         let (repair, _lock) = start::repair(&options.config).await.map_err(|why| why.to_string())?;
         let mut say = |text: String| drop(writeln!(out, "{text}"));
-        say(text(&repair.compare()).trim_end().to_owned());
+        say(describe(repair.comparison()));
+
         let Some(keep) = options.keep else { return Ok(()) };
-        let done = repair.keep(keep).await.map_err(|why| why.to_string())?;
+        let Repaired { begun, difference } = repair.keep(keep).await.map_err(|why| why.to_string())?;
+        if keep == Keep::Member {
+            let (last, table) = (begun.before.revision(), changes::table(&difference));
+            say(format!("The database's keys, as of revision {last}, have changed so:\n{table}"));
+        }
+        if begun.is_clock_wrong {
+            say(changes::WRONG_CLOCK.to_owned());
+        }
         say(format!(
             "repaired: all members begin at slot {} with revision {}, and everything before it compacted",
-            done.position, done.revision
+            begun.position, begun.revision
         ));
         Ok(())
     })
 }
 
-fn text(found: &Comparison) -> String {
-    let side = |name: &str, side: Side| {
-        let Side { position, revision, keys } = side;
-        format!("{name}: slot {position}, revision {revision}, {keys} keys\n")
-    };
-    let choice = |keep, name: &str, kept: Side, other: &str| {
-        let lost = found.lost(keep);
-        let first = found.common.0 + 1;
-        let last = found.common.0 + i64::try_from(lost).unwrap_or_default();
-        let loses = if lost == 0 {
-            "nothing is lost".to_owned()
-        } else {
-            format!("lost are {lost} revisions that only the {other} has ({first} to {last})")
-        };
-        format!("--keep={name}: goes on from revision {}, {loses}\n", kept.revision)
-    };
-    let missing = found.member.position.0.saturating_sub(found.database.position.0);
-    [
-        side("database", found.database),
-        side("member", found.member),
-        format!(
-            "The database has {missing} entries less. Both are the same up to revision {}; {} keys differ.\n",
-            found.common, found.differing
+fn describe(Comparison { database, member }: &Comparison) -> String {
+    let mut lines = vec![describe_side("database", *database)];
+    let goes_on = format!("--keep=database: goes on from revision {}", database.revision);
+
+    match member {
+        MemberSide::Whole { side, common, difference } => {
+            let same = match common {
+                Some(common) => format!("Both are the same up to revision {common}"),
+                None => "A compaction hides the revision at which they part".to_owned(),
+            };
+            let total = difference.total;
+            let lost_by_database = loss("member", *side, *common, total.added, total.changed);
+            let lost_by_member = loss("database", *database, *common, total.removed, total.changed);
+            lines.extend([
+                describe_side("member", *side),
+                format!("{same}; {} keys differ. From the database to the member:", total.sum()),
+                changes::table(difference),
+                format!("{goes_on}, {lost_by_database}"),
+                format!("--keep=member: goes on from revision {}, {lost_by_member}", side.revision),
+            ]);
+        }
+        MemberSide::Mark { applied, is_in_database } => {
+            let lost = match is_in_database {
+                Some(true) => "and the database has all that this member had applied",
+                Some(false) => {
+                    "and the member's last entries are lost; what they held is not known"
+                }
+                None => "and it is not known whether the member had applied more",
+            };
+            lines.extend([
+                format!(
+                    "member: had applied slot {applied}, and stopped without saving that state"
+                ),
+                format!("{goes_on}, {lost}"),
+                "--keep=member: not possible with this data directory".to_owned(),
+            ]);
+        }
+        MemberSide::Empty => lines.extend([
+            "member: the data directory holds no state".to_owned(),
+            format!("{goes_on}, and it is not known whether members had applied more"),
+            "--keep=member: not possible with this data directory".to_owned(),
+        ]),
+    }
+    lines.join("\n")
+}
+
+fn describe_side(name: &str, Side { position, revision, keys }: Side) -> String {
+    format!("{name}: slot {position}, revision {revision}, {keys} keys")
+}
+
+/// What is lost with the side that is given up, which alone has `own_keys` keys.
+fn loss(name: &str, side: Side, common: Option<Revision>, own_keys: u64, changed: u64) -> String {
+    match common {
+        Some(common) if common == side.revision => "no revision is lost".to_owned(),
+        Some(common) => format!(
+            "lost are {} revisions that only the {name} has ({} to {})",
+            side.revision.0 - common.0,
+            common.next(),
+            side.revision
         ),
-        choice(Keep::Database, "database", found.database, "member"),
-        choice(Keep::Member, "member", found.member, "database"),
-    ]
-    .concat()
+        None => format!(
+            "lost are {own_keys} keys that only the {name} has, and its values of {changed} others"
+        ),
+    }
 }
 
 #[cfg(test)]

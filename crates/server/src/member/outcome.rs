@@ -54,11 +54,12 @@ impl fmt::Display for MemberError {
             Self::Refused(why) => f.write_str(why),
             Self::Diverged(why) => write!(
                 f,
-                "{why}. No requests are served until the members and the database agree. Stop all \
-                 members. If the database server or backup that has these entries can be \
-                 recovered, recover it and start them. Otherwise run `meridian repair` with this \
+                "{why}. This member serves no requests until it and the database agree. If the \
+                 database server or backup that has these entries can be recovered, stop all \
+                 members, recover it and start them. Otherwise run `meridian repair` with this \
                  member's flags: it shows what would be lost, and continues the cluster from \
-                 either the database or this member's state"
+                 either the database or this member's state. If the cluster has been repaired \
+                 since, start this member again"
             ),
             Self::Rejected => f.write_str("the commit loop ended: the journal rejects appends"),
             Self::Failed(failure) => failure.fmt(f),

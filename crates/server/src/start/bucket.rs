@@ -6,7 +6,7 @@ use journal::JournalError;
 use object_journal::{Address, BucketJournal, Operation};
 
 use super::StartError;
-use super::journal::{Context, Opened, archive};
+use super::journal::{Context, Opened, archive, known_by};
 use crate::config::Config;
 use crate::observe::exposition::{Exposition, Type};
 use crate::observe::journal::SharedJournal;
@@ -28,7 +28,12 @@ pub(super) async fn open(
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<BucketJournal>::clone(&journal)).await?;
     let shared = Arc::<BucketJournal>::clone(&journal);
-    Ok(Opened { journal, shared: Some(shared), objects: Some(objects) })
+    Ok(Opened {
+        journal,
+        shared: Some(shared),
+        objects: Some(objects),
+        database: Some(known_by(address)),
+    })
 }
 
 impl SharedJournal for BucketJournal {

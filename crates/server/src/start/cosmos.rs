@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cosmos_journal::{Address, CosmosJournal, Options, Purpose, Throughput};
 
 use super::StartError;
-use super::journal::{Context, Opened, archive};
+use super::journal::{Context, Opened, archive, known_by};
 use crate::config::Config;
 use crate::observe::exposition::{Exposition, Type};
 use crate::observe::journal::SharedJournal;
@@ -36,7 +36,8 @@ pub(super) async fn open(
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<CosmosJournal>::clone(&journal)).await?;
     let shared = Arc::new(Cosmos(Arc::clone(&journal)));
-    Ok(Opened { journal, shared: Some(shared), objects: Some(objects) })
+    let database = Some(known_by(&address.container_name()));
+    Ok(Opened { journal, shared: Some(shared), objects: Some(objects), database })
 }
 
 /// The status and the metrics of a journal in Azure Cosmos DB.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::salvage;
+use engine::{Database, Incarnation, salvage};
 use journal::file::{Disk, RealDisk, Reserve};
 use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
 use tokio::runtime::Handle;
@@ -19,6 +19,14 @@ pub(super) struct Opened {
     pub(super) shared: Option<Arc<dyn SharedJournal>>,
     /// Storage for shared checkpoints.
     pub(super) objects: Option<Arc<dyn Objects>>,
+    /// Tells when the journal may have gone back in time.
+    pub(super) database: Option<Arc<dyn Database>>,
+}
+
+/// A database of which only the address is known. A restored copy has another one.
+pub(super) fn known_by(address: &impl std::fmt::Display) -> Arc<dyn Database> {
+    let place = u64::from(crc32c::crc32c(address.to_string().as_bytes()));
+    Arc::new(Incarnation { place, ..Incarnation::default() })
 }
 
 /// What a journal gets from the member or the subcommand that opens it.
@@ -61,7 +69,7 @@ pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartErr
     futures::executor::block_on(salvage::finish_interrupted(&config.data_dir, &journal))
         .map_err(|error| StartError(error.to_string()))?;
     tracing::info!(created = opening.created, tail = %opening.tail, "opened the journal");
-    Ok(Opened { journal: Arc::new(journal), shared: None, objects: None })
+    Ok(Opened { journal: Arc::new(journal), shared: None, objects: None, database: None })
 }
 
 /// Opens the storage for shared checkpoints. Their list is always kept with the journal;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use postgres_journal::{Address, PostgresJournal};
+use engine::{Database, Incarnation};
+use postgres_journal::{Address, Lifetime, PostgresJournal};
 
 use super::StartError;
 use super::journal::{Context, Opened, archive};
@@ -36,11 +37,22 @@ pub(super) async fn open(
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<PostgresJournal>::clone(&journal)).await?;
     let shared = Arc::new(Postgres(Arc::clone(&journal)));
-    Ok(Opened { journal, shared: Some(shared), objects: Some(objects) })
+    let database = Arc::clone(&shared);
+    Ok(Opened { journal, shared: Some(shared), objects: Some(objects), database: Some(database) })
 }
 
 /// The status and the metrics of a journal in PostgreSQL.
+#[derive(Debug)]
 struct Postgres(Arc<PostgresJournal>);
+
+impl Database for Postgres {
+    fn incarnation(&self) -> Option<Incarnation> {
+        // In this order, a guarantee is never newer than the lifetime that it goes with.
+        let is_replicated = self.0.is_replicated();
+        let Lifetime { tables, timeline, started } = self.0.lifetime()?;
+        Some(Incarnation { place: tables, branch: timeline, run: started, is_replicated })
+    }
+}
 
 impl SharedJournal for Postgres {
     fn guarantee(&self) -> String {

@@ -17,13 +17,15 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 const HEARTBEAT: Duration = Duration::from_millis(100);
+/// 2026-01-01.
+const BEGINNING: Timestamp = Timestamp(1_767_225_600_000);
 
 /// Follows Tokio's clock, so it is virtual in tests with paused time.
 struct TestClock(Instant);
 
 impl Clock for TestClock {
     fn wall(&self) -> Timestamp {
-        Timestamp(self.0.elapsed().as_millis() as u64)
+        Timestamp(BEGINNING.0 + self.0.elapsed().as_millis() as u64)
     }
 
     fn monotonic(&self) -> Duration {

@@ -19,7 +19,7 @@ use super::slow_journal::SlowJournal;
 use crate::support::{Node, get, put};
 
 const OLD: Level = Level(1);
-const NEW: Level = Level(2);
+const NEW: Level = Level::NEWEST;
 /// The milliseconds within which a member starts and the level rises.
 const OFFSETS: u64 = 80;
 
@@ -144,7 +144,7 @@ async fn a_cluster_is_rolled_to_another_level_and_back_under_load() {
     assert_agree(&[&first, &second, &third]).await;
     third.stop().await;
     let refused = cluster.try_start_at(3, OLD).await.err().expect("it is refused").to_string();
-    assert!(refused.contains("takes level 2") && refused.contains("--hold-level"), "{refused}");
+    assert!(refused.contains("takes level 3") && refused.contains("--hold-level"), "{refused}");
     let third = cluster.start(3).await;
     assert_agree(&[&first, &second, &third]).await;
 }
@@ -162,7 +162,7 @@ async fn member_of_a_lower_level_blocks_the_raise() {
         one.engine.linearizable_view().await.unwrap();
         let held = one.engine.commit(raise()).await;
         let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
-        let words = ["takes level 2", "the cluster's is 1", "member3, which can apply level 1"];
+        let words = ["takes level 3", "the cluster's is 1", "member3, which can apply level 1"];
         assert!(words.iter().all(|words| why.contains(words)), "{why}");
         assert_eq!(one.engine.status().cluster.level(), OLD);
     }
@@ -195,7 +195,7 @@ async fn joining_member_of_a_lower_level_is_refused_without_a_trace() {
     assert_agree(&[&first, &second, &third]).await;
     let before = first.engine.status().applied;
     let refused = cluster.try_start_at(4, OLD).await.err().expect("it is refused").to_string();
-    let words = ["the journal's entry at slot", "takes level 2", "held at level 1"];
+    let words = ["the journal's entry at slot", "takes level 3", "held at level 1"];
     assert!(words.iter().all(|words| refused.contains(words)), "{refused}");
     assert_agree(&[&first, &second, &third]).await;
     assert_eq!(first.engine.status().cluster.members().len(), 3);
@@ -221,7 +221,7 @@ async fn checkpoint_above_the_members_level_is_refused() {
     // The entry that raised the level is trimmed, so the checkpoint must carry it.
     let refused = cluster.try_start_at(4, OLD).await.err().expect("it is refused").to_string();
     assert!(refused.contains("the checkpoint at slot"), "{refused}");
-    assert!(refused.contains("takes level 2"), "{refused}");
+    assert!(refused.contains("takes level 3"), "{refused}");
     let fourth = cluster.start_at(4, NEW).await;
     assert_agree(&[&first, &second, &third, &fourth]).await;
 }
@@ -262,7 +262,7 @@ async fn unknown_entry_stops_only_the_member_that_cannot_apply_it() {
     let stopped = engine.commit(put("after", "that")).await.expect_err("it stops").to_string();
     let words = [
         &format!("the journal's entry at slot {slot} cannot be understood"),
-        "command 43 at byte 4 was made by a newer version",
+        "command 127 at byte 4 was made by a newer version",
         "start the version of Meridian that wrote it",
     ];
     assert!(words.iter().all(|words| stopped.contains(words)), "{stopped}");

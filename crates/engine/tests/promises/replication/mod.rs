@@ -17,4 +17,5 @@ mod pausable_journal;
 mod reads;
 mod repair;
 mod slow_journal;
+mod timelines;
 mod upgrades;

@@ -1,98 +1,214 @@
-//! Repair of a journal that has lost entries: all members restart from the state of either the
-//! database or one member.
+//! Repair of a journal that has lost entries: all members go on from the state of either the database or one member,
+//! whether they run at that time or not.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::repair::{Comparison, Keep, Repair, Repaired};
-use journal::{MemoryJournal, Slot};
+use engine::repair::{Keep, MemberSide, Repair};
+use engine::timeline::{Changes, SharedStore};
+use engine::{OpenError, StopReason, SystemClock};
+use journal::{JournalError, MemoryJournal, Slot};
 use state::{Level, Revision};
 
 use super::cluster::{Cluster, TestMember, assert_agree};
 use crate::support::put;
 
-/// Members whose journal has lost the last four of ten puts, and one that wrote two others since.
-async fn diverged(dir: &Path) -> (Cluster, MemoryJournal, Revision) {
-    let journal = MemoryJournal::default();
-    let mut cluster = Cluster::new(Arc::new(journal.clone()));
-    cluster.folder = Some(dir.to_owned());
-    let mut all = Vec::new();
-    for n in 1..=2 {
-        all.push(start(&cluster, &journal, n).await);
-    }
-    for n in 0..10 {
-        all[0].engine.commit(put(&format!("key{n}"), "old")).await.expect("committed");
-    }
-    all[1].engine.linearizable_view().await.expect("a view");
-    let (tail, newest) = (all[0].engine.status().applied.0 + 1, all[0].engine.status().revision);
-    journal.forget(Slot(tail - 4));
-    for one in all {
-        assert!(one.engine.linearizable_view().await.is_err());
-        one.stop().await;
-    }
-    let third = start(&cluster, &journal, 3).await;
-    third.engine.commit(put("key0", "new")).await.expect("committed");
-    third.engine.commit(put("other", "new")).await.expect("committed");
-    third.stop().await;
-    (cluster, journal, newest)
+/// A cluster whose members each have their own client of the journal, and their data directories.
+pub(super) struct Site {
+    pub(super) cluster: Cluster,
+    pub(super) journal: MemoryJournal,
+    dir: tempfile::TempDir,
 }
 
-async fn start(cluster: &Cluster, journal: &MemoryJournal, n: u64) -> TestMember {
-    cluster.try_start_on(Arc::new(journal.clone()), n).await.expect("starts")
-}
-
-/// Repairs from the first member's directory, and starts all members with the directories they have.
-async fn repaired(keep: Keep) -> (Comparison, Repaired, Vec<TestMember>, Revision) {
-    let dir = tempfile::tempdir().expect("a directory");
-    let (cluster, journal, newest) = diverged(dir.path()).await;
-    let objects = Arc::new(cluster.objects.clone());
-    let client = Arc::new(journal.clone());
-    let repair =
-        Repair::open(client, objects, &dir.path().join("1"), Level::NEWEST, &Default::default())
-            .await;
-    let repair = repair.expect("both sides are read");
-    let found = repair.compare();
-    let done = repair.keep(keep).await.expect("repaired");
-    let mut all = Vec::new();
-    for n in 1..=3 {
-        all.push(start(&cluster, &journal, n).await);
+impl Site {
+    pub(super) fn new(members: u64) -> Self {
+        let (journal, dir) = (MemoryJournal::default(), tempfile::tempdir().unwrap());
+        let mut cluster = Cluster::new(Arc::new(journal.clone()));
+        cluster.folder = Some(dir.path().to_owned());
+        cluster.initial_members = members;
+        Self { cluster, journal, dir }
     }
-    assert_agree(&all.iter().collect::<Vec<_>>()).await;
-    (found, done, all, newest)
+
+    pub(super) fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    async fn try_start(&self, n: u64) -> Result<TestMember, OpenError> {
+        self.cluster.try_start_on(Arc::new(self.journal.clone()), n).await
+    }
+
+    pub(super) async fn start(&self, n: u64) -> TestMember {
+        self.try_start(n).await.expect("starts")
+    }
+
+    /// Starts all members, and waits until the cluster has their level.
+    pub(super) async fn start_all(&self) -> Vec<TestMember> {
+        let mut all = Vec::new();
+        for n in 1..=self.cluster.initial_members {
+            all.push(self.start(n).await);
+        }
+        for one in &all {
+            until(|| one.engine.status().cluster.level() == self.cluster.options.level).await;
+        }
+        all
+    }
+
+    pub(super) fn forget_last(&self, of: &TestMember, entries: u64) {
+        self.journal.forget(Slot(of.engine.status().applied.0 + 1 - entries));
+    }
+
+    async fn repair(&self, n: u64) -> Repair {
+        let store = SharedStore {
+            journal: Arc::new(self.journal.clone()),
+            objects: Arc::new(self.cluster.objects.clone()),
+            encryption: Default::default(),
+            database: None,
+            clock: Arc::new(SystemClock::new()),
+        };
+        Repair::open(store, &self.dir().join(n.to_string())).await.expect("both sides are read")
+    }
+
+    async fn assert_all_have(&self, keys: [&str; 4], expected: [Option<&str>; 4], first: Revision) {
+        let all = self.start_all().await;
+        for one in &all {
+            assert_eq!(keys.map(|key| value(one, key)), expected.map(|it| it.map(str::to_owned)));
+            assert_eq!(one.engine.view().compact_revision(), first);
+        }
+        let after = all[1].engine.commit(put("after", "")).await.expect("members write again");
+        assert!(after.revision > first);
+        assert_agree(&all.iter().collect::<Vec<_>>()).await;
+        for one in all {
+            one.stop().await;
+        }
+    }
 }
 
-fn value(of: &TestMember, key: &str) -> Option<String> {
+pub(super) async fn until(holds: impl Fn() -> bool) {
+    for _ in 0..12_000 {
+        if holds() {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    panic!("the condition never held");
+}
+
+pub(super) fn value(of: &TestMember, key: &str) -> Option<String> {
     let view = of.engine.view();
     view.get(key.as_bytes()).map(|found| String::from_utf8_lossy(&found.value.read()).into_owned())
 }
 
+/// Two members have seen ten puts, of which the journal has lost four. A third has written two others, and still runs.
+async fn diverged(level: Level) -> (Site, TestMember) {
+    let mut site = Site::new(3);
+    site.cluster.options.level = level;
+    let mut all = site.start_all().await;
+    all.pop().unwrap().stop().await;
+    for n in 0..10 {
+        all[0].engine.commit(put(&format!("key{n}"), "old")).await.expect("committed");
+    }
+    all[1].engine.linearizable_view().await.expect("a view");
+    site.forget_last(&all[0], 4);
+    for one in all {
+        assert!(one.engine.linearizable_view().await.is_err());
+        one.stop().await;
+    }
+
+    let third = site.start(3).await;
+    third.engine.commit(put("key0", "new")).await.expect("committed");
+    third.engine.commit(put("other", "new")).await.expect("committed");
+    (site, third)
+}
+
+const KEYS: [&str; 4] = ["key0", "key5", "key6", "other"];
+const OF_DATABASE: [Option<&str>; 4] = [Some("new"), Some("old"), None, Some("new")];
+const OF_MEMBER: [Option<&str>; 4] = [Some("old"), Some("old"), Some("old"), None];
+
 #[tokio::test]
 async fn repair_keeps_the_state_of_the_database() {
-    let (found, done, all, newest) = repaired(Keep::Database).await;
-    assert_eq!((found.lost(Keep::Database), found.lost(Keep::Member)), (4, 2));
-    assert_eq!(found.common, Revision(newest.0 - 4));
-    // Four keys that the database lacks, one that it alone has, and one with another value.
-    assert_eq!(found.differing, 6);
-    assert!(done.revision.0 > newest.0 + 100_000, "no client has seen such a revision");
-    for one in &all {
-        let values = ["key0", "key5", "key6", "other"].map(|key| value(one, key));
-        let new = || Some("new".to_owned());
-        assert_eq!(values, [new(), Some("old".to_owned()), None, new()]);
-        assert!(one.engine.view().compact_revision() >= done.revision);
-    }
-    all[1].engine.commit(put("after", "")).await.expect("members write again");
-    assert_agree(&all.iter().collect::<Vec<_>>()).await;
+    let (site, third) = diverged(Level::NEWEST).await;
+    let repair = site.repair(1).await;
+    let MemberSide::Whole { side, common, difference } = &repair.comparison().member else {
+        panic!("{:?}", repair.comparison())
+    };
+    assert_eq!((side.revision, *common), (Revision(11), Some(Revision(7))));
+    assert_eq!(difference.total, Changes { added: 4, changed: 1, removed: 1 });
+
+    let first = repair.keep(Keep::Database).await.expect("repaired").begun.revision;
+    assert!(first.0 > 1 << 50, "no client has seen such a revision");
+    let next = third.engine.commit(put("beside", "")).await.expect("a running member goes on");
+    assert_eq!(next.revision, first.next());
+    third.stop().await;
+    site.assert_all_have(KEYS, OF_DATABASE, first).await;
 }
 
 #[tokio::test]
-async fn repair_keeps_the_state_of_a_member() {
-    let (_, done, all, newest) = repaired(Keep::Member).await;
-    assert!(done.revision.0 > newest.0 + 100_000);
-    for one in &all {
-        let values = ["key0", "key9", "other"].map(|key| value(one, key));
-        let old = || Some("old".to_owned());
-        assert_eq!(values, [old(), old(), None]);
+async fn a_running_member_obeys_a_repair_that_keeps_another_state() {
+    let (site, third) = diverged(Level::NEWEST).await;
+    let repair = site.repair(1).await;
+    third.engine.commit(put("since the comparison", "")).await.expect("committed");
+
+    let done = repair.keep(Keep::Member).await.expect("repaired");
+    assert_eq!(done.difference.total, Changes { added: 4, changed: 1, removed: 2 });
+    assert!(third.engine.commit(put("other", "too late")).await.is_err());
+    assert!(third.engine.linearizable_view().await.is_err());
+    assert_eq!(third.engine.status().stop_reason, Some(StopReason::Overtaken));
+    third.stop().await;
+    site.assert_all_have(KEYS, OF_MEMBER, done.begun.revision).await;
+}
+
+#[tokio::test]
+async fn members_of_a_lower_level_start_after_a_repair() {
+    for (keep, expected) in [(Keep::Database, OF_DATABASE), (Keep::Member, OF_MEMBER)] {
+        let (site, third) = diverged(Level(2)).await;
+        third.stop().await;
+        let done = site.repair(1).await.keep(keep).await.expect("repaired");
+        site.assert_all_have(KEYS, expected, done.begun.revision).await;
     }
-    all[2].engine.commit(put("after", "")).await.expect("members write again");
-    assert_agree(&all.iter().collect::<Vec<_>>()).await;
+}
+
+#[tokio::test]
+async fn a_member_that_stopped_before_the_loss_cannot_be_kept() {
+    let site = Site::new(1);
+    let only = site.start_all().await.remove(0);
+    for n in 0..5 {
+        only.engine.commit(put(&format!("key{n}"), "")).await.expect("committed");
+    }
+    let applied = only.engine.status().applied;
+    only.stop().await;
+
+    let whole = MemberSide::Mark { applied, is_in_database: Some(true) };
+    assert_eq!(site.repair(1).await.comparison().member, whole);
+    site.journal.forget(Slot(applied.0 - 1));
+    let repair = site.repair(1).await;
+    assert_eq!(
+        repair.comparison().member,
+        MemberSide::Mark { applied, is_in_database: Some(false) }
+    );
+    let refused = repair.keep(Keep::Member).await.err().expect("refused");
+    assert!(refused.0.contains("--keep=database"), "{refused}");
+
+    site.repair(1).await.keep(Keep::Database).await.expect("the remedy works");
+    assert_eq!(site.start(1).await.engine.view().len(), 3);
+}
+
+#[tokio::test]
+async fn an_earlier_repair_does_not_hide_the_next_loss() {
+    let (site, third) = diverged(Level::NEWEST).await;
+    let first = site.repair(1).await.keep(Keep::Database).await.expect("repaired").begun.revision;
+    third.stop().await;
+    site.assert_all_have(KEYS, OF_DATABASE, first).await;
+
+    let all = site.start_all().await;
+    all[0].engine.commit(put("lost again", "")).await.expect("committed");
+    let applied = all[0].engine.status().applied;
+    for one in all {
+        one.stop().await;
+    }
+    site.journal.forget(Slot(applied.0));
+
+    let refused = site.try_start(1).await.err();
+    assert!(matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_)))), "{refused:?}");
+    let member = site.repair(1).await.comparison().member.clone();
+    assert!(matches!(member, MemberSide::Mark { .. }), "not the first loss's state: {member:?}");
 }

@@ -1,0 +1,146 @@
+//! The base of a timeline: the checkpoint whose content replaces the store's.
+//!
+//! A base is stored first, and has no effect until an entry names it. Each member that reaches that entry makes an
+//! ordinary checkpoint from the base and what it keeps of its own state. So a timeline begins with one append, and
+//! whoever asked for it may be interrupted at any point.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::{fs, io};
+
+use encryption::Encryption;
+use journal::file::{Disk, RealDisk};
+use journal::{Objects, Slot};
+use state::{Checkpoint, Position, Revision, Superseded};
+
+use super::file::{self, Room};
+use super::parallel::write_at_once;
+use super::{reader, shared};
+use crate::error::{OpenError, REPLACE, without_remedy};
+use crate::values::ValueFolder;
+
+/// The place in which all members of a store find its bases.
+#[derive(Clone)]
+pub struct Bases {
+    checkpoints: PathBuf,
+    objects: Option<Arc<dyn Objects>>,
+    encryption: Encryption,
+}
+
+impl Bases {
+    /// `checkpoints` is a member's folder of checkpoints. A single server has no `objects`, and keeps a base beside that
+    /// folder.
+    #[must_use]
+    pub fn new(
+        checkpoints: &Path,
+        objects: Option<Arc<dyn Objects>>,
+        encryption: &Encryption,
+    ) -> Self {
+        // A base is no checkpoint of this journal: it must neither be linked to an entry nor satisfy a key rotation.
+        let encryption = encryption.for_other_store();
+        Self { checkpoints: checkpoints.to_owned(), objects, encryption }
+    }
+
+    /// Makes `content` the base of the timeline that begins at `first`. Blocks.
+    pub(crate) fn store(&self, first: Revision, content: &Checkpoint) -> Result<(), String> {
+        let mut sealer = self.encryption.seal_checkpoint(Slot(0));
+        let Some(objects) = &self.objects else {
+            let (folder, chunks) = (folder(&self.checkpoints), content.try_chunks());
+            let written =
+                file::write(&folder, number(first), chunks, &mut sealer, &Room::default());
+            return written.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
+        };
+
+        let name = shared::base_name(first);
+        let upload =
+            |pieces| async { objects.put(&name, pieces).await.map_err(|it| it.to_string()) };
+        shared::encode_during(upload, content, &mut sealer, &AtomicBool::new(false))
+    }
+
+    /// Removes a base that no entry names or will name. Best effort: the next timeline removes it too.
+    pub(crate) async fn discard(&self, first: Revision) {
+        match &self.objects {
+            Some(objects) => drop(objects.delete(&shared::base_name(first)).await),
+            None => clear(&self.checkpoints),
+        }
+    }
+
+    /// The free bytes on the disk of the member's checkpoints, if they are known.
+    pub(crate) fn available_bytes(&self) -> Option<u64> {
+        RealDisk.available(self.checkpoints.parent()?)
+    }
+
+    /// Where a state goes while it is prepared, if its values exceed `memory`.
+    pub(crate) fn scratch(&self, memory: u64) -> ValueFolder {
+        ValueFolder::scratch(folder(&self.checkpoints), Some(memory))
+    }
+}
+
+/// Makes the state after a timeline's entry the newest checkpoint in `checkpoints`. Can be repeated after an interruption.
+pub(crate) async fn install(
+    superseded: Superseded,
+    checkpoints: &Path,
+    objects: Option<&dyn Objects>,
+    encryption: &Encryption,
+    values: &ValueFolder,
+) -> Result<(), OpenError> {
+    let (first, position) = (superseded.timeline().first, superseded.position());
+    let (folder, reserve) = (folder(checkpoints), values.reserve());
+    tracing::info!(%position, revision = %first, "loading the state of a new timeline");
+
+    if let Some(objects) = objects {
+        // A leader deletes the base once it has shared a checkpoint of the timeline, which may happen at any moment.
+        let before = Position(position.0 - 1);
+        let fetch_later = || shared::fetch(objects, checkpoints, before, reserve);
+        if fetch_later().await? {
+            return Ok(());
+        }
+        let name = shared::base_name(first);
+        match shared::download(objects, &name, &folder, number(first), &Room::default()).await {
+            Ok(true) => {}
+            _ if fetch_later().await? => return Ok(()),
+            Ok(false) => return Err(unusable(position, &format!("the object {name} is missing"))),
+            Err(error) => return Err(error),
+        }
+    }
+
+    let path = folder.join(shared::name(number(first)));
+    let mut scratch = values.scratch_in(folder);
+    let base = match reader::load(&path, &encryption.for_other_store(), &mut scratch, &mut |_| {}) {
+        Err(OpenError::Checkpoint(why)) => return Err(unusable(position, without_remedy(&why))),
+        loaded => loaded?.state,
+    };
+
+    let state = superseded.continue_with(base);
+    let written = write_at_once(checkpoints, &state.checkpoint(), &mut |_| {}, encryption);
+    written.and_then(|_| file::remove_before(checkpoints, position, reserve)).map_err(no_room)
+}
+
+/// Removes the local files of bases. Call it only when the member has passed every entry that names one.
+pub(crate) fn clear(checkpoints: &Path) {
+    // The folder is usually absent.
+    drop(fs::remove_dir_all(folder(checkpoints)));
+}
+
+fn folder(checkpoints: &Path) -> PathBuf {
+    checkpoints.with_extension("base")
+}
+
+/// A base's file has its timeline's first revision where a checkpoint has its slot.
+const fn number(first: Revision) -> Position {
+    Position(first.0.unsigned_abs())
+}
+
+fn unusable(position: Position, why: &str) -> OpenError {
+    OpenError::Entry(format!(
+        "a new timeline begins at slot {position}, and its state cannot be read: {why}; {REPLACE}"
+    ))
+}
+
+fn no_room(error: io::Error) -> OpenError {
+    OpenError::Io(format!(
+        "cannot save the state of a new timeline in the data directory: {error}; make room there and \
+         start again"
+    ))
+}

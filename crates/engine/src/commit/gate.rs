@@ -1,0 +1,104 @@
+//! Keeps a leader from giving out revisions that a forgotten part of the history may have had.
+//!
+//! The leader passes [`may_order`] before it orders any command. If the database's incarnation or the archive leaves a
+//! doubt, it first begins a timeline, which costs clients one list and is safe whether or not anything was lost.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::{Journal, JournalError, Objects};
+use state::{Command, Timeline};
+
+use super::backlog::Batch;
+use super::node::Node;
+use super::shared::Shared;
+use crate::incarnation;
+use crate::level::check_command;
+use crate::status::Role;
+
+/// How often a member compares the database's incarnation with the recorded one. That needs no request if they agree.
+const RECORD_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause after the database has failed to answer.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// True if the leader may order commands. Otherwise it begins a timeline as soon as its pipeline has drained.
+///
+/// `is_followed_by_all` tells whether every other member is connected to this one.
+pub(crate) fn may_order(node: &mut Node, is_followed_by_all: impl FnOnce() -> bool) -> bool {
+    let (epoch, revision) = (node.state().epoch(), node.state().revision());
+    let doubt = node.shared.continuity.lock().doubt(epoch, revision, is_followed_by_all);
+    let Some(doubt) = doubt else { return true };
+
+    let shared = Arc::clone(&node.shared);
+    let highest = revision.max(shared.continuity.lock().archived);
+    let first = state::first_revision(shared.clock.wall(), highest);
+    let command = Command::Timeline(Timeline { first: first.revision, base: None });
+    if let Err(held_back) = check_command(&command, node.state().cluster(), shared.options.level) {
+        tracing::error!(
+            doubt,
+            %held_back,
+            "acknowledged writes may have been lost, and no new timeline can begin: run `meridian repair \
+             --keep=database`, or restart the API servers and every other client that keeps a cache"
+        );
+        shared.continuity.lock().settle();
+        return true;
+    }
+
+    if node.is_at_tail() && shared.continuity.lock().may_attempt(shared.clock.monotonic()) {
+        tracing::warn!(
+            doubt,
+            last_revision = %revision,
+            first_revision = %first.revision,
+            clock_is_wrong = first.is_clock_wrong,
+            "acknowledged writes may have been lost: beginning a new timeline, so that clients list again"
+        );
+        node.append(Batch::internal(vec![shared.internal(command)]));
+    }
+    false
+}
+
+/// True if a member that is not the leader may append. It leaves a doubt to the leader.
+pub(crate) fn may_append_detached(node: &Node) -> bool {
+    node.shared.continuity.lock().is_free_of_doubt(node.state().revision())
+}
+
+/// Keeps the record of the incarnation current, and lets a follower learn from it. Never ends.
+pub(crate) async fn keep_record(
+    shared: Arc<Shared>,
+    journal: Arc<dyn Journal>,
+    objects: Arc<dyn Objects>,
+) {
+    if shared.options.database.is_none() {
+        return std::future::pending().await;
+    }
+    loop {
+        if let Err(error) = update_record(&shared, &*journal, &*objects).await {
+            tracing::debug!(%error, "cannot compare the database's incarnation with its record");
+            tokio::time::sleep(RETRY).await;
+        }
+        tokio::time::sleep(RECORD_INTERVAL).await;
+    }
+}
+
+async fn update_record(
+    shared: &Shared,
+    journal: &dyn Journal,
+    objects: &dyn Objects,
+) -> Result<(), JournalError> {
+    let Some(present) = shared.continuity.lock().unrecorded() else { return Ok(()) };
+    let is_leader = shared.status.lock().role == Role::Leader;
+    let is_settled = shared.continuity.lock().has_settled(present);
+
+    if is_leader && is_settled {
+        // This fails if the journal lacks the member's last entry, which its account relies on.
+        journal.tail().await?;
+        incarnation::record(objects, present).await?;
+        shared.continuity.lock().found_record(present);
+    } else if is_settled {
+        // Only the leader records a change of the settings. A follower that takes over starts from its own view.
+        shared.continuity.lock().found_record(present);
+    } else if incarnation::recorded(objects, present).await?.is_some_and(|it| it.is_same(present)) {
+        shared.continuity.lock().found_record(present);
+    }
+    Ok(())
+}

@@ -1,0 +1,157 @@
+//! Timelines that members begin: a rollback, and the jump after a database may have forgotten entries.
+
+use std::sync::Arc;
+
+use engine::timeline::{Bases, RollbackError, RolledBack, check_rollback, roll_back, stay_above};
+use engine::{Database, Incarnation, StopReason};
+use journal::Objects;
+use parking_lot::Mutex;
+use state::{Entry, Epoch, Level, Position, Revision, State, Timestamp};
+
+use super::cluster::{TestMember, assert_agree};
+use super::repair::{Site, until, value};
+use crate::support::put;
+
+async fn roll_back_to_one_key(
+    site: &Site,
+    through: &TestMember,
+    is_wanted: bool,
+) -> Result<RolledBack, RollbackError> {
+    let mut earlier = State::new();
+    let commands = vec![put("key", "earlier")];
+    let entry = Entry { epoch: Epoch(0), clock: Timestamp(0), commands, origins: Vec::new() };
+    earlier.apply(Position(1), &entry);
+
+    let objects = Arc::new(site.cluster.objects.clone());
+    let bases = Bases::new(&site.dir().join("unused"), Some(objects), &Default::default());
+    let engine = through.engine.clone();
+    let rolling = move || roll_back(&engine, &bases, &earlier, || is_wanted);
+    tokio::task::spawn_blocking(rolling).await.unwrap()
+}
+
+async fn has_object(site: &Site, prefix: &str) -> bool {
+    site.cluster.objects.list().await.unwrap().iter().any(|object| object.name.starts_with(prefix))
+}
+
+#[tokio::test]
+async fn every_member_obeys_a_rollback_whether_it_runs_or_not() {
+    for through in [0, 1] {
+        let site = Site::new(3);
+        let mut all = site.start_all().await;
+        all[0].engine.commit(put("key", "later")).await.unwrap();
+        all.pop().unwrap().stop().await;
+        let last = all[0].engine.commit(put("other", "later")).await.unwrap().revision;
+
+        let done = roll_back_to_one_key(&site, &all[through], true).await.unwrap();
+        assert_eq!(done.last, last);
+        for one in all {
+            assert!(one.engine.linearizable_view().await.is_err(), "the old keys are not served");
+            until(|| one.engine.status().stop_reason == Some(StopReason::Overtaken)).await;
+            one.stop().await;
+        }
+
+        let mut all = site.start_all().await;
+        all[2].engine.commit(put("after", "")).await.unwrap();
+        // The leader shares a checkpoint of the timeline, after which a new member needs no base.
+        while has_object(&site, "base.").await {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+        all.push(site.start(4).await);
+        assert_agree(&all.iter().collect::<Vec<_>>()).await;
+        for one in &all {
+            assert_eq!((value(one, "key"), value(one, "other")), (Some("earlier".into()), None));
+            assert_eq!(one.engine.view().compact_revision(), done.first);
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_interrupted_or_held_back_rollback_changes_nothing() {
+    let site = Site::new(1);
+    let only = site.start_all().await.remove(0);
+    let refused = roll_back_to_one_key(&site, &only, false).await;
+    assert!(matches!(refused, Err(RollbackError::Refused(_))), "{refused:?}");
+    assert!(!has_object(&site, "base.").await);
+    assert_eq!(only.engine.commit(put("key", "")).await.unwrap().revision, Revision(2));
+
+    let mut site = Site::new(1);
+    site.cluster.options.level = Level(2);
+    let held = site.start_all().await.remove(0);
+    assert!(check_rollback(&held.engine).unwrap_err().to_string().contains("--hold-level"));
+}
+
+/// A database whose incarnation a test changes.
+#[derive(Debug, Default)]
+struct Changing(Mutex<Incarnation>);
+
+impl Database for Changing {
+    fn incarnation(&self) -> Option<Incarnation> {
+        Some(*self.0.lock())
+    }
+}
+
+/// Members that have written three keys, and have recorded the database's incarnation.
+async fn on_database(members: u64) -> (Site, Arc<Changing>, Vec<TestMember>) {
+    let (mut site, database) = (Site::new(members), Arc::new(Changing::default()));
+    site.cluster.options.database = Some(database.clone());
+    let all = site.start_all().await;
+    for n in 0..3 {
+        all[0].engine.commit(put(&format!("key{n}"), "")).await.unwrap();
+    }
+    while !has_object(&site, "store.database.").await {
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    (site, database, all)
+}
+
+#[tokio::test]
+async fn members_without_disks_begin_a_timeline_after_a_promotion_and_only_once() {
+    let (site, database, mut all) = on_database(1).await;
+    let only = all.remove(0);
+    site.forget_last(&only, 2);
+    only.kill().await;
+    std::fs::remove_dir_all(site.dir().join("1")).unwrap_or_default();
+    database.0.lock().branch += 1;
+
+    let only = site.start(1).await;
+    let next = only.engine.commit(put("new", "")).await.unwrap().revision;
+    assert!(next.0 > 1_000_000, "revisions 3 and 4 were acknowledged, and the next is {next}");
+    assert_eq!(only.engine.view().compact_revision().next(), next);
+
+    while !has_object(&site, "store.database.0.1.").await {
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    only.kill().await;
+    std::fs::remove_dir_all(site.dir().join("1")).unwrap_or_default();
+    let again = site.start(1).await.engine.commit(put("new", "")).await.unwrap();
+    assert_eq!(again.revision, next.next());
+}
+
+#[tokio::test]
+async fn a_leader_vouches_for_a_promotion_only_while_all_members_follow_it() {
+    let (_site, database, mut all) = on_database(2).await;
+    // This write passes through the follower's connection.
+    all[1].engine.commit(put("key", "")).await.unwrap();
+    database.0.lock().branch += 1;
+    assert_eq!(all[0].engine.commit(put("key", "")).await.unwrap().revision, Revision(6));
+
+    // The missing member may have led in a history that the promoted database never saw.
+    all.pop().unwrap().kill().await;
+    for _ in 0..1_000 {
+        database.0.lock().branch += 1;
+        if all[0].engine.commit(put("key", "")).await.unwrap().revision.0 > 1_000_000 {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    panic!("no timeline began");
+}
+
+#[tokio::test]
+async fn a_store_behind_its_archive_goes_on_above_it() {
+    let site = Site::new(1);
+    let only = site.start_all().await.remove(0);
+    stay_above(&only.engine, Revision(1 << 40));
+    let next = only.engine.commit(put("key", "")).await.unwrap();
+    assert!(next.revision > Revision(1 << 40));
+}

@@ -1,0 +1,72 @@
+//! Asks a server what tells its present life from earlier ones: a restore, a promotion or a restart changes the answer.
+
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+use crate::failure::Failure;
+
+/// `initdb` chooses the system identifier, and a physical copy keeps it.
+const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
+/// Restoring a dump creates the table anew. `VACUUM FULL` keeps these numbers.
+const TABLE: &str = "SELECT oid || '.' || to_regclass('meridian_journal')::oid FROM pg_database \
+                     WHERE datname = current_database()";
+/// The first eight digits of a WAL file's name. `pg_control_checkpoint()` has the old timeline until the first checkpoint
+/// after a promotion.
+const TIMELINE: &str = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)";
+/// In microseconds, so that the session's time zone does not matter.
+const STARTED: &str = "SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint";
+
+/// One life of a PostgreSQL server with the journal's tables. What a managed service does not tell is 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lifetime {
+    /// A checksum of the identifiers of the system, the database and the journal's table.
+    pub tables: u64,
+    /// PostgreSQL's timeline, which each promotion and each recovery to a point in time raises.
+    pub timeline: u64,
+    /// When the server was started, in microseconds since 1970.
+    pub started: u64,
+}
+
+/// `None` while the journal's tables do not exist.
+pub(crate) async fn of(client: &Client) -> Result<Option<Lifetime>, Failure> {
+    // Sent together, they take one round trip. Each is a transaction of its own, so one may fail alone.
+    let (system, table, timeline, started) = futures::try_join!(
+        ask(client, SYSTEM),
+        ask(client, TABLE),
+        ask(client, TIMELINE),
+        ask(client, STARTED)
+    )?;
+    let Some(table) = table else { return Ok(None) };
+
+    let identifiers = format!("{}.{table}", system.unwrap_or_default());
+    Ok(Some(Lifetime {
+        tables: u64::from(crc32c::crc32c(identifiers.as_bytes())),
+        timeline: timeline.and_then(|hex| u64::from_str_radix(&hex, 16).ok()).unwrap_or_default(),
+        started: started.and_then(|text| text.parse().ok()).unwrap_or_default(),
+    }))
+}
+
+/// The one value of a query; `None` if it is NULL, or the server never answers this query.
+async fn ask(client: &Client, query: &str) -> Result<Option<String>, Failure> {
+    let messages = match client.simple_query(query).await {
+        Ok(messages) => messages,
+        Err(error) if error.code().is_some_and(is_permanent) => return Ok(None),
+        // Taking a passing error for an answer would make the server look like another one.
+        Err(error) => return Err(error.into()),
+    };
+    Ok(messages.iter().find_map(|message| match message {
+        SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+        _ => None,
+    }))
+}
+
+/// Services revoke or leave out such functions. Amazon Aurora has no WAL position unless `wal_level` is `logical`.
+fn is_permanent(code: &SqlState) -> bool {
+    [
+        SqlState::INSUFFICIENT_PRIVILEGE,
+        SqlState::UNDEFINED_FUNCTION,
+        SqlState::FEATURE_NOT_SUPPORTED,
+        SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+    ]
+    .contains(code)
+}
