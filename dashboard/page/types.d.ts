@@ -76,6 +76,9 @@ export type Point = { at: number; revision: number };
 export type Archive = {
   lag: number | null;
   failures: number;
+  provedAt: number | null;
+  proofInterval: number | null;
+  proofFailures: number;
   error?: string;
   bytes?: number;
   timelines?: { id: string; start: Point; end: Point; checkpoints: number }[];

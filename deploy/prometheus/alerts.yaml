@@ -113,3 +113,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps failing to write or expire backups"
           description: "Check its log, its permissions and the room in the archive."
+      - alert: MeridianArchiveUnproven
+        expr: >-
+          time() - meridian_archive_proof_time_seconds{job="meridian"} > 2 * (meridian_archive_proof_interval_seconds > 0)
+          and on (job, instance) etcd_server_is_leader == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "no backup has been restored and compared for two intervals"
+          description: "The log of {{ $labels.instance }} has the cause. Test the archive with `meridian backup verify`."
+      - alert: MeridianArchiveProofFailed
+        expr: increase(meridian_archive_proof_failures_total{job="meridian"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "a test restore of the newest backup has failed"
+          description: "The log of {{ $labels.instance }} has the cause. `meridian backup verify` names damaged objects."

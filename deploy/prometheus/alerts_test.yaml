@@ -51,7 +51,15 @@ tests:
       - {series: 'meridian_archive_lag_seconds{job="meridian",instance="bad"}', values: 90x130}
       - {series: 'meridian_archive_failures_total{job="meridian",instance="good"}', values: 1x130}
       - {series: 'meridian_archive_failures_total{job="meridian",instance="bad"}', values: 0+1x130}
+      - {series: 'meridian_archive_proof_time_seconds{job="meridian",instance="good"}', values: 0+60x130}
+      - {series: 'meridian_archive_proof_time_seconds{job="meridian",instance="bad"}', values: 0+0x130}
+      - {series: 'meridian_archive_proof_interval_seconds{job="meridian",instance="good"}', values: 600x130}
+      - {series: 'meridian_archive_proof_interval_seconds{job="meridian",instance="bad"}', values: 600x130}
+      - {series: 'meridian_archive_proof_failures_total{job="meridian",instance="good"}', values: 1x130}
+      - {series: 'meridian_archive_proof_failures_total{job="meridian",instance="bad"}', values: 0+1x130}
+      - {series: 'etcd_server_is_leader{job="meridian",instance="good"}', values: 1x130}
+      - {series: 'etcd_server_is_leader{job="meridian",instance="bad"}', values: 1x130}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 2h
-        exp_samples: [{labels: '{instance="bad"}', value: 15}]
+        exp_samples: [{labels: '{instance="bad"}', value: 17}]

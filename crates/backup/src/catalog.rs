@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use journal::{Object, Slot};
+use state::{Revision, Timestamp};
 
 use crate::error::Error;
 use crate::name::{KeyId, Kind, Link, Name, Point, TimelineId};
+use crate::note::{Note, Origin, Proof, Sighting};
 use crate::timestamp;
 
 /// An archived checkpoint of which all parts exist.
@@ -126,17 +128,39 @@ impl Timeline {
         exact.min_by_key(|segment| segment.after).or_else(|| later.iter().find(spans)).copied()
     }
 
+    /// The last point to which the segments lead from `from` without a gap.
+    pub(crate) fn reach(&self, from: Point) -> Point {
+        let mut reached = from;
+        for segment in &self.segments {
+            if (segment.after.slot..segment.end.link.slot).contains(&reached.link.slot) {
+                reached = segment.end;
+            }
+        }
+        reached
+    }
+
+    /// Describes the first gap on the way from the state at `from` to the entry `last`, which no segment has.
     fn gap(&self, from: Slot, last: Slot) -> Error {
-        let ends = self.segments.iter().map(|segment| segment.end);
-        let ends = ends.chain(self.checkpoints.iter().map(|checkpoint| checkpoint.end));
-        let before = ends.filter(|end| end.link.slot < last).max().unwrap_or_default();
+        let mut starts = self.checkpoints.iter().map(|checkpoint| checkpoint.end);
+        let start = starts.rfind(|end| end.link.slot <= from).unwrap_or_else(|| self.start());
+        let before = self.reach(start);
+
+        let later = self.segments.iter().map(|segment| segment.after.slot);
+        let last = later.filter(|after| *after > before.link.slot).fold(last, Slot::min);
         Error::Damaged(format!(
-            "timeline {} lacks the entries {} to {last}, which follow revision {}",
+            "timeline {} lacks the entries {} to {last}; {}",
             self.id(),
-            before.link.slot.max(from).next(),
-            before.revision
+            before.link.slot.next().min(last),
+            last_good(before.revision)
         ))
     }
+}
+
+/// The way around a damaged or missing segment.
+pub(crate) fn last_good(revision: Revision) -> String {
+    format!(
+        "the last good revision before that is {revision}, which --revision {revision} restores"
+    )
 }
 
 /// Prints the range that can be restored.
@@ -154,6 +178,7 @@ impl fmt::Display for Timeline {
 pub struct Catalog {
     sizes: BTreeMap<Name, u64>,
     timelines: BTreeMap<TimelineId, Timeline>,
+    notes: BTreeSet<Note>,
 }
 
 impl Catalog {
@@ -172,7 +197,8 @@ impl Catalog {
                 timeline.segments.push(Segment { after, end, bytes, key });
             }
         }
-        Self { sizes, timelines }
+        let notes = objects.iter().filter_map(|object| Note::parse(&object.name)).collect();
+        Self { sizes, timelines, notes }
     }
 
     /// Checks that the archive has been used.
@@ -200,6 +226,48 @@ impl Catalog {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.sizes.values().sum()
+    }
+
+    /// The highest revision in any timeline; `None` if the archive is empty.
+    #[must_use]
+    pub fn highest_revision(&self) -> Option<Revision> {
+        self.names().map(|name| name.end.revision).max()
+    }
+
+    /// The cluster that has last written a timeline; `None` if that was a version that did not note it.
+    #[must_use]
+    pub fn origin(&self, timeline: TimelineId) -> Option<Origin> {
+        self.notes.iter().rev().find_map(|note| match note {
+            Note::Origin(origin) if origin.timeline == timeline => Some(*origin),
+            _ => None,
+        })
+    }
+
+    /// The newest proof. One that claims to be later than `now` had a wrong clock, and does not count.
+    #[must_use]
+    pub fn proof(&self, now: Timestamp) -> Option<Proof> {
+        self.proofs().filter(|proof| !timestamp::goes_back(proof.time, now)).last()
+    }
+
+    /// All proofs, oldest first.
+    pub(crate) fn proofs(&self) -> impl Iterator<Item = Proof> + '_ {
+        self.notes.iter().filter_map(|note| match note {
+            Note::Proof(proof) => Some(*proof),
+            _ => None,
+        })
+    }
+
+    /// All sightings, oldest first.
+    pub(crate) fn sightings(&self) -> impl Iterator<Item = Sighting> + '_ {
+        self.notes.iter().filter_map(|note| match note {
+            Note::Sighting(sighting) => Some(*sighting),
+            _ => None,
+        })
+    }
+
+    /// The stored size of an object.
+    pub(crate) fn size(&self, name: &Name) -> u64 {
+        self.sizes.get(name).copied().unwrap_or_default()
     }
 
     /// All names, ordered by timeline and slot.

@@ -11,8 +11,8 @@ use tokio::runtime::Handle;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::name::Name;
+use crate::retention::Retention;
 use crate::store::Store;
-use crate::write::Retention;
 
 /// The name of each key, and when its last object expires if that is known.
 type Keys = BTreeMap<String, Option<SystemTime>>;
@@ -55,7 +55,8 @@ async fn list(store: &Store, retention: Retention) -> Result<Keys, Error> {
     Ok(keys)
 }
 
-/// The objects of a key expire when the first checkpoint after them reaches the retention age.
+/// The objects of a key expire when the first checkpoint after them reaches the retention age, or later by the time in
+/// which no leader has run.
 fn expiry(catalog: &Catalog, last: Name, retention: Retention) -> Option<SystemTime> {
     let Retention::Age(age) = retention else { return None };
     let mut checkpoints = catalog.timelines().flat_map(|timeline| timeline.checkpoints());

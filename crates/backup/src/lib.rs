@@ -1,7 +1,7 @@
 //! Continuous backup to an archive, and point-in-time restore from it.
 //!
 //! An archive holds *timelines*. A timeline is one history of a cluster: checkpoints, and *segments* with the journal's
-//! entries between and after them. A restore or repair starts the next timeline. Objects are immutable and their names
+//! entries between and after them. A restore, repair or rollback starts the next timeline. Objects are immutable and their names
 //! describe them, so a listing is the whole [`Catalog`] and there is no index to keep consistent.
 //!
 //! `write` runs on the leader; `read` is behind `meridian restore` and `meridian backup`.
@@ -11,8 +11,10 @@ mod envelope;
 mod error;
 mod keys;
 mod name;
+mod note;
 pub mod owner;
 mod read;
+mod retention;
 mod segment;
 mod store;
 #[cfg(test)]
@@ -24,6 +26,11 @@ pub use catalog::{Catalog, Checkpoint, Segment, Timeline};
 pub use error::Error;
 pub use keys::KeyInventory;
 pub use name::{Link, Point, TimelineId};
-pub use read::{ArchiveCopy, Progress, Report, Restored, Selection, Target, restore, verify};
+pub use note::{Origin, Proof};
+pub use read::{
+    ArchiveCopy, Doubt, Progress, Report, Restored, Selection, Target, restore, restore_into,
+    verify,
+};
+pub use retention::Retention;
 pub use store::Store;
-pub use write::{Archiver, HeldJournal, Options, Retention, Stats};
+pub use write::{Archiver, HeldJournal, Options, Prover, Stats, lost_revision};

@@ -5,13 +5,16 @@
 //! that are kept with the journal. A restore from the archive copies it to the new journal.
 
 use bytes::Bytes;
-use journal::{INLINE_PREFIX, Objects};
+use journal::{INLINE_PREFIX, Object, Objects};
 
+use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::store::{Store, get, put};
 
 /// The name of the object with the id.
 const OWNER: &str = "owner";
+/// The beginning of the name of a second object, which has the id in its name.
+const LISTED: &str = "owner-";
 
 /// The random id that a cluster shares with its archive and with the clusters that are restored from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +26,19 @@ impl Owner {
     /// # Errors
     /// The archive cannot be read.
     pub async fn of(store: &Store) -> Result<Option<Self>, Error> {
-        Ok(get(store.objects(), OWNER).await?.map(Self))
+        let unreadable = match get(store.objects(), OWNER).await {
+            Err(error @ (Error::Unavailable(_) | Error::Refused(_))) => error,
+            found => return Ok(found?.map(Self)),
+        };
+
+        // The object is never written again, so a lifecycle rule moves it to a cold storage class sooner or later.
+        let unreadable = Error::Unavailable(unreadable.to_string());
+        let Ok(objects) = store.list().await else { return Err(unreadable) };
+        let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
+        match (ids.next(), ids.next()) {
+            (Some(id), None) => Ok(Some(Self(format!("{id}\n").into()))),
+            _ => Err(unreadable),
+        }
     }
 
     /// Stores the id with a restored journal, which may then use the archive.
@@ -35,10 +50,47 @@ impl Owner {
         put(local, &local_name(), self.0.clone()).await
     }
 
+    /// Lists an archive, unless it has another owner.
+    ///
+    /// # Errors
+    /// It has, or it cannot be read.
+    pub async fn catalog(&self, store: &Store) -> Result<Catalog, Error> {
+        let catalog = store.catalog().await?;
+        self.is_in(store).await?;
+        Ok(catalog)
+    }
+
+    /// True if the archive has this owner, and false if it has none.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if it has another.
+    pub(crate) async fn is_in(&self, store: &Store) -> Result<bool, Error> {
+        match Self::of(store).await? {
+            Some(found) if found != *self => Err(foreign()),
+            found => Ok(found.is_some()),
+        }
+    }
+
     /// Checks that the archive has this owner, and takes it if it has none.
+    ///
+    /// Without conditional writes, two clusters can both succeed here. The later write wins then, and the other cluster
+    /// notices before its next object, because it asks [`Owner::is_in`] each time.
     pub(crate) async fn claim(&self, store: &Store) -> Result<(), Error> {
-        let found = get_or_put(store.objects(), OWNER, &self.0).await?;
-        if found == self.0 { Ok(()) } else { Err(foreign()) }
+        if self.is_in(store).await? {
+            return Ok(());
+        }
+
+        put(store.objects(), OWNER, self.0.clone()).await?;
+        if self.is_in(store).await? { Ok(()) } else { Err(Error::Missing(OWNER.to_owned())) }
+    }
+
+    /// Makes the id visible in listings of an archive that has this owner, unless it is already.
+    pub(crate) async fn list_in(&self, store: &Store, objects: &[Object]) -> Result<(), Error> {
+        let name = format!("{LISTED}{}", String::from_utf8_lossy(&self.0).trim_end());
+        if objects.iter().any(|object| object.name == name) {
+            return Ok(());
+        }
+        put(store.objects(), &name, self.0.clone()).await
     }
 }
 
@@ -51,9 +103,8 @@ pub async fn bind(store: &Store, local: &dyn Objects, url: &str) -> Result<Owner
     let random = format!("{:032x}\n", rand::random::<u128>()).into();
     let owner = Owner(get_or_put(local, &local_name(), &random).await?);
     if !is_bound(local, url).await? {
-        if Owner::of(store).await?.is_some_and(|found| found != owner) {
-            return Err(foreign());
-        }
+        // Another cluster's archive is refused before the probe writes to it.
+        owner.is_in(store).await?;
         store.probe().await?;
         owner.claim(store).await?;
         put(local, &bound_name(url), url.to_owned().into()).await?;
@@ -99,7 +150,7 @@ async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<
 fn foreign() -> Error {
     Error::Refused(
         "the archive is in use by another cluster: name another folder or prefix or, if this cluster has lost \
-         its data, run `meridian restore` with this URL first"
+         its data, stop it and run `meridian restore` with this URL first"
             .to_owned(),
     )
 }

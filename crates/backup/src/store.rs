@@ -1,24 +1,45 @@
 //! Access to the objects of an archive, with checksums, encryption, time limits and a download cache.
 
+use std::collections::VecDeque;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use encryption::{Encryption, WriteKey};
+use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use journal::{JournalError, Objects};
+use journal::{JournalError, Object, Objects};
+use tokio::time::Instant;
 
 use crate::catalog::Catalog;
 use crate::envelope;
 use crate::error::Error;
 use crate::name::{KeyId, Name};
+use crate::note::Note;
 
-/// The limit for one object or listing.
+/// The limit for a listing or a deletion.
 const TIMEOUT: Duration = Duration::from_secs(300);
+/// The limit for the transfer of one object. The largest takes nine minutes at 1 Mbit/s if it has the link to itself. A
+/// bucket's client gives up much sooner on a transfer that stalls.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 const CONCURRENT_READS: usize = 8;
+/// Downloads run side by side as far as the link has been seen to carry them in this time. On a slow link each would
+/// otherwise take eight times as long, and an interruption would lose them all.
+const READ_AHEAD: Duration = Duration::from_secs(4);
+/// The bytes that may be on their way before anything is known of the link.
+const MIN_READ_AHEAD: u64 = 256 << 10;
 const CONCURRENT_DELETES: usize = 8;
 /// A backend repeats a failed request itself, but not a response that breaks off.
 const READ_ATTEMPTS: u32 = 3;
+
+/// An object to download.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Wanted {
+    pub(crate) name: Name,
+    /// About its size.
+    pub(crate) bytes: u64,
+}
 
 /// A handle to the archive of one cluster. A folder is accessed on the thread that polls, so a server uses the handle
 /// only on a thread that may block.
@@ -27,13 +48,15 @@ pub struct Store {
     objects: Arc<dyn Objects>,
     encryption: Encryption,
     cache: Option<Arc<dyn Objects>>,
+    /// The most bytes that are downloaded side by side. One object may be larger.
+    max_read_ahead: u64,
 }
 
 impl Store {
     /// Makes no request.
     #[must_use]
     pub fn new(objects: Arc<dyn Objects>, encryption: Encryption) -> Self {
-        Self { objects, encryption, cache: None }
+        Self { objects, encryption, cache: None, max_read_ahead: u64::MAX }
     }
 
     /// Keeps each downloaded object in `cache`, as it is stored, and does not download those that are intact there.
@@ -42,15 +65,25 @@ impl Store {
         Self { cache: Some(cache), ..self }
     }
 
+    /// Has only one large object in memory at a time, for a reader inside a member.
+    #[must_use]
+    pub fn sparing_memory(self) -> Self {
+        Self { max_read_ahead: MIN_READ_AHEAD, ..self }
+    }
+
     /// Lists the archive.
     ///
     /// # Errors
     /// The archive does not respond or denies the request.
     pub async fn catalog(&self) -> Result<Catalog, Error> {
-        Ok(Catalog::new(&limited(self.objects.list()).await?))
+        Ok(Catalog::new(&self.list().await?))
     }
 
-    /// Tests that objects can be written, read, listed and deleted.
+    pub(crate) async fn list(&self) -> Result<Vec<Object>, Error> {
+        Ok(limited(TIMEOUT, self.objects.list()).await?)
+    }
+
+    /// Tests that objects can be written, read and listed. An archive that refuses deletes is of use, so that only warns.
     ///
     /// # Errors
     /// The first request that fails.
@@ -58,9 +91,25 @@ impl Store {
         let name = format!("probe-{:016x}", rand::random::<u64>());
         self.catalog().await?;
         put(&*self.objects, &name, Bytes::from_static(b"probe")).await?;
+
         let found = get(&*self.objects, &name).await;
-        limited(self.objects.delete(&name)).await?;
+        if let Err(error) = self.delete_all([&name]).await {
+            tracing::warn!(%error, "the archive refuses to delete a new object; backups expire only if it deletes old ones");
+        }
         found?.map(drop).ok_or(Error::Missing(name))
+    }
+
+    pub(crate) async fn write_note(&self, note: Note) -> Result<(), Error> {
+        put(&*self.objects, &note.to_string(), Bytes::from_static(b"\n")).await
+    }
+
+    pub(crate) async fn has_note(&self, note: Note) -> Result<bool, Error> {
+        let name = note.to_string();
+        match get(&*self.objects, &name).await {
+            Ok(found) => Ok(found.is_some()),
+            // An object that has moved to a cold storage class cannot be read, but is still listed.
+            Err(_) => Ok(self.list().await?.iter().any(|object| object.name == name)),
+        }
     }
 
     pub(crate) fn objects(&self) -> &dyn Objects {
@@ -133,23 +182,54 @@ impl Store {
         get(&*self.objects, name).await
     }
 
-    /// The payloads of `names` in order, read ahead.
+    /// The payloads of `wanted` in order, read ahead as far as the link allows.
     pub(crate) fn read_all(
         &self,
-        names: Vec<Name>,
+        wanted: Vec<Wanted>,
     ) -> impl Stream<Item = Result<Bytes, Error>> + '_ {
-        stream::iter(names).map(|name| self.read(name)).buffered(CONCURRENT_READS)
+        let began = Instant::now();
+        let mut waiting = VecDeque::from(wanted);
+        let mut running = FuturesOrdered::new();
+        let mut running_bytes = 0;
+        let mut done_bytes = 0;
+
+        stream::poll_fn(move |task| {
+            let rate = done_bytes as f64 / began.elapsed().as_secs_f64().max(0.001);
+            let room = (rate * READ_AHEAD.as_secs_f64()) as u64;
+            let room = room.clamp(MIN_READ_AHEAD, self.max_read_ahead);
+            while let Some(&next) = waiting.front()
+                && running.len() < CONCURRENT_READS
+                && (running.is_empty() || running_bytes + next.bytes <= room)
+            {
+                waiting.pop_front();
+                running_bytes += next.bytes;
+                running.push_back(Box::pin(async move { (next, self.read(next.name).await) }));
+            }
+
+            running.poll_next_unpin(task).map(|finished| {
+                let (object, payload) = finished?;
+                running_bytes -= object.bytes;
+                done_bytes += object.bytes;
+                Some(payload)
+            })
+        })
     }
 
-    pub(crate) async fn delete_all(&self, names: Vec<Name>) -> Result<(), Error> {
-        let delete = |name: Name| limited(self.objects.delete(&name.to_string()));
+    /// Deletes objects, and stops at the first that cannot be deleted.
+    pub(crate) async fn delete_all(
+        &self,
+        names: impl IntoIterator<Item: fmt::Display>,
+    ) -> Result<(), Error> {
+        let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
+        let delete =
+            |name: String| async move { limited(TIMEOUT, self.objects.delete(&name)).await };
         Ok(stream::iter(names).map(delete).buffered(CONCURRENT_DELETES).try_collect().await?)
     }
 }
 
 /// Creates an object unless it exists, as it does after an attempt whose response was lost.
 pub(crate) async fn put(objects: &dyn Objects, name: &str, bytes: Bytes) -> Result<(), Error> {
-    match limited(objects.put(name, stream::iter([Ok(bytes)]).boxed())).await {
+    match limited(TRANSFER_TIMEOUT, objects.put(name, stream::iter([Ok(bytes)]).boxed())).await {
         Ok(()) | Err(JournalError::Occupied(_)) => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -158,16 +238,21 @@ pub(crate) async fn put(objects: &dyn Objects, name: &str, bytes: Bytes) -> Resu
 pub(crate) async fn get(objects: &dyn Objects, name: &str) -> Result<Option<Bytes>, Error> {
     let whole = async {
         let Some(pieces) = objects.get(name).await? else { return Ok(None) };
-        Ok(Some(pieces.try_collect::<Vec<Bytes>>().await?.concat().into()))
+        let pieces: Vec<Bytes> = pieces.try_collect().await?;
+        Ok(Some(match &pieces[..] {
+            [whole] => whole.clone(),
+            several => several.concat().into(),
+        }))
     };
-    Ok(limited(whole).await?)
+    Ok(limited(TRANSFER_TIMEOUT, whole).await?)
 }
 
 async fn limited<T>(
+    limit: Duration,
     request: impl Future<Output = Result<T, JournalError>>,
 ) -> Result<T, JournalError> {
     // Requests to a folder never wait, so a long series of them would starve the copier.
     tokio::task::yield_now().await;
-    let late = |_| JournalError::Unavailable(format!("no response within {TIMEOUT:?}"));
-    tokio::time::timeout(TIMEOUT, request).await.map_err(late)?
+    let late = |_| JournalError::Unavailable(format!("no response within {limit:?}"));
+    tokio::time::timeout(limit, request).await.map_err(late)?
 }

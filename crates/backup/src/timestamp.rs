@@ -1,12 +1,13 @@
 //! Timestamps as operators read and write them: RFC 3339.
 
-use std::time::Duration;
-
 use state::Timestamp;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 const NANOS_PER_MILLI: i128 = 1_000_000;
+
+/// The clocks of two members may differ by so many milliseconds without one of them counting as wrong.
+const CLOCK_TOLERANCE: u64 = 5_000;
 
 /// Formats a timestamp in UTC, in a form that [`parse`] accepts.
 #[must_use]
@@ -23,7 +24,7 @@ pub fn parse(text: &str) -> Option<Timestamp> {
     u64::try_from(date.unix_timestamp_nanos() / NANOS_PER_MILLI).ok().map(Timestamp)
 }
 
-/// The time `span` before `time`.
-pub(crate) fn before(time: Timestamp, span: Duration) -> Timestamp {
-    Timestamp(time.0.saturating_sub(u64::try_from(span.as_millis()).unwrap_or(u64::MAX)))
+/// True if a clock that shows `next` after one has shown `previous` proves one of them wrong.
+pub(crate) const fn goes_back(previous: Timestamp, next: Timestamp) -> bool {
+    previous.0.saturating_sub(next.0) > CLOCK_TOLERANCE
 }

@@ -17,6 +17,8 @@ use crate::{JournalError, Object, Objects, Pieces};
 pub const INLINE_PREFIX: &str = "archive.";
 /// So do the members' reports about encryption keys.
 const INLINE: [&str; 2] = [INLINE_PREFIX, "keys."];
+/// The operator puts this name into an empty folder to say that it replaces one that was lost.
+pub const REPLACED: &str = "replaced";
 /// The beginning of a pointer, which the database holds in place of an object.
 const MAGIC: &str = "meridian: this object is kept in an archive\n";
 /// The maximum size of a pointer.
@@ -62,18 +64,20 @@ impl Archive {
         self.pointers().await.map(drop)
     }
 
-    /// All pointers. Fails if the target of one is missing.
+    /// All pointers. Fails if the target of one is missing, unless the folder is known to replace a lost one.
     async fn pointers(&self) -> Result<Vec<Pointer>, JournalError> {
         let held = match &self.place {
             Some(place) => place.objects.list().await?,
             None => Vec::new(),
         };
+        let is_replacement = held.iter().any(|object| object.name == REPLACED);
+
         let mut pointers = Vec::new();
         for listed in self.list.list().await?.into_iter().filter(|object| !is_pending(object)) {
             let Some(pointer) = self.pointer(&listed).await? else { continue };
             let there = held.iter().any(|object| object.name == pointer.name);
             // The object may have been written or deleted since the listing.
-            if !there && self.missing(&listed, &pointer).await? {
+            if !there && !is_replacement && self.missing(&listed, &pointer).await? {
                 return Err(self.not_found(&listed.name));
             }
             pointers.push(pointer);
@@ -103,7 +107,8 @@ impl Archive {
         JournalError::Unavailable(match &self.place {
             Some(place) => format!(
                 "{name:?} was put into an archive and is not in {}: all members must name the same \
-                 --archive, and it must be mounted",
+                 --archive, and it must be mounted. If the folder was lost, create the subfolder \
+                 TOKEN/{REPLACED} in the new one",
                 place.name
             ),
             None => format!(

@@ -71,6 +71,12 @@ impl FolderObjects {
         Ok(mounted.join(file_name(name)?))
     }
 
+    /// The name from which [`FolderObjects::subfolder`] makes this path.
+    #[must_use]
+    pub fn name_of(subfolder: &Path) -> Option<String> {
+        object_name(subfolder.file_name()?.to_str()?)
+    }
+
     fn path(&self, name: &str) -> Result<PathBuf, JournalError> {
         Ok(self.folder.join(file_name(name)?))
     }

@@ -15,7 +15,7 @@ mod memory;
 mod objects;
 pub mod remote;
 
-pub use archive::{Archive, INLINE_PREFIX};
+pub use archive::{Archive, INLINE_PREFIX, REPLACED};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 pub use failure::{FailureSignal, StoreFailure};
 pub use faulty::Faulty;

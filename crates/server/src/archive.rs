@@ -8,21 +8,103 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use backup::Error;
-use journal::{FolderObjects, Objects};
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use journal::{FolderObjects, JournalError, Object, Objects, Pieces, REPLACED};
 use object_journal::{Address, BucketObjects};
 
-use crate::config::ArchiveUrl;
+use crate::config::{ArchiveUrl, Config};
 
 const BACKUP: &str = "backup";
 
-/// Opens the backups of the cluster with `token`, without a request.
-pub(crate) fn open(url: &ArchiveUrl, token: &str) -> Result<Arc<dyn Objects>, Error> {
-    match url {
-        ArchiveUrl::Bucket(address) => bucket(address),
-        ArchiveUrl::Folder(folder) => {
-            let own = FolderObjects::subfolder(folder, &format!("{token}.{BACKUP}"))?;
-            Ok(Arc::new(FolderObjects::at(own)))
+/// Opens the backups of the cluster that `config` describes, without a request.
+pub(crate) fn open(url: &ArchiveUrl, config: &Config) -> Result<Arc<dyn Objects>, Error> {
+    let folder = match url {
+        ArchiveUrl::Bucket(address) => return bucket(address),
+        ArchiveUrl::Folder(folder) => folder,
+    };
+
+    let token = &config.initial_cluster_token;
+    let path = FolderObjects::subfolder(folder, &format!("{token}.{BACKUP}"))?;
+    let mut to_create = shell_word(&path.to_string_lossy());
+    if config.journal.is_shared() {
+        let marker = FolderObjects::subfolder(folder, token)?.join(REPLACED);
+        to_create = format!("{to_create} {}", shell_word(&marker.to_string_lossy()));
+    }
+    Ok(Arc::new(OwnFolder { objects: FolderObjects::at(path.clone()), path, to_create }))
+}
+
+/// The text by which a cluster remembers that it has used an archive before.
+pub(crate) fn location(url: &ArchiveUrl, token: &str) -> String {
+    format!("{url} {token}")
+}
+
+/// Quotes `text` if a shell would take it apart.
+pub(crate) fn shell_word(text: &str) -> String {
+    if text.chars().all(|c| c.is_ascii_alphanumeric() || "_/.:=,@%+?-".contains(c)) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// A cluster's subfolder, whose errors give the remedy if it is gone.
+///
+/// An empty mount point looks like a new disk. Backups on the former would be lost with the machine, so only the operator
+/// creates the subfolder a second time.
+struct OwnFolder {
+    objects: FolderObjects,
+    path: PathBuf,
+    /// The arguments of the `mkdir` that puts a new disk to use.
+    to_create: String,
+}
+
+impl OwnFolder {
+    fn explain(&self, error: JournalError) -> JournalError {
+        if !matches!(self.path.try_exists(), Ok(false)) {
+            return error;
         }
+        JournalError::Unavailable(format!(
+            "{} does not exist: mount the backup volume or, if an empty one has replaced it, run `mkdir -p {}` as \
+             the server's user",
+            self.path.display(),
+            self.to_create
+        ))
+    }
+}
+
+impl Objects for OwnFolder {
+    fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
+        self.objects.put(name, pieces).map_err(|error| self.explain(error)).boxed()
+    }
+
+    fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.objects.get(name)
+    }
+
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
+        self.objects.list().map_err(|error| self.explain(error)).boxed()
+    }
+
+    fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
+        self.objects.delete(name)
+    }
+}
+
+/// Where a server finds the backups that [`find`] opens for a folder.
+pub(crate) struct FolderPlace {
+    /// The folder for `--archive`.
+    pub(crate) mounted: PathBuf,
+    /// The `--initial-cluster-token` that selects the subfolder.
+    pub(crate) token: String,
+}
+
+impl FolderPlace {
+    /// `None` if the backups are not in a subfolder that is named after a token.
+    pub(crate) fn of(folder: &Path) -> Option<Self> {
+        let own = only_cluster(folder).ok()?;
+        let name = FolderObjects::name_of(&own)?;
+        let token = name.strip_suffix(BACKUP)?.strip_suffix('.')?.to_owned();
+        Some(Self { mounted: own.parent()?.to_owned(), token })
     }
 }
 

@@ -215,6 +215,9 @@ impl Member {
 
         // The key rotation commits, so it ends before the engine; the archiver copies the engine's last entries.
         background.shutdown().await;
+        if let Some(archiver) = &extras.archiver {
+            archiver.prepare().await;
+        }
         engine.stop();
         committing.join_next().await;
         if let Some(archiver) = extras.archiver {

@@ -203,7 +203,7 @@ async fn assemble(
     member.serving.peers = member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
 
     let encryption = storage.encrypted.encryption.clone();
-    storage.hand_over(config, &mut member, &metrics).await?;
+    storage.hand_over(config, ids, &mut member, &metrics).await?;
     let services = member.serving.services.clone().with_doctor(config).with_audit_log(audit_log);
     member.serving.dashboard = Dashboard::new(config, &services, dialer, encryption);
     member.serving.services = services;
@@ -293,6 +293,7 @@ impl Storage {
     async fn hand_over(
         self,
         config: &Config,
+        ids: Ids,
         member: &mut Member,
         metrics: &Metrics,
     ) -> Result<(), StartError> {
@@ -307,7 +308,8 @@ impl Storage {
         if let Some(rotation) = rotation {
             member.add_task("the key rotation", rotation.run());
         }
-        let archiver = archive.map(|archive| archive.start(&engine, metrics)).transpose()?;
+        let archiver =
+            archive.map(|archive| archive.start(&engine, ids.cluster_id, metrics)).transpose()?;
 
         member.extras.archiver = archiver;
         member.extras.commit_thread = Some(self.commit_thread);

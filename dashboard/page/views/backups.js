@@ -6,8 +6,16 @@ import { fill, h } from "../dom.js";
 import { bytes, count, duration, time } from "../format.js";
 import { card, heading, note, problem, table, tiles } from "../widgets.js";
 
+/** @type {(archive: Archive) => [string, string, string]} */
+function proofTile({ provedAt, proofInterval, proofFailures }) {
+  const schedule = proofInterval === null ? "proofs are off" : `restored and compared every ${duration(proofInterval)}`;
+  const failed = proofFailures > 0 ? `; ${count(proofFailures)} failed since this member's start` : "";
+  return ["Last proof", provedAt === null ? "Never" : time(provedAt), schedule + failed];
+}
+
 /** @param {Archive} archive */
-function archiveCards({ lag, failures, error, bytes: size, timelines = [] }) {
+function archiveCards(archive) {
+  const { lag, failures, error, bytes: size, timelines = [] } = archive;
   const periods = table(timelines, "The first checkpoint is not archived yet.", [
     ["Timeline", (it) => `Timeline ${it.id}`],
     ["From", (it) => time(it.start.at)],
@@ -21,6 +29,7 @@ function archiveCards({ lag, failures, error, bytes: size, timelines = [] }) {
       lag === null
         ? ["Archive lag", "–", "see the leader's page"]
         : ["Archive lag", duration(lag), "behind the journal"],
+      proofTile(archive),
       ["Archive size", size === undefined ? "–" : bytes(size), "all timelines"],
       ["Failures", count(failures), "since this member's start"],
     ),

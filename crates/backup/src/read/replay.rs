@@ -6,14 +6,14 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use engine::{OpenError, ValueFolder};
 use futures::{StreamExt, stream};
+use journal::Slot;
 use state::{CheckpointLoader, DecodeError, Entry, Level, Position, Revision, State, Timestamp};
 
-use super::target::Target;
-use crate::catalog::{Checkpoint, Step, Timeline};
+use crate::catalog::{Checkpoint, Step, Timeline, last_good};
 use crate::error::Error;
 use crate::name::{Link, Name};
-use crate::segment;
-use crate::store::Store;
+use crate::store::{Store, Wanted};
+use crate::{segment, timestamp};
 
 /// Listings in one replay. The leader can merge or expire segments while they are read.
 const MAX_LISTINGS: u32 = 3;
@@ -22,47 +22,73 @@ const MAX_LISTINGS: u32 = 3;
 pub type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 
 /// Hears of each object that was read and checked, with the size of its payload.
-pub(super) type OnRead<'a> = &'a mut dyn FnMut(Name, u64);
+pub(crate) type OnRead<'a> = &'a mut dyn FnMut(Name, u64);
 
-/// A state on its way to a target.
-pub(super) struct Replay {
-    pub(super) state: State,
+/// Where a replay stops before its last entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// Nowhere.
+    Last,
+    /// At the first entry after the slot `after` whose clock is later than `time`.
+    Time { time: Timestamp, after: Slot },
+    /// At exactly this revision.
+    Revision(Revision),
+}
+
+/// A state on its way to a goal.
+pub(crate) struct Replay {
+    pub(crate) state: State,
     /// The time of the last applied entry, or of the checkpoint.
     pub(super) time: Timestamp,
+    /// The times before and after a step back of the clock that was found in the last segment, and not in the names.
+    pub(super) hidden_step: Option<(Timestamp, Timestamp)>,
+    /// The replay fails if the keys of the state take more memory than this after a segment.
+    pub(crate) max_key_bytes: u64,
     /// The last applied entry.
     at: Link,
-    target: Target,
+    goal: Goal,
     values: ValueFolder,
 }
 
 impl Replay {
     /// Loads a checkpoint, which includes a comparison with the digest in its trailer.
-    pub(super) async fn load(
+    pub(crate) async fn load(
         store: &Store,
         checkpoint: &Checkpoint,
-        target: Target,
+        goal: Goal,
         mut values: ValueFolder,
         on_read: OnRead<'_>,
     ) -> Result<Self, Error> {
         let hasher = RandomState::new();
         let mut loader = CheckpointLoader::with_hash(Box::new(move |key| hasher.hash_one(key)));
-        let names: Vec<Name> = checkpoint.part_names().collect();
-        let mut parts = stream::iter(names.clone()).zip(store.read_all(names));
+        let bytes = checkpoint.bytes / u64::from(checkpoint.parts.max(1));
+        let wanted = checkpoint.part_names().map(|name| Wanted { name, bytes }).collect();
+
+        let mut parts = stream::iter(checkpoint.part_names()).zip(store.read_all(wanted));
         while let Some((name, payload)) = parts.next().await {
             let payload = payload?;
             loader.push(&payload).map_err(|error| Error::damaged(name, error))?;
             values.make_room_in(&mut loader).map_err(no_room)?;
             on_read(name, payload.len() as u64);
         }
+
         let state = loader.finish().map_err(|error| Error::damaged(checkpoint.name(), error))?;
         if state.cluster().level() > Level::NEWEST {
             return Err(Error::newer(checkpoint.name()));
         }
-        Ok(Self { state, time: checkpoint.end.time, at: checkpoint.end.link, target, values })
+        Ok(Self {
+            state,
+            time: checkpoint.end.time,
+            hidden_step: None,
+            max_key_bytes: u64::MAX,
+            at: checkpoint.end.link,
+            goal,
+            values,
+        })
     }
 
-    /// Applies the entries up to `last`, or up to the target if that comes first.
-    pub(super) async fn advance(
+    /// Applies the entries up to `last`, or up to the goal if that comes first.
+    pub(crate) async fn advance(
         &mut self,
         store: &Store,
         timeline: &Timeline,
@@ -90,14 +116,31 @@ impl Replay {
         steps: Vec<Step>,
         on_read: OnRead<'_>,
     ) -> Result<(), Error> {
-        let names = steps.iter().map(|step| step.segment.name()).collect();
-        let mut segments = stream::iter(steps).zip(store.read_all(names));
+        let wanted =
+            |Step { segment, .. }: &Step| Wanted { name: segment.name(), bytes: segment.bytes };
+        let wanted = steps.iter().map(wanted).collect();
+
+        let mut segments = stream::iter(steps).zip(store.read_all(wanted));
         while let Some((step, payload)) = segments.next().await {
-            let payload = payload?;
-            on_read(step.segment.name(), payload.len() as u64);
-            let flow = self.apply_segment(step, payload)?;
+            let entries = payload.and_then(|payload| {
+                on_read(step.segment.name(), payload.len() as u64);
+                self.entries_of(step, payload)
+            });
+            let entries = entries.map_err(|error| match error {
+                Error::Damaged(text) => {
+                    Error::Damaged(format!("{text}; {}", last_good(self.state.revision())))
+                }
+                other => other,
+            })?;
+
+            let flow = self.apply_entries(entries)?;
             while self.state.maintain(usize::MAX) {}
             self.values.make_room((&mut self.state).into()).map_err(no_room)?;
+            if self.state.sizes().keys > self.max_key_bytes {
+                return Err(Error::Refused(
+                    "the keys of the archived state do not fit into memory".into(),
+                ));
+            }
             if flow.is_break() {
                 break;
             }
@@ -105,10 +148,12 @@ impl Replay {
         Ok(())
     }
 
-    fn apply_segment(&mut self, step: Step, payload: Bytes) -> Result<ControlFlow<()>, Error> {
+    /// The entries that `step` takes from its segment.
+    fn entries_of(&self, step: Step, payload: Bytes) -> Result<Vec<(Link, Entry)>, Error> {
         let (name, after) = (step.segment.name(), step.segment.after);
         let records = segment::decode(after.slot, payload);
         let records = records.ok_or_else(|| Error::damaged(name, "an entry is truncated"))?;
+
         let index_after = |link| {
             [after].into_iter().chain(records.iter().map(Link::from)).position(|own| own == link)
         };
@@ -118,30 +163,60 @@ impl Replay {
                 self.at.slot
             )));
         };
-        for record in &records[first..end] {
-            let entry = match Entry::decode(&record.body) {
-                Ok(entry) if entry.level() <= Level::NEWEST => entry,
-                Ok(_) | Err(DecodeError::Newer { .. }) => return Err(Error::newer(name)),
-                Err(error) => return Err(Error::damaged(name, error)),
-            };
-            if matches!(self.target, Target::Time(time) if entry.clock > time) {
-                return Ok(ControlFlow::Break(()));
+
+        let decode = |record: &journal::Record| match Entry::decode(&record.body) {
+            Ok(entry) if entry.level() <= Level::NEWEST => Ok((record.into(), entry)),
+            Ok(_) | Err(DecodeError::Newer { .. }) => Err(Error::newer(name)),
+            Err(error) => Err(Error::damaged(name, error)),
+        };
+        records[first..end].iter().map(decode).collect()
+    }
+
+    fn apply_entries(&mut self, entries: Vec<(Link, Entry)>) -> Result<ControlFlow<()>, Error> {
+        let count = self.count_before_time(&entries);
+        let flow =
+            if count < entries.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+
+        for (link, entry) in entries.into_iter().take(count) {
+            self.at = link;
+            self.time = entry.clock;
+            match self.goal {
+                Goal::Revision(revision) => apply_until(&mut self.state, entry, revision),
+                Goal::Last | Goal::Time { .. } => apply(&mut self.state, &entry),
             }
-            (self.at, self.time) = (record.into(), entry.clock);
-            match self.target {
-                Target::Revision(revision) => apply_until(&mut self.state, entry, revision),
-                Target::Latest | Target::Time(_) => apply(&mut self.state, &entry),
-            }
+
             if let Some(undecided) = state::undecided(&self.state) {
                 return Err(Error::Unavailable(format!(
                     "a temporary file is damaged: {undecided}"
                 )));
             }
-            if self.target == Target::Revision(self.state.revision()) {
+            if state::superseded(&self.state).is_some() {
+                return Err(Error::Damaged(format!(
+                    "slot {} replaces the state by one that is in another timeline",
+                    link.slot
+                )));
+            }
+            if matches!(self.goal, Goal::Revision(revision) if revision <= self.state.revision()) {
                 return Ok(ControlFlow::Break(()));
             }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(flow)
+    }
+
+    /// How many of `entries` come before the time that is the goal.
+    fn count_before_time(&mut self, entries: &[(Link, Entry)]) -> usize {
+        let Goal::Time { time, after } = self.goal else { return entries.len() };
+        let certain = entries.partition_point(|(link, _)| link.slot <= after);
+        let clocks: Vec<Timestamp> =
+            entries[certain..].iter().map(|(_, entry)| entry.clock).collect();
+
+        // Earlier versions did not end a segment where the clock went back.
+        if let Some(pair) = clocks.windows(2).find(|pair| timestamp::goes_back(pair[0], pair[1])) {
+            self.hidden_step = Some((pair[0], pair[1]));
+            return certain
+                + clocks.iter().rposition(|clock| *clock <= time).map_or(0, |at| at + 1);
+        }
+        certain + clocks.iter().take_while(|clock| **clock <= time).count()
     }
 }
 

@@ -3,12 +3,15 @@
 use engine::ValueFolder;
 use state::{Revision, State, Timestamp};
 
-use super::replay::{Progress, Replay};
-use super::target::{Selection, Target};
-use crate::catalog::{Checkpoint, Timeline};
+use super::doubt::Doubt;
+use super::replay::{Goal, Progress, Replay};
+use super::target::{Route, Selection};
+use crate::catalog::{Catalog, Checkpoint};
 use crate::error::Error;
 use crate::name::TimelineId;
+use crate::note::Origin;
 use crate::store::Store;
+use crate::timestamp;
 
 /// A state that was rebuilt from an archive.
 #[derive(Debug)]
@@ -23,6 +26,29 @@ pub struct Restored {
     pub highest_revision: Revision,
     /// The errors of newer checkpoints, in place of which an older one was used.
     pub skipped: Vec<Error>,
+    /// The reasons why this may not be the state that was current at the requested time.
+    pub doubts: Vec<Doubt>,
+    /// The cluster that has written the timeline, if the archive says.
+    pub origin: Option<Origin>,
+    /// The time of the timeline's end, if the state was chosen by a time.
+    dated_until: Option<Timestamp>,
+}
+
+impl Restored {
+    /// What the operator must be told of this state, by a program whose clock shows `now`.
+    #[must_use]
+    pub fn warnings(&self, now: Timestamp) -> Vec<String> {
+        let skipped = self.skipped.iter();
+        let mut warnings: Vec<String> =
+            skipped.map(|error| format!("an older checkpoint was used: {error}")).collect();
+        warnings.extend(self.doubts.iter().map(Doubt::to_string));
+
+        // A clock that was ahead until the timeline's end has left no step back in the archive.
+        if let Some(end) = self.dated_until.filter(|end| timestamp::goes_back(*end, now)) {
+            warnings.push(Doubt::EndsInFuture { end }.to_string());
+        }
+        warnings
+    }
 }
 
 /// Rebuilds the selected state from the newest intact checkpoint before it.
@@ -38,23 +64,59 @@ pub async fn restore(
 }
 
 /// As [`restore`]. Values that do not fit into memory go to `values`.
-pub(super) async fn restore_into(
+///
+/// # Errors
+/// As [`restore`].
+pub async fn restore_into(
     store: &Store,
     selection: Selection,
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
     let catalog = store.catalog().await?;
-    let (timeline, target) = (selection.find(&catalog)?, selection.target);
+    let mut routes = selection.routes(&catalog)?;
+
+    // Only a replay tells whether a timeline has a revision or has jumped over it. One state is in memory at a time.
+    if routes.len() > 1 {
+        let mut arriving = Vec::new();
+        for route in routes {
+            match follow(store, &catalog, &route, values, &mut |_, _| {}).await {
+                Ok(None) => {}
+                Ok(Some(_)) | Err(Error::Damaged(_) | Error::Missing(_)) => arriving.push(route),
+                Err(error) => return Err(error),
+            }
+        }
+        routes = arriving;
+    }
+
+    let restored = match &routes[..] {
+        [] => None,
+        [route] => follow(store, &catalog, route, values, progress).await?,
+        several => return Err(selection.ambiguous(several.iter().map(|route| route.timeline))),
+    };
+    restored.ok_or_else(|| selection.not_found(&catalog))
+}
+
+/// Rebuilds the state at the end of `route`. Returns `None` if the timeline turns out not to have it.
+async fn follow(
+    store: &Store,
+    catalog: &Catalog,
+    route: &Route<'_>,
+    values: &ValueFolder,
+    progress: Progress<'_>,
+) -> Result<Option<Restored>, Error> {
+    let (timeline, goal) = (route.timeline, route.goal());
     let mut skipped = Vec::new();
+
     let checkpoints = timeline.checkpoints().iter().rev();
-    for checkpoint in checkpoints.filter(|checkpoint| target.is_reachable_from(checkpoint.end)) {
-        let (mut done, total) = (0, bytes_to_read(timeline, checkpoint, target));
+    for checkpoint in checkpoints.filter(|checkpoint| route.may_start_at(checkpoint.end)) {
+        let (mut done, total) = (0, bytes_to_read(route, checkpoint));
         let mut on_read = |_, bytes| {
             done += bytes;
             progress(done, total.max(done));
         };
-        let loading = Replay::load(store, checkpoint, target, values.clone(), &mut on_read);
+
+        let loading = Replay::load(store, checkpoint, goal, values.clone(), &mut on_read);
         let mut replay = match loading.await {
             Err(error @ (Error::Damaged(_) | Error::Missing(_))) => {
                 skipped.push(error);
@@ -62,21 +124,29 @@ pub(super) async fn restore_into(
             }
             loaded => loaded?,
         };
-        let last = target.last_needed(timeline, checkpoint.end);
-        replay.advance(store, timeline, last, &mut on_read).await?;
-        let Replay { state, time, .. } = replay;
-        if matches!(target, Target::Revision(revision) if revision != state.revision()) {
-            return Err(selection.not_found(&catalog));
+        replay.advance(store, timeline, route.last_needed(checkpoint.end), &mut on_read).await?;
+
+        let Replay { state, time, hidden_step, .. } = replay;
+        if matches!(goal, Goal::Revision(revision) if revision != state.revision()) {
+            return Ok(None);
         }
-        let revisions = catalog.names().map(|name| name.end.revision);
-        let highest_revision = revisions.fold(state.revision(), Revision::max);
-        return Ok(Restored { state, timeline: timeline.id(), time, highest_revision, skipped });
+        let mut doubts = route.doubts.clone();
+        doubts.extend(hidden_step.map(|(from, to)| Doubt::ClockWentBack { from, to }));
+        return Ok(Some(Restored {
+            timeline: timeline.id(),
+            time,
+            highest_revision: catalog.highest_revision().unwrap_or_default().max(state.revision()),
+            skipped,
+            doubts,
+            origin: catalog.origin(timeline.id()),
+            dated_until: matches!(goal, Goal::Time { .. }).then(|| timeline.end().time),
+            state,
+        }));
     }
-    Err(skipped.into_iter().next().unwrap_or_else(|| selection.not_found(&catalog)))
+    skipped.into_iter().next().map_or(Ok(None), Err)
 }
 
-fn bytes_to_read(timeline: &Timeline, checkpoint: &Checkpoint, target: Target) -> u64 {
-    let steps =
-        timeline.chain(checkpoint.end.link.slot, target.last_needed(timeline, checkpoint.end));
+fn bytes_to_read(route: &Route<'_>, checkpoint: &Checkpoint) -> u64 {
+    let steps = route.timeline.chain(checkpoint.end.link.slot, route.last_needed(checkpoint.end));
     checkpoint.bytes + steps.iter().flatten().map(|step| step.segment.bytes).sum::<u64>()
 }

@@ -4,6 +4,9 @@ use std::fmt;
 
 use state::{Revision, Timestamp};
 
+use super::doubt::Doubt;
+use super::moment::{self, Moment};
+use super::replay::Goal;
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
 use crate::name::{Link, Point, TimelineId};
@@ -15,34 +18,10 @@ pub enum Target {
     /// The newest that the archive has.
     #[default]
     Latest,
-    /// The state before the first entry in which the leader's clock is later than this.
+    /// The state that was current at this time, by the leader's clock.
     Time(Timestamp),
     /// A state with exactly this revision.
     Revision(Revision),
-}
-
-impl Target {
-    /// True if a replay from a checkpoint at `start` can arrive at the target.
-    pub(super) fn is_reachable_from(self, start: Point) -> bool {
-        match self {
-            Self::Latest => true,
-            Self::Time(time) => start.time <= time,
-            Self::Revision(revision) => start.revision <= revision,
-        }
-    }
-
-    /// The last entry that a replay from `start` may have to read.
-    pub(super) fn last_needed(self, timeline: &Timeline, start: Point) -> Link {
-        let covers = |end: &Point| match self {
-            Self::Latest => false,
-            Self::Time(time) => end.time > time,
-            Self::Revision(revision) => end.revision >= revision,
-        };
-        let ends = timeline.segments().iter().map(|segment| segment.end);
-        let mut ends =
-            [start].into_iter().chain(ends.filter(|end| end.link.slot > start.link.slot));
-        ends.find(covers).unwrap_or_else(|| timeline.end()).link
-    }
 }
 
 impl fmt::Display for Target {
@@ -64,31 +43,129 @@ pub struct Selection {
     pub timeline: Option<TimelineId>,
 }
 
-impl Selection {
-    /// The one timeline that has the target.
-    pub(super) fn find(self, catalog: &Catalog) -> Result<&Timeline, Error> {
-        self.check_newest(catalog)?;
-        let mut candidates: Vec<&Timeline> = catalog.timelines().collect();
-        candidates.retain(|timeline| {
-            self.timeline.is_none_or(|id| id == timeline.id())
-                && self.target.is_reachable_from(timeline.start())
-        });
-        let newest = *candidates.last().ok_or_else(|| self.not_found(catalog))?;
-        candidates.retain(|timeline| match self.target {
-            Target::Revision(revision) => timeline.end().revision >= revision,
-            // Two clusters have run at once, as in a restore drill. Only the operator knows which one counts.
-            _ => timeline.id() == newest.id() || timeline.end().time > newest.start().time,
-        });
-        match candidates[..] {
-            // The revision in a name can be a lower bound: the replay decides.
-            [] => Ok(newest),
-            [only] => Ok(only),
-            _ => Err(Error::Refused(format!(
-                "several timelines have {}: choose one with --timeline{}",
-                self.target,
-                ranges(candidates.into_iter())
-            ))),
+/// The way to a target in one timeline.
+pub(super) struct Route<'a> {
+    pub(super) timeline: &'a Timeline,
+    pub(super) doubts: Vec<Doubt>,
+    place: Place,
+}
+
+/// Where a target is in a timeline, as far as the names tell.
+#[derive(Clone, Copy)]
+enum Place {
+    End,
+    Time(Moment),
+    Revision(Revision),
+}
+
+impl Route<'_> {
+    pub(super) const fn goal(&self) -> Goal {
+        match self.place {
+            Place::End => Goal::Last,
+            Place::Time(moment) => Goal::Time { time: moment.time, after: moment.after.link.slot },
+            Place::Revision(revision) => Goal::Revision(revision),
         }
+    }
+
+    /// True if a replay from a checkpoint at `start` can arrive at the target.
+    pub(super) fn may_start_at(&self, start: Point) -> bool {
+        match self.place {
+            Place::End => true,
+            Place::Time(moment) => moment.follows(start),
+            Place::Revision(revision) => start.revision <= revision,
+        }
+    }
+
+    /// The last entry that a replay from `start` may have to read.
+    pub(super) fn last_needed(&self, start: Point) -> Link {
+        let last = match self.place {
+            Place::End => None,
+            Place::Time(moment) => moment.before,
+            Place::Revision(revision) => {
+                let ends = self.timeline.segments().iter().map(|segment| segment.end);
+                let later = ends.filter(|end| end.link.slot > start.link.slot);
+                [start].into_iter().chain(later).find(|end| end.revision >= revision)
+            }
+        };
+        last.unwrap_or_else(|| self.timeline.end()).link
+    }
+}
+
+impl Selection {
+    /// The timelines that may have the target, oldest first. There are several only for a revision, because the names
+    /// do not show which revisions a timeline has skipped.
+    pub(super) fn routes(self, catalog: &Catalog) -> Result<Vec<Route<'_>>, Error> {
+        self.check_newest(catalog)?;
+        let is_named = |timeline: &&Timeline| self.timeline.is_none_or(|id| id == timeline.id());
+        let timelines: Vec<&Timeline> = catalog.timelines().filter(is_named).collect();
+
+        let routes = match self.target {
+            Target::Latest => Vec::from_iter(self.to_end(&timelines)?),
+            Target::Time(time) => Vec::from_iter(self.to_time(&timelines, time)?),
+            Target::Revision(revision) => to_revision(&timelines, revision),
+        };
+        if routes.is_empty() { Err(self.not_found(catalog)) } else { Ok(routes) }
+    }
+
+    fn to_end<'a>(self, timelines: &[&'a Timeline]) -> Result<Option<Route<'a>>, Error> {
+        let Some((&newest, earlier)) = timelines.split_last() else { return Ok(None) };
+
+        // Two clusters have run at once, as in a restore drill. Only the operator knows which one counts.
+        let mut rivals = earlier.to_vec();
+        rivals.retain(|timeline| timestamp::goes_back(timeline.end().time, newest.start().time));
+        if !rivals.is_empty() {
+            return Err(self.ambiguous(rivals.into_iter().chain([newest])));
+        }
+        Ok(Some(Route { timeline: newest, doubts: Vec::new(), place: Place::End }))
+    }
+
+    /// Chooses the timeline that was live at `time`: the newest that had begun, unless an earlier one went on beside it.
+    fn to_time<'a>(
+        self,
+        timelines: &[&'a Timeline],
+        time: Timestamp,
+    ) -> Result<Option<Route<'a>>, Error> {
+        let mut begun = timelines.to_vec();
+        begun.retain(|timeline| moment::has_begun(timeline, time));
+        let Some(newest) = begun.pop() else { return Ok(None) };
+
+        // A timeline whose last entry is before `time` was not live, unless it was the last to write.
+        let newest_end = newest.end().time;
+        let mut rivals = begun;
+        rivals.retain(|timeline| {
+            let end = timeline.end().time;
+            timestamp::goes_back(end, newest.start().time) && end > time.min(newest_end)
+        });
+
+        let mut doubts = Vec::new();
+        let (timeline, moment) = match rivals[..] {
+            [] => (newest, moment::locate(newest, time)?),
+            [rival] => match moment::locate(rival, time) {
+                // It has an entry from between the end of the newer one and `time`, so that one was a drill.
+                Ok(moment) if moment.after.time > newest_end => {
+                    doubts.push(Doubt::LaterTimeline { timeline: newest.id(), end: newest_end });
+                    (rival, moment)
+                }
+                _ => return Err(self.ambiguous([rival, newest].into_iter())),
+            },
+            _ => return Err(self.ambiguous(rivals.into_iter().chain([newest]))),
+        };
+
+        doubts
+            .extend(moment.step.map(|step| Doubt::ClockWentBack { from: step.from, to: step.to }));
+        let end = timeline.end().time.max(moment.after.time);
+        if moment.before.is_none() && end < time {
+            doubts.push(Doubt::PastEnd { end });
+        }
+        Ok(Some(Route { timeline, doubts, place: Place::Time(moment) }))
+    }
+
+    pub(super) fn ambiguous<'a>(self, timelines: impl Iterator<Item = &'a Timeline>) -> Error {
+        let ranges = ranges(timelines);
+        Error::Refused(format!(
+            "several timelines have {}: choose one with --timeline{ranges}",
+            self.target
+        ))
     }
 
     /// Refuses to fall back silently to an older timeline when the newest has lost its checkpoints.
@@ -108,6 +185,21 @@ impl Selection {
         let ranges = ranges(catalog.timelines());
         Error::Refused(format!("the archive does not have {}{place}; it has:{ranges}", self.target))
     }
+}
+
+fn to_revision<'a>(timelines: &[&'a Timeline], revision: Revision) -> Vec<Route<'a>> {
+    let mut begun = timelines.to_vec();
+    begun.retain(|timeline| timeline.start().revision <= revision);
+
+    let mut candidates = begun.clone();
+    candidates.retain(|timeline| timeline.end().revision >= revision);
+    if candidates.is_empty() {
+        // The revision in a name can be a lower bound, so the one that ends nearest below may have it.
+        candidates.extend(begun.into_iter().max_by_key(|timeline| timeline.end().revision));
+    }
+
+    let route = |timeline| Route { timeline, doubts: Vec::new(), place: Place::Revision(revision) };
+    candidates.into_iter().map(route).collect()
 }
 
 fn ranges<'a>(timelines: impl Iterator<Item = &'a Timeline>) -> String {

@@ -1,25 +1,28 @@
 //! Reads every object of an archive, and checks that the entries after each checkpoint lead to the next one.
 
-use engine::ValueFolder;
 use std::collections::BTreeSet;
 
+use engine::ValueFolder;
 use futures::{StreamExt, stream};
 
-use super::replay::{OnRead, Progress, Replay};
-use super::target::Target;
+use super::replay::{Goal, OnRead, Progress, Replay};
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
 use crate::name::{Kind, Name};
 use crate::owner::Owner;
-use crate::store::Store;
+use crate::store::{Store, Wanted};
 
 /// The result of [`verify`].
 #[derive(Debug)]
 pub struct Report {
     /// The objects that were examined.
     pub catalog: Catalog,
-    /// The damage that was found; empty if every point of every timeline can be restored.
-    pub problems: BTreeSet<String>,
+    /// The objects that are there but damaged. The operator should move them away.
+    pub damaged: BTreeSet<String>,
+    /// Why the latest state cannot be restored for want of an object, if so. A leader mends that with a checkpoint.
+    pub lacking: Option<String>,
+    /// The past that cannot be restored because objects are missing. Nothing brings it back, and it expires in time.
+    pub holes: BTreeSet<String>,
 }
 
 /// Damage, each with the object that it makes unusable.
@@ -55,7 +58,8 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
         replay_timeline(store, timeline, &mut findings, &mut on_read).await?;
     }
     let unread = Vec::from_iter(unread);
-    let mut rest = stream::iter(unread.clone()).zip(store.read_all(unread));
+    let wanted = unread.iter().map(|&name| Wanted { name, bytes: catalog.size(&name) }).collect();
+    let mut rest = stream::iter(unread).zip(store.read_all(wanted));
     while let Some((name, payload)) = rest.next().await {
         done += findings.check(name, payload)?.map_or(0, |payload| payload.len() as u64);
         progress(done, total);
@@ -64,9 +68,17 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let later = store.catalog().await?;
     let remaining: BTreeSet<Name> = later.names().collect();
     findings.0.retain(|(name, _)| remaining.contains(name));
-    let mut problems = &unusable(&catalog) & &unusable(&later);
-    problems.extend(findings.0.iter().map(|(_, error)| error.to_string()));
-    Ok(Report { catalog, problems })
+
+    let mut damaged: BTreeSet<String> =
+        findings.0.iter().map(|(_, error)| error.to_string()).collect();
+    // A segment at which a replay has stopped is found a second time, without the last good revision.
+    let all = damaged.clone();
+    damaged.retain(|text| !all.iter().any(|other| other != text && other.starts_with(text)));
+
+    let lacking = lacking(&catalog).and(lacking(&later));
+    let mut holes = &holes(&catalog) & &holes(&later);
+    holes.retain(|hole| Some(hole) != lacking.as_ref());
+    Ok(Report { catalog, damaged, lacking, holes })
 }
 
 async fn replay_timeline(
@@ -80,8 +92,7 @@ async fn replay_timeline(
     for (index, checkpoint) in checkpoints.iter().enumerate() {
         let (name, expected) = (checkpoint.name(), replayed.take());
         let loaded =
-            Replay::load(store, checkpoint, Target::Latest, ValueFolder::temporary(), on_read)
-                .await;
+            Replay::load(store, checkpoint, Goal::Last, ValueFolder::temporary(), on_read).await;
         let Some(mut replay) = findings.check(name, loaded)? else { continue };
         if expected.is_some_and(|digest| digest != replay.state.digest()) {
             findings
@@ -90,14 +101,38 @@ async fn replay_timeline(
         }
         let next =
             checkpoints.get(index + 1).map(|next| next.end.link).filter(|next| *next <= head);
-        let advanced = replay.advance(store, timeline, next.unwrap_or(head), on_read).await;
+        let last = next.unwrap_or(head);
+        // The listing shows a gap, which is reported from there. The segments around it are still checked one by one.
+        if timeline.chain(checkpoint.end.link.slot, last).is_err() {
+            continue;
+        }
+        let advanced = replay.advance(store, timeline, last, on_read).await;
         replayed = findings.check(name, advanced)?.and(next).map(|_| replay.state.digest());
     }
     Ok(())
 }
 
-/// The damage that a listing alone shows.
-fn unusable(catalog: &Catalog) -> BTreeSet<String> {
+/// The reason, visible in the listing, for which the end of the newest timeline cannot be restored.
+fn lacking(catalog: &Catalog) -> Option<String> {
+    let id = catalog.last_id();
+    let Some(timeline) = catalog.timeline(id) else {
+        return Some(format!("timeline {id} has no complete checkpoint"));
+    };
+    let chain = timeline.chain(timeline.newest_checkpoint().end.link.slot, timeline.head().link);
+    chain.err().map(|gap| gap.to_string())
+}
+
+/// All that the listing shows to be missing.
+fn holes(catalog: &Catalog) -> BTreeSet<String> {
+    let mut gaps = Vec::new();
+    for timeline in catalog.timelines() {
+        let head = timeline.head().link;
+        let starts: Vec<_> = timeline.checkpoints().iter().map(|it| it.end.link).collect();
+        let ends = starts.iter().skip(1).chain([&head]).map(|end| head.min(*end));
+        let chains = starts.iter().zip(ends).map(|(start, end)| timeline.chain(start.slot, end));
+        gaps.extend(chains.filter_map(Result::err).map(|gap| gap.to_string()));
+    }
+
     let incomplete =
         catalog.incomplete_checkpoints().map(|name| format!("checkpoint {name} lacks a part"));
     let segments = catalog.names().filter(|name| matches!(name.kind, Kind::Segment { .. }));
@@ -105,5 +140,6 @@ fn unusable(catalog: &Catalog) -> BTreeSet<String> {
         segments.map(|name| name.end.timeline).filter(|id| catalog.timeline(*id).is_none());
     incomplete
         .chain(orphans.map(|id| format!("timeline {id} has no complete checkpoint")))
+        .chain(gaps)
         .collect()
 }

@@ -54,7 +54,7 @@ fn trim_waits_for_the_archive() {
         let late = member.write("b", 50).await;
         member.journal.trim(Slot(90)).await.unwrap();
         pass(2 * 3600).await;
-        let lag = || member.archiver.stats().lag(&member.engine.status(), world.now()).as_secs();
+        let lag = || member.archiver.lag().as_secs();
         assert!(lag() > 2 * 3600 && member.archiver.stats().failures > 0);
 
         world.fail(Fault::None);
@@ -93,6 +93,53 @@ fn a_shutdown_copies_the_last_entries() {
         member.tasks.shutdown().await;
         world.fail(Fault::None);
         member.archiver.flush().await.unwrap();
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn a_shutdown_writes_the_checkpoint_that_the_archive_lacks() {
+    simulate(async |world| {
+        drop(world.start().await);
+        world.archive.mount(Arc::default());
+        world.fail(Fault::Outage);
+        let member = world.start().await;
+        let expected = member.write("a", 1).await;
+
+        world.fail(Fault::None);
+        member.stop().await.unwrap();
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn a_slow_link_carries_one_large_object_at_a_time() {
+    simulate(async |mut world| {
+        world.options.object_bytes = 1 << 20;
+        let member = world.start().await;
+        for key in 0..8 {
+            member.put(&key.to_string(), 1 << 20).await;
+            pass(2).await;
+        }
+        let expected = member.contents().await;
+        drop(member);
+
+        // Each segment takes ten minutes. Side by side they would all exceed the limit of an hour.
+        world.fail(Fault::SlowLink((1 << 20) / 600));
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn an_archive_whose_old_objects_are_cold_is_continued() {
+    simulate(async |world| {
+        drop(world.start().await);
+        world.fail(Fault::ColdStorage);
+        let member = world.start().await;
+        let expected = member.write("a", 2).await;
+        assert_eq!(member.archiver.stats().failures, 0);
+
+        world.fail(Fault::None);
         assert_eq!(world.restore(Target::Latest).await, Ok(expected));
     });
 }

@@ -2,7 +2,7 @@
 
 use journal::Objects;
 
-use super::support::{contents, pass, simulate};
+use super::support::{Fault, contents, pass, simulate};
 use crate::{Error, Selection, Target};
 
 #[test]
@@ -30,7 +30,7 @@ fn a_gap_is_reported_and_a_new_checkpoint_follows() {
         let member = world.start().await;
         let (before, after) = (member.write("a", 2).await, member.write("b", 2).await);
         world.archive.delete(&world.names("segment").await[2]).await.unwrap();
-        let gap = "timeline 1 lacks the entries 4 to 4, which follow revision 3";
+        let gap = "timeline 1 lacks the entries 4 to 4; the last good revision before that is 3, which --revision 3 restores";
         assert_eq!(world.restore(Target::Latest).await, Err(Error::Damaged(gap.to_owned())));
         assert_eq!(world.restore(Target::Revision(before.0)).await, Ok(before));
         pass(400).await;
@@ -61,8 +61,52 @@ fn an_emptied_archive_is_filled_again() {
             world.archive.delete(&object.name).await.unwrap();
         }
         let expected = member.write("a", 2).await;
-        assert!(matches!(world.restore(Target::Latest).await, Err(Error::Damaged(_))));
-        pass(400).await;
+        pass(2).await;
         assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn each_remedy_for_a_damaged_segment_works() {
+    simulate(async |world| {
+        let member = world.start().await;
+        let (good, latest) = (member.write("a", 2).await, member.write("b", 2).await);
+        let verify = async || crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
+        let segment = &world.names("segment").await[2];
+        world.edit(segment, |bytes| bytes[15] ^= 1).await;
+
+        let error = world.restore(Target::Latest).await.unwrap_err().to_string();
+        assert!(error.ends_with(&format!("--revision {} restores", good.0)), "{error}");
+        assert_eq!(world.restore(Target::Revision(good.0)).await, Ok(good));
+        assert_eq!(Vec::from_iter(verify().await.damaged), [error]);
+
+        world.archive.delete(segment).await.unwrap();
+        let report = verify().await;
+        assert!(report.damaged.is_empty() && report.lacking.is_some() && report.holes.is_empty());
+
+        pass(400).await;
+        let report = verify().await;
+        assert!(report.damaged.is_empty() && report.lacking.is_none() && report.holes.len() == 1);
+        assert_eq!(world.restore(Target::Latest).await, Ok(latest));
+    });
+}
+
+#[test]
+fn entries_behind_a_gap_do_not_count_until_a_checkpoint_is_stored() {
+    simulate(async |world| {
+        let member = world.start().await;
+        let (good, _) = (member.write("a", 2).await, member.write("b", 2).await);
+        drop(member);
+        world.archive.delete(&world.names("segment").await[2]).await.unwrap();
+
+        world.fail(Fault::LostResponses);
+        let member = world.start().await;
+        pass(30).await;
+        assert_eq!(member.archiver.stats().archived.revision, good.0);
+        assert!(member.archiver.lag().as_secs() >= 30);
+
+        world.fail(Fault::None);
+        pass(30).await;
+        assert_eq!(member.archiver.stats().archived.revision, member.contents().await.0);
     });
 }

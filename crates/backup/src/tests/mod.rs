@@ -1,9 +1,12 @@
 //! A real engine and archiver on a journal and an archive in memory, in simulated time.
 
+mod clocks;
 mod copying;
 mod damage;
 mod format;
 mod keys;
+mod mounts;
+mod proofs;
 mod retention;
 mod shared_journal;
 mod support;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use journal::Slot;
+use state::Revision;
 
-use super::support::{pass, simulate};
+use super::support::{Fault, pass, simulate};
 use crate::{Retention, Target};
 
 #[test]
@@ -59,5 +60,52 @@ fn a_timeline_ages_from_the_start_of_its_successor() {
         assert_eq!(world.restore(Target::Time(downtime)).await, Ok(old));
         pass(50).await;
         assert!(world.names("").await.iter().all(|name| name.starts_with("0002")));
+    });
+}
+
+#[test]
+fn restarts_do_not_keep_objects_young() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Age(Duration::from_secs(100));
+        world.options.checkpoint_after = 500;
+        let first = world.start().await.write("a", 10).await;
+
+        for _ in 0..6 {
+            let _member = world.start().await;
+            pass(60).await;
+        }
+        assert!(world.restore(Target::Revision(Revision(1))).await.is_err());
+        assert_eq!(world.restore(Target::Latest).await, Ok(first));
+        assert!(world.catalog().await.sightings().count() <= 5, "old notes are deleted");
+    });
+}
+
+#[test]
+fn an_archive_that_refuses_deletes_gets_backups_and_expires_them_later() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Age(Duration::from_secs(100));
+        (world.options.checkpoint_after, world.options.merge_segments) = (500, 4);
+        world.fail(Fault::RefusedDeletes);
+        let member = world.start().await;
+        member.write("a", 20).await;
+        assert_eq!(member.archiver.stats().failures, 0, "nothing has expired yet");
+
+        let expected = member.write("b", 60).await;
+        assert!(member.archiver.stats().failures > 0);
+        assert_eq!(member.archiver.lag(), Duration::ZERO);
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+
+        drop(member);
+        world.options.retention = Retention::Unlimited;
+        let member = world.start().await;
+        member.write("c", 20).await;
+        assert_eq!(member.archiver.stats().failures, 0);
+
+        drop(member);
+        world.options.retention = Retention::Age(Duration::from_secs(100));
+        world.fail(Fault::None);
+        let _member = world.start().await;
+        pass(200).await;
+        assert_eq!(world.names("checkpoint").await.len(), 1);
     });
 }

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -36,15 +38,25 @@ pub(super) fn contents(state: &State) -> (Revision, u32) {
     (state.revision(), state.digest().keys)
 }
 
-struct SimulatedClock(Instant);
+struct SimulatedClock {
+    began: Instant,
+    /// The seconds by which the wall clock is ahead.
+    error: AtomicI64,
+}
+
+impl SimulatedClock {
+    fn true_time(&self) -> Timestamp {
+        Timestamp(1_700_000_000_000 + self.began.elapsed().as_millis() as u64)
+    }
+}
 
 impl Clock for SimulatedClock {
     fn wall(&self) -> Timestamp {
-        Timestamp(1_700_000_000_000 + self.0.elapsed().as_millis() as u64)
+        Timestamp(self.true_time().0.saturating_add_signed(self.error.load(Relaxed) * 1000))
     }
 
     fn monotonic(&self) -> Duration {
-        self.0.elapsed()
+        self.began.elapsed()
     }
 }
 
@@ -57,12 +69,24 @@ pub(super) enum Fault {
     LostResponses,
     /// An outage begins after so many downloads.
     OutageAfter(usize),
+    RefusedDeletes,
+    /// Downloads share a link of so many bytes a second.
+    SlowLink(u64),
+    /// The objects that were not written since the fault began cannot be read.
+    ColdStorage,
 }
 
 #[derive(Default)]
 pub(super) struct FaultyObjects {
-    inner: MemoryObjects,
+    /// The volume that is mounted.
+    inner: Mutex<Arc<MemoryObjects>>,
+    /// The volume that takes its place just before the next segment is written.
+    mounted_at_segment: Mutex<Option<Arc<MemoryObjects>>>,
     fault: Mutex<Fault>,
+    /// The objects that were written since the fault began.
+    fresh: Mutex<Vec<String>>,
+    /// Each download holds a clone.
+    downloads: Arc<()>,
 }
 
 type Request<'a, T> = BoxFuture<'a, Result<T, JournalError>>;
@@ -71,30 +95,76 @@ fn failure<'a, T>() -> Request<'a, T> {
     async { Err(JournalError::Unavailable("503".to_owned())) }.boxed()
 }
 
+impl FaultyObjects {
+    fn volume(&self) -> Arc<MemoryObjects> {
+        self.inner.lock().clone()
+    }
+
+    /// Puts another volume in place, and returns the one that it hides.
+    pub(super) fn mount(&self, volume: Arc<MemoryObjects>) -> Arc<MemoryObjects> {
+        std::mem::replace(&mut self.inner.lock(), volume)
+    }
+
+    /// As `mount`, at the worst moment: after the archiver's last check, and before its write.
+    pub(super) fn mount_at_next_segment(&self, volume: Arc<MemoryObjects>) {
+        *self.mounted_at_segment.lock() = Some(volume);
+    }
+
+    async fn download(&self, name: &str, rate: u64) -> Result<Option<Pieces>, JournalError> {
+        let (volume, _running) = (self.volume(), self.downloads.clone());
+        let listed = volume.list().await?.into_iter().find(|object| object.name == name);
+        let mut left = listed.map_or(0, |object| object.size);
+        while left > 0 {
+            pass(1).await;
+            left = left.saturating_sub(rate / (Arc::strong_count(&self.downloads) as u64 - 1));
+        }
+        volume.get(name).await
+    }
+}
+
 impl Objects for FaultyObjects {
     fn put(&self, name: &str, pieces: Pieces) -> Request<'_, ()> {
+        if let Some(volume) = self.mounted_at_segment.lock().take_if(|_| name.contains("segment")) {
+            self.mount(volume);
+        }
+        self.fresh.lock().push(name.to_owned());
+
+        let (volume, name) = (self.volume(), name.to_owned());
+        let put = async move { volume.put(&name, pieces).await };
         match *self.fault.lock() {
             Fault::Outage => failure(),
-            Fault::LostResponses => self.inner.put(name, pieces).then(|_| failure()).boxed(),
-            _ => self.inner.put(name, pieces),
+            Fault::LostResponses => put.then(|_| failure()).boxed(),
+            _ => put.boxed(),
         }
     }
 
     fn get(&self, name: &str) -> Request<'_, Option<Pieces>> {
+        let (volume, name) = (self.volume(), name.to_owned());
         match &mut *self.fault.lock() {
             Fault::Outage | Fault::OutageAfter(0) => return failure(),
             Fault::OutageAfter(left) => *left -= 1,
+            Fault::ColdStorage if !self.fresh.lock().contains(&name) => return failure(),
+            &mut Fault::SlowLink(rate) => {
+                return async move { self.download(&name, rate).await }.boxed();
+            }
             _ => {}
         }
-        self.inner.get(name)
+        async move { volume.get(&name).await }.boxed()
     }
 
     fn list(&self) -> Request<'_, Vec<Object>> {
-        if *self.fault.lock() == Fault::Outage { failure() } else { self.inner.list() }
+        match *self.fault.lock() {
+            Fault::Outage => failure(),
+            _ => async { self.volume().list().await }.boxed(),
+        }
     }
 
     fn delete(&self, name: &str) -> Request<'_, ()> {
-        if *self.fault.lock() == Fault::Outage { failure() } else { self.inner.delete(name) }
+        let name = name.to_owned();
+        match *self.fault.lock() {
+            Fault::Outage | Fault::RefusedDeletes => failure(),
+            _ => async move { self.volume().delete(&name).await }.boxed(),
+        }
     }
 }
 
@@ -104,26 +174,36 @@ pub(super) struct World {
     pub(super) archive: Arc<FaultyObjects>,
     pub(super) store: Store,
     pub(super) options: Options,
-    local: MemoryObjects,
+    pub(super) local: MemoryObjects,
+    clock: Arc<SimulatedClock>,
 }
 
 impl World {
     fn new() -> Self {
         let archive = Arc::new(FaultyObjects::default());
         let store = Store::new(archive.clone(), Encryption::default());
-        let clock = Arc::new(SimulatedClock(Instant::now()));
-        let options =
-            Options { object_bytes: 4000, checkpoint_after: u64::MAX, clock, ..Options::default() };
+        let clock = Arc::new(SimulatedClock { began: Instant::now(), error: AtomicI64::new(0) });
+        let options = Options {
+            object_bytes: 4000,
+            checkpoint_after: u64::MAX,
+            clock: clock.clone(),
+            ..Options::default()
+        };
         Self {
             journal: MemoryJournal::default(),
             archive,
             store,
             options,
             local: MemoryObjects::default(),
+            clock,
         }
     }
 
     pub(super) async fn start(&self) -> Member {
+        self.start_with(engine::Options::default()).await
+    }
+
+    pub(super) async fn start_with(&self, options: engine::Options) -> Member {
         let owner = owner::bind(&self.store, &self.local, "url").await.unwrap();
         let journal = Arc::new(HeldJournal::new(Arc::new(self.journal.clone())));
         let parts = Parts {
@@ -134,7 +214,7 @@ impl World {
             member: MemberId(1),
             cluster: None,
             observer: Arc::new(()),
-            options: engine::Options::default(),
+            options,
         };
         let (engine, engine_tasks) = Engine::open(parts).await.unwrap();
         let (store, options) = (self.store.clone(), self.options.clone());
@@ -143,16 +223,26 @@ impl World {
         let (mut tasks, running) = (JoinSet::new(), archiver.clone());
         tasks.spawn_local(engine::run(engine_tasks));
         tasks.spawn_local(async move { running.run().await });
+        if let Some(prover) = archiver.prover(std::env::temp_dir()) {
+            tasks.spawn_local(prover.run());
+        }
         pass(2).await;
         Member { engine, journal, archiver, tasks }
     }
 
     pub(super) fn fail(&self, fault: Fault) {
         *self.archive.fault.lock() = fault;
+        self.archive.fresh.lock().clear();
     }
 
+    /// The true time, whatever the members' clock shows.
     pub(super) fn now(&self) -> Timestamp {
-        self.options.clock.wall()
+        self.clock.true_time()
+    }
+
+    /// Sets the members' clock ahead of the true time, or behind it.
+    pub(super) fn set_clock_error(&self, seconds: i64) {
+        self.clock.error.store(seconds, Relaxed);
     }
 
     pub(super) async fn catalog(&self) -> Catalog {
@@ -183,10 +273,18 @@ impl World {
             .map(|restored| contents(&restored.state))
     }
 
+    /// The contents at a time, and the warnings that come with them.
+    pub(super) async fn at(&self, time: Timestamp) -> ((Revision, u32), String) {
+        let selection = Selection { target: Target::Time(time), timeline: None };
+        let restored = self.select(selection).await.unwrap();
+        (contents(&restored.state), restored.warnings(self.now()).join("\n"))
+    }
+
     /// The findings of `verify`, one per line.
     pub(super) async fn problems(&self) -> String {
         let report = crate::verify(&self.store, &mut |_, _| {}).await.unwrap();
-        Vec::from_iter(report.problems).join("\n")
+        let all = report.damaged.into_iter().chain(report.lacking).chain(report.holes);
+        Vec::from_iter(all).join("\n")
     }
 }
 
@@ -215,6 +313,13 @@ impl Member {
             pass(2).await;
         }
         self.contents().await
+    }
+
+    /// Stops in good order, as a server does.
+    pub(super) async fn stop(mut self) -> Result<(), Error> {
+        self.archiver.prepare_flush().await;
+        self.tasks.shutdown().await;
+        self.archiver.flush().await
     }
 
     pub(super) async fn contents(&self) -> (Revision, u32) {

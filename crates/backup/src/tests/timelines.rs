@@ -1,11 +1,24 @@
 //! Histories that fork, and clusters that are not related.
 
-use journal::{Append, Journal, MemoryObjects, Objects, Slot};
-use state::Revision;
+use journal::{Append, Journal, MemoryJournal, MemoryObjects, Objects, Slot};
+use state::{Base, Command, Revision, Timeline, Timestamp};
 
-use super::support::{contents, pass, simulate};
+use super::support::{Fault, World, contents, pass, simulate};
 use crate::owner::{self, Owner};
 use crate::{Error, Selection, Target, TimelineId};
+
+async fn copy_of(journal: &MemoryJournal) -> MemoryJournal {
+    let copy = MemoryJournal::default();
+    for record in journal.read(Slot(1), usize::MAX).await.unwrap() {
+        let appended = copy.append(record.slot, record.nonce, record.body).await;
+        assert!(matches!(appended, Append::Committed));
+    }
+    copy
+}
+
+async fn lost_revision(world: &World) -> Option<Revision> {
+    crate::lost_revision(&world.catalog().await, &world.journal).await.unwrap()
+}
 
 #[test]
 fn a_journal_that_was_rolled_back_starts_a_timeline() {
@@ -32,13 +45,7 @@ fn two_running_copies_of_a_cluster_are_not_mixed() {
     simulate(async |mut world| {
         let original = world.start().await;
         original.write("common", 2).await;
-        let journal = std::mem::take(&mut world.journal);
-        for record in journal.read(Slot(1), usize::MAX).await.unwrap() {
-            assert!(matches!(
-                world.journal.append(record.slot, record.nonce, record.body).await,
-                Append::Committed
-            ));
-        }
+        world.journal = copy_of(&world.journal).await;
         let copy = world.start().await;
         copy.write("copy", 2).await;
         let ahead = original.write("original", 5).await;
@@ -64,5 +71,70 @@ fn only_a_restored_cluster_may_share_the_archive() {
         assert_eq!(world.archive.list().await, before);
         Owner::of(&world.store).await.unwrap().unwrap().copy_to(&other).await.unwrap();
         owner::bind(&world.store, &other, "url").await.unwrap();
+    });
+}
+
+#[test]
+fn a_drill_neither_answers_for_later_times_nor_makes_the_store_look_behind() {
+    simulate(async |mut world| {
+        let original = world.start().await;
+        original.write("common", 2).await;
+        let old_copy = copy_of(&world.journal).await;
+        original.write("original", 1).await;
+
+        let journal = std::mem::replace(&mut world.journal, old_copy);
+        assert_eq!(lost_revision(&world).await, Some(Revision(4)));
+        let drilled = world.start().await.write("drill", 20).await;
+        world.journal = journal;
+        assert!(drilled.0 > original.contents().await.0);
+        assert_eq!(lost_revision(&world).await, None);
+
+        let expected = original.write("later", 5).await;
+        let time = world.now();
+        pass(1).await;
+        original.write("last", 1).await;
+        let (found, warnings) = world.at(Timestamp(time.0 - 1)).await;
+        assert_eq!(found, expected);
+        assert!(warnings.contains("--timeline 2"), "{warnings}");
+    });
+}
+
+#[test]
+fn a_revision_is_found_in_the_timeline_that_has_not_jumped_over_it() {
+    simulate(async |mut world| {
+        let first = world.start().await;
+        first.write("common", 1).await;
+        let old_copy = copy_of(&world.journal).await;
+        let lost = first.write("lost", 3).await;
+        drop(first);
+
+        world.journal = old_copy;
+        let second = world.start().await;
+        let jump = Timeline { first: Revision(1_800_000_000_000_000), base: None };
+        second.engine.commit_internal(Command::Timeline(jump)).await.unwrap().result.unwrap();
+        let new = second.write("new", 1).await;
+
+        assert_eq!(world.catalog().await.timelines().count(), 2);
+        assert_eq!(world.restore(Target::Revision(lost.0)).await, Ok(lost));
+        assert_eq!(world.restore(Target::Revision(new.0)).await, Ok(new));
+        assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn an_entry_with_a_base_ends_the_timeline() {
+    simulate(async |world| {
+        let member = world.start().await;
+        let with_base = |first| Command::Timeline(Timeline { first, base: Some(Base::Keys) });
+        world.fail(Fault::Outage);
+        let before = member.write("a", 3).await;
+        member.engine.commit_internal(with_base(Revision(1_000))).await.ok();
+        pass(1).await;
+
+        world.fail(Fault::None);
+        member.stop().await.unwrap();
+        assert_eq!(world.catalog().await.highest_revision(), Some(before.0));
+        assert_eq!(world.restore(Target::Latest).await, Ok(before));
+        assert_eq!(world.problems().await, "");
     });
 }

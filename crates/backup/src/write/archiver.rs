@@ -1,27 +1,34 @@
 //! Follows the member's role and, on the leader, finds the timeline to continue.
 
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use engine::Engine;
+use engine::{Engine, StopReason};
 use parking_lot::Mutex;
-use state::Epoch;
+use state::{Epoch, Revision};
 use tokio::time::sleep;
 
+use super::checkpoint::{self, Pinned};
 use super::context::{Context, Options};
-use super::copier::Copier;
+use super::copier::{Copier, Reached};
 use super::hold::HeldJournal;
+use super::lineage;
+use super::maintenance::{self, Maintenance};
+use super::prover::Prover;
 use super::stats::Stats;
-use super::{checkpoint, maintenance};
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::name::{Point, TimelineId};
 use crate::owner::Owner;
 use crate::store::Store;
 
-/// Copies a member's journal to the archive while the member is the leader. It is outside the commit path. A former
-/// leader that still copies does no harm: it writes the same entries, in overlapping segments.
+/// Copies a member's journal to the archive while the member is the leader. It is outside the commit path. Another member
+/// that copies too does no harm: it writes the same entries, in overlapping segments.
 pub struct Archiver {
-    context: Context,
+    context: Arc<Context>,
+    /// The state of a stopping leader, in case that the archive needs a checkpoint after the engine has stopped.
+    last_state: Mutex<Option<Pinned>>,
 }
 
 impl Archiver {
@@ -34,20 +41,8 @@ impl Archiver {
         owner: Owner,
         options: Options,
     ) -> Self {
-        let stats = Mutex::new(Stats { complete_at: options.clock.wall(), ..Stats::default() });
-        let (replaced, last_warning) = Default::default();
-        Self {
-            context: Context {
-                engine,
-                journal,
-                store,
-                owner,
-                options,
-                stats,
-                replaced,
-                last_warning,
-            },
-        }
+        let context = Arc::new(Context::new(engine, journal, store, owner, options));
+        Self { context, last_state: Mutex::default() }
     }
 
     /// The progress so far.
@@ -56,94 +51,201 @@ impl Archiver {
         *self.context.stats.lock()
     }
 
+    /// For how long entries have been waiting for this member to copy them; zero on a follower. It is computed in the
+    /// call, so it also grows while the archiver is blocked.
+    #[must_use]
+    pub fn lag(&self) -> Duration {
+        self.context.lag()
+    }
+
+    /// The newest revision of the member, which the archive should have.
+    #[must_use]
+    pub fn applied_revision(&self) -> Revision {
+        self.context.engine.status().revision
+    }
+
+    /// The settings.
+    #[must_use]
+    pub fn options(&self) -> &Options {
+        &self.context.options
+    }
+
+    /// The archive, for reading.
+    #[must_use]
+    pub fn store(&self) -> &Store {
+        &self.context.store
+    }
+
     /// Lists the archive.
     ///
     /// # Errors
-    /// If the archive cannot be reached.
+    /// If the archive cannot be reached or belongs to another cluster.
     pub async fn catalog(&self) -> Result<Catalog, Error> {
-        self.context.store.catalog().await
+        self.context.owner.catalog(&self.context.store).await
+    }
+
+    /// The task that tests the archive, unless there is no [`Options::proof_interval`]. Its temporary files go to `scratch`.
+    #[must_use]
+    pub fn prover(&self, scratch: PathBuf) -> Option<Prover> {
+        Prover::new(&self.context, scratch)
     }
 
     /// Archives until the future is dropped. It blocks its thread to read files and to encode checkpoints.
     pub async fn run(&self) {
-        let context = &self.context;
+        let context = &*self.context;
         // A follower with a wrong mount or wrong credentials should say so before it becomes the leader.
-        if let Err(error) = context.owner.claim(&context.store).await {
+        if let Err(error) = self.reach().await {
             context.report("open the archive", &error);
         }
+
         loop {
-            match self.leading_epoch() {
+            match context.leading_epoch() {
                 Some(epoch) => tokio::select! {
                     () = self.lead() => {}
                     () = self.end_of(epoch) => {}
                 },
-                None => context.stats.lock().complete_at = context.now(),
+                None => context.set_complete(context.options.clock.monotonic()),
             }
+            context.close();
             sleep(context.options.interval).await;
         }
     }
 
-    /// Copies the remaining entries at shutdown, after [`Archiver::run`] was dropped.
+    /// Checks that the archive answers and is this cluster's, and takes it if it is empty.
+    ///
+    /// # Errors
+    /// If not.
+    pub async fn reach(&self) -> Result<(), Error> {
+        self.context.owner.claim(&self.context.store).await
+    }
+
+    /// Keeps the leader's state for [`Archiver::flush`]. Call it just before the engine is stopped.
+    pub async fn prepare_flush(&self) {
+        if self.context.leading_epoch().is_some() {
+            let pinned = Pinned::now(&self.context).await.ok();
+            *self.last_state.lock() = pinned;
+        }
+    }
+
+    /// True if the member should call [`Archiver::flush`] when it stops.
+    ///
+    /// A follower should, too. When all members stop together, the leadership passes to one that will never copy, and
+    /// nobody knows who has applied the last entry. So each sees to it that the archive has what it has acknowledged.
+    #[must_use]
+    pub fn must_flush(&self) -> bool {
+        let status = self.context.engine.status();
+        match status.stop_reason {
+            None => true,
+            // The journal may not have what this member has applied.
+            Some(StopReason::Diverged | StopReason::Failed) => false,
+            // The cluster goes on, and the next leader copies what this one cannot.
+            Some(_) => status.leader == status.member,
+        }
+    }
+
+    /// Makes the archive complete up to the member's last entry, after [`Archiver::run`] was dropped.
     ///
     /// # Errors
     /// The entries stay in the journal then, for the next leader to copy.
     pub async fn flush(&self) -> Result<(), Error> {
-        let context = &self.context;
-        if self.leading_epoch().is_none() {
-            return Ok(());
-        }
-        context.owner.claim(&context.store).await?;
-        let head = self.find_head(&context.store.catalog().await?).await?;
-        let no_checkpoint =
-            || Error::Unavailable("the first checkpoint is not archived yet".to_owned());
-        context.set_head(head.ok_or_else(no_checkpoint)?);
-        Copier::new(context).catch_up().await
-    }
+        let context = &*self.context;
+        let last_state = self.last_state.lock().take();
+        let catalog = self.list().await?;
 
-    fn leading_epoch(&self) -> Option<Epoch> {
-        let status = self.context.engine.status();
-        (status.leader == status.member && status.stop_reason.is_none()).then_some(status.epoch)
+        let mut timeline = None;
+        if self.continue_timeline(&catalog).await?
+            && Copier::new(context).catch_up().await? == Reached::Applied
+        {
+            if !context.is_broken() {
+                return Ok(());
+            }
+            timeline = Some(context.head().timeline);
+        }
+
+        let no_checkpoint =
+            || Error::Unavailable("it has no checkpoint that the last entries follow".to_owned());
+        let pinned = last_state.ok_or_else(no_checkpoint)?;
+        match timeline {
+            Some(timeline) => drop(checkpoint::upload(context, &catalog, timeline, pinned).await?),
+            None => self.start_timeline(&catalog, pinned).await?,
+        }
+        Copier::new(context).catch_up().await.map(drop)
     }
 
     async fn end_of(&self, epoch: Epoch) {
-        while self.leading_epoch() == Some(epoch) {
+        while self.context.leading_epoch() == Some(epoch) {
             sleep(self.context.options.interval).await;
         }
     }
 
-    /// Extends one timeline for as long as possible.
+    /// Extends timelines for as long as one leads to the next.
     async fn lead(&self) {
-        match self.open_timeline().await {
-            Ok(head) => self.context.set_head(head),
-            Err(error) => return self.context.report("open the archive", &error),
-        }
-        tokio::select! {
-            () = Copier::new(&self.context).run() => {}
-            () = maintenance::run(&self.context) => {}
-        }
-    }
+        let context = &*self.context;
+        let mut opened = self.open_timeline().await;
 
-    /// Returns the head of the timeline that the journal continues, after starting a new one if there is none.
-    async fn open_timeline(&self) -> Result<Point, Error> {
-        let context = &self.context;
-        context.owner.claim(&context.store).await?;
-        let catalog = context.store.catalog().await?;
-        if let Some(head) = self.find_head(&catalog).await? {
-            tracing::info!(timeline = %head.timeline, slot = %head.link.slot, "continuing the archive");
-            return Ok(head);
-        }
-        let timeline = TimelineId(catalog.last_id().0.saturating_add(1));
-        let start = checkpoint::upload(context, &catalog, timeline).await?;
-        tracing::info!(%timeline, "started a new timeline in the archive");
-        Ok(start)
-    }
-
-    async fn find_head(&self, catalog: &Catalog) -> Result<Option<Point>, Error> {
-        for timeline in catalog.timelines().rev() {
-            if self.context.journal_has(timeline.head().link).await? {
-                return Ok(Some(timeline.head()));
+        while opened.is_ok() {
+            let reached = tokio::select! {
+                reached = Copier::new(context).run() => reached,
+                () = Maintenance::new(context).run() => None,
+            };
+            if reached != Some(Reached::EndOfTimeline) {
+                return;
             }
+            opened = async {
+                let catalog = self.list().await?;
+                self.start_timeline(&catalog, Pinned::now(context).await?).await
+            }
+            .await;
         }
-        Ok(None)
+        if let Err(error) = opened {
+            context.report("open the archive", &error);
+        }
+    }
+
+    /// Opens the timeline that the journal continues, or starts a new one if there is none.
+    async fn open_timeline(&self) -> Result<(), Error> {
+        let catalog = self.list().await?;
+        if !self.continue_timeline(&catalog).await? {
+            return self.start_timeline(&catalog, Pinned::now(&self.context).await?).await;
+        }
+
+        let head = self.context.head();
+        tracing::info!(timeline = %head.timeline, slot = %head.link.slot, "continuing the archive");
+        Ok(())
+    }
+
+    /// Lists the archive in order to write to it.
+    async fn list(&self) -> Result<Catalog, Error> {
+        let Context { owner, store, .. } = &*self.context;
+        self.reach().await?;
+        let objects = store.list().await?;
+        owner.list_in(store, &objects).await?;
+        Ok(Catalog::new(&objects))
+    }
+
+    /// Opens the timeline that the journal continues. Returns false if there is none.
+    async fn continue_timeline(&self, catalog: &Catalog) -> Result<bool, Error> {
+        let context = &*self.context;
+        let Some(timeline) = lineage::continued(catalog, &*context.journal).await? else {
+            context.stats.lock().archived = Point::default();
+            return Ok(false);
+        };
+
+        let head = timeline.head();
+        context.open(catalog, head.timeline, head.link).await?;
+        maintenance::check_chain(context, timeline, head);
+        context.set_head(head);
+        Ok(true)
+    }
+
+    async fn start_timeline(&self, catalog: &Catalog, pinned: Pinned) -> Result<(), Error> {
+        let context = &*self.context;
+        let timeline = TimelineId(catalog.last_id().0.saturating_add(1));
+        context.open(catalog, timeline, pinned.link(context).await?).await?;
+
+        let start = checkpoint::upload(context, catalog, timeline, pinned).await?;
+        context.set_head(start);
+        tracing::info!(%timeline, "started a new timeline in the archive");
+        Ok(())
     }
 }

@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use encryption::WriteKey;
 use engine::{Clock, Engine, SystemClock};
-use journal::{Journal, JournalError, Slot};
 use parking_lot::Mutex;
-use state::Timestamp;
+use state::{Epoch, Timestamp};
 use tokio::time::Instant;
 
 use super::hold::HeldJournal;
-use super::retention::Retention;
 use super::stats::Stats;
+use crate::catalog::Catalog;
 use crate::error::Error;
-use crate::name::{KeyId, Kind, Link, Name, Point};
+use crate::name::{KeyId, Kind, Link, Name, Point, TimelineId};
+use crate::note::{Note, Origin};
 use crate::owner::Owner;
+use crate::retention::Retention;
 use crate::store::Store;
 
 /// The shortest time between two warnings about failures.
@@ -26,6 +27,10 @@ const WARN_INTERVAL: Duration = Duration::from_secs(30);
 pub struct Options {
     /// How much history the archive keeps.
     pub retention: Retention,
+    /// The cluster id in responses, which a restore keeps.
+    pub cluster_id: u64,
+    /// The pause between two proofs that the archive can be restored; `None` if there are none.
+    pub proof_interval: Option<Duration>,
     /// The pause between two segments.
     pub interval: Duration,
     /// The size at which a segment or a part of a checkpoint is closed.
@@ -42,6 +47,8 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             retention: Retention::default(),
+            cluster_id: 0,
+            proof_interval: None,
             interval: Duration::from_secs(1),
             object_bytes: 6 << 20,
             merge_segments: 300,
@@ -49,6 +56,19 @@ impl Default for Options {
             clock: Arc::new(SystemClock::new()),
         }
     }
+}
+
+/// What the leader knows of the timeline that it extends.
+#[derive(Default)]
+struct Standing {
+    /// The note by which the archive is recognised; `None` while no timeline is open.
+    origin: Option<Origin>,
+    /// The point from which copying continues.
+    head: Point,
+    /// An object that the head depends on is lost or damaged. Nothing counts as archived until the next checkpoint.
+    is_broken: bool,
+    /// The monotonic time before which this member has nothing left to copy.
+    complete_at: Duration,
 }
 
 /// The archiver's handles. Owned by the archiver and borrowed by its tasks.
@@ -61,27 +81,156 @@ pub(super) struct Context {
     pub(super) stats: Mutex<Stats>,
     /// The segments that a merged one has replaced, until maintenance deletes them.
     pub(super) replaced: Mutex<Vec<Name>>,
-    pub(super) last_warning: Mutex<Option<Instant>>,
+    /// Locked before `stats`.
+    standing: Mutex<Standing>,
+    last_warning: Mutex<Option<Instant>>,
 }
 
 impl Context {
+    pub(super) fn new(
+        engine: Engine,
+        journal: Arc<HeldJournal>,
+        store: Store,
+        owner: Owner,
+        options: Options,
+    ) -> Self {
+        let standing = Standing { complete_at: options.clock.monotonic(), ..Standing::default() };
+        Self {
+            engine,
+            journal,
+            store,
+            owner,
+            options,
+            stats: Mutex::default(),
+            replaced: Mutex::default(),
+            standing: Mutex::new(standing),
+            last_warning: Mutex::default(),
+        }
+    }
+
     pub(super) fn now(&self) -> Timestamp {
         self.options.clock.wall()
     }
 
-    /// The newest archived point.
+    /// The current epoch, if this member leads in it.
+    pub(super) fn leading_epoch(&self) -> Option<Epoch> {
+        let status = self.engine.status();
+        (status.leader == status.member && status.stop_reason.is_none()).then_some(status.epoch)
+    }
+
+    /// The last entry that was copied.
     pub(super) fn head(&self) -> Point {
-        self.stats.lock().archived
+        self.standing.lock().head
     }
 
     /// Records that everything up to `head` is durable in the archive.
     pub(super) fn set_head(&self, head: Point) {
         self.journal.release(head.link.slot);
-        let mut stats = self.stats.lock();
-        stats.archived = head;
-        stats.complete_at = head.time.max(stats.complete_at).min(self.now());
+
+        let mut standing = self.standing.lock();
+        standing.head = head;
+        if !standing.is_broken {
+            self.stats.lock().archived = head;
+        }
     }
 
+    /// Records that this member had nothing left to copy at the monotonic time `at`.
+    pub(super) fn set_complete(&self, at: Duration) {
+        self.standing.lock().complete_at = at;
+    }
+
+    /// For how long entries have been waiting for this member to copy them.
+    pub(super) fn lag(&self) -> Duration {
+        let status = self.engine.status();
+        let archived = self.stats.lock().archived.link.slot;
+        if status.leader != status.member || status.applied.0 <= archived.0 {
+            return Duration::ZERO;
+        }
+        self.options.clock.monotonic().saturating_sub(self.standing.lock().complete_at)
+    }
+
+    /// True while a timeline is being extended.
+    pub(super) fn is_open(&self) -> bool {
+        self.standing.lock().origin.is_some()
+    }
+
+    /// True while the head cannot be restored for want of a new checkpoint.
+    pub(super) fn is_broken(&self) -> bool {
+        self.standing.lock().is_broken
+    }
+
+    /// Records that nothing after `restorable` can be restored.
+    pub(super) fn set_broken(&self, restorable: Point) {
+        let mut standing = self.standing.lock();
+        standing.is_broken = true;
+        self.stats.lock().archived = restorable;
+    }
+
+    /// Records a new checkpoint, after which the head depends on no earlier object.
+    pub(super) fn set_mended(&self) {
+        self.standing.lock().is_broken = false;
+    }
+
+    /// Begins to write to `timeline`, whose history has the entry `known`. Notes its origin unless `catalog` has it.
+    pub(super) async fn open(
+        &self,
+        catalog: &Catalog,
+        timeline: TimelineId,
+        known: Link,
+    ) -> Result<(), Error> {
+        let status = self.engine.status();
+        let own = Origin {
+            timeline,
+            since: Link { slot: journal::Slot(status.applied.0), ..known },
+            cluster_id: self.options.cluster_id,
+            member_id: status.member.0,
+            retention: self.options.retention,
+        };
+        let is_current =
+            |noted: &Origin| noted.cluster_id == own.cluster_id && noted.retention == own.retention;
+
+        let noted = catalog.origin(timeline).filter(is_current);
+        if noted.is_none() {
+            self.store.write_note(Note::Origin(own)).await?;
+        }
+        self.standing.lock().origin = Some(noted.unwrap_or(own));
+        self.stats.lock().proof = catalog.proof(self.now());
+        Ok(())
+    }
+
+    /// Ends the writing to the open timeline.
+    pub(super) fn close(&self) {
+        self.standing.lock().origin = None;
+    }
+
+    /// Checks that the URL still leads to the archive in which the timeline was opened. A volume can be mounted,
+    /// unmounted or replaced at any time. If it was, the timeline is closed and nothing counts as archived.
+    pub(super) async fn confirm(&self) -> Result<(), Error> {
+        match self.owner.is_in(&self.store).await {
+            Ok(true) => self.confirm_timeline().await,
+            Ok(false) => Err(self.lose(replaced())),
+            Err(foreign @ Error::Refused(_)) => Err(self.lose(foreign)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The owner is not enough. A restored cluster that starts before its volume is mounted makes a second archive
+    /// with the same owner, in which the same timeline number means another history.
+    async fn confirm_timeline(&self) -> Result<(), Error> {
+        let origin = self.standing.lock().origin.ok_or_else(replaced)?;
+        if self.store.has_note(Note::Origin(origin)).await? {
+            return Ok(());
+        }
+        Err(self.lose(replaced()))
+    }
+
+    fn lose(&self, why: Error) -> Error {
+        self.close();
+        self.stats.lock().archived = Point::default();
+        why
+    }
+
+    /// Writes an object of the open timeline. It counts only if the archive is the right one before and after.
     pub(super) async fn upload(
         &self,
         end: Point,
@@ -90,40 +239,35 @@ impl Context {
         payload: &[u8],
     ) -> Result<Name, Error> {
         let name = Name { end, kind, key: KeyId::of(key) };
+        self.confirm().await?;
         let bytes = self.store.write(name, key, payload).await?;
+
+        if let Err(error) = self.confirm_timeline().await {
+            if !self.is_open() {
+                // The object may have landed among another history, whose restores it would spoil.
+                drop(self.store.delete_all([name]).await);
+            }
+            return Err(error);
+        }
         self.stats.lock().uploaded_bytes += bytes;
         Ok(name)
     }
 
-    /// The link of an occupied slot.
-    pub(super) async fn link_at(&self, slot: Slot) -> Result<Link, JournalError> {
-        let records = self.journal.read(slot, 1).await?;
-        records.first().map(Link::from).ok_or_else(|| not_readable_yet(slot))
-    }
-
-    /// True if the journal has this entry, and so continues the history that ends with it.
-    pub(super) async fn journal_has(&self, entry: Link) -> Result<bool, Error> {
-        if entry.slot >= self.journal.tail().await? {
-            return Ok(false);
-        }
-        match self.link_at(entry.slot).await {
-            Err(JournalError::Trimmed { .. }) => Ok(false),
-            found => Ok(found? == entry),
-        }
-    }
-
-    /// Counts and logs a failure.
+    /// Counts and logs a failure to store something.
     pub(super) fn report(&self, operation: &str, error: &Error) {
         self.stats.lock().failures += 1;
         let mut last = self.last_warning.lock();
-        if last.is_none_or(|last| last.elapsed() >= WARN_INTERVAL) {
+        // The reason why a timeline was closed must not hide the remedy, which the attempt to open it again has.
+        if *error == replaced() {
+            *last = None;
+            tracing::warn!(%error, "opening the archive again");
+        } else if last.is_none_or(|last| last.elapsed() >= WARN_INTERVAL) {
             *last = Some(Instant::now());
             tracing::warn!(operation, %error, "archiving failed; the journal keeps all entries until they are copied");
         }
     }
 }
 
-/// A read may lag behind the journal's tail.
-pub(super) fn not_readable_yet(slot: Slot) -> JournalError {
-    JournalError::Unavailable(format!("slot {slot} of the journal cannot be read yet"))
+fn replaced() -> Error {
+    Error::Unavailable("the archive was emptied, replaced or unmounted".to_owned())
 }

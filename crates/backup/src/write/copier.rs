@@ -3,19 +3,45 @@
 use std::sync::Arc;
 
 use encryption::WriteKey;
-use journal::{Journal, JournalError, Record, Slot};
-use state::{Entry, Revision};
+use journal::{Journal, Record, Slot};
+use state::{Entry, Revision, Timestamp};
 
-use super::context::{Context, not_readable_yet};
+use super::context::Context;
+use super::lineage;
 use crate::error::Error;
 use crate::name::{KeyId, Kind, Link, Name, Point};
-use crate::segment;
+use crate::{segment, timestamp};
 
 /// Replaced segments beyond this number are left to retention.
 const MAX_REPLACED: usize = 10_000;
 
 /// Fewer segments than this are not worth a second upload.
 const MIN_MERGED: usize = 4;
+
+/// While there is nothing to copy, the archive is confirmed once in so many intervals.
+const IDLE_INTERVALS: u32 = 10;
+
+/// How far [`Copier::catch_up`] has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reached {
+    /// The archive has every entry that was applied.
+    Applied,
+    /// The next entry replaces the state by a base that the archive does not have, so the timeline ends before it. What
+    /// follows needs a new timeline, with a checkpoint.
+    EndOfTimeline,
+}
+
+/// The entries of one segment.
+#[derive(Default)]
+struct Batch {
+    records: Vec<Record>,
+    /// The clock in the last of them.
+    time: Timestamp,
+    /// The batch is the one entry with which the clock has gone back.
+    is_clock_step: bool,
+    /// The entry after them replaces the state by one with this revision.
+    next_timeline: Option<Revision>,
+}
 
 /// Extends one timeline. It keeps the latest small segments in memory and eventually writes them again as one.
 pub(super) struct Copier<'a> {
@@ -40,79 +66,144 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Copies new entries at every interval. Returns if the journal no longer has the next entry, because a member without
-    /// the archive, or a later leader, has trimmed it.
-    pub(super) async fn run(mut self) {
-        loop {
-            if let Err(error) = self.catch_up().await {
-                self.context.report("copy entries", &error);
-                if self.context.journal_has(self.context.head().link).await == Ok(false) {
-                    return;
+    /// Copies new entries at every interval, until the timeline ends. Returns `None` if it was closed, or if the journal no
+    /// longer has the next entry, because a member without the archive, or a later leader, has trimmed it.
+    pub(super) async fn run(mut self) -> Option<Reached> {
+        let context = self.context;
+        let mut idle = 0;
+        while context.is_open() {
+            let before = context.head();
+            let mut result = self.catch_up().await;
+
+            idle = if context.head() == before { (idle + 1) % IDLE_INTERVALS } else { 0 };
+            if result.is_ok() && idle == IDLE_INTERVALS - 1 {
+                result = context.confirm().await.and(result);
+            }
+
+            match result {
+                Ok(Reached::Applied) => {}
+                Ok(end @ Reached::EndOfTimeline) => return Some(end),
+                Err(error) => {
+                    context.report("copy entries", &error);
+                    if lineage::has(&*context.journal, context.head().link).await == Ok(false) {
+                        break;
+                    }
                 }
             }
-            tokio::time::sleep(self.context.options.interval).await;
+            tokio::time::sleep(context.options.interval).await;
         }
+        None
     }
 
-    /// Copies all entries that were applied before the call.
-    pub(super) async fn catch_up(&mut self) -> Result<(), Error> {
-        let (began, status) = (self.context.now(), self.context.engine.status());
+    /// Copies all entries that were applied before the call, as far as they belong to the timeline.
+    pub(super) async fn catch_up(&mut self) -> Result<Reached, Error> {
+        let began = self.context.options.clock.monotonic();
+        let status = self.context.engine.status();
         let applied = Slot(status.applied.0);
+
         while self.context.head().link.slot < applied {
-            let records = self.read(applied).await?;
-            let is_last = records.last().is_some_and(|last| last.slot == applied);
-            let revision = if is_last { status.revision } else { self.context.head().revision };
-            self.write(&records, revision).await?;
+            let head = self.context.head();
+            let batch = self.read(applied, status.revision).await?;
+            let last = batch.records.last().map_or(head.link.slot, |last| last.slot);
+
+            // An engine that has stopped at a timeline's entry still has the state before it.
+            let has_stopped_there =
+                batch.next_timeline.is_some_and(|first| status.revision < first);
+            let is_last = last == applied || has_stopped_there;
+            self.write(&batch, if is_last { status.revision } else { head.revision }).await?;
+
+            if has_stopped_there {
+                break;
+            }
+            if batch.next_timeline.is_some() {
+                return Ok(Reached::EndOfTimeline);
+            }
         }
-        self.context.stats.lock().complete_at = began;
-        Ok(())
+
+        if !self.context.is_broken() {
+            self.context.set_complete(began);
+        }
+        Ok(Reached::Applied)
     }
 
-    /// Reads the entries of the next segment: at least one, and none after `applied`.
-    async fn read(&self, applied: Slot) -> Result<Vec<Record>, JournalError> {
-        let mut next = self.context.head().link.slot.next();
-        let (mut records, mut room) = (Vec::new(), self.context.options.object_bytes);
+    /// Reads the entries of the next segment, and none after `applied`, at which the store has `revision`.
+    ///
+    /// Where the clock goes back, one segment ends before the step and the next has only the entry after it. Both times
+    /// are in names then, where a restore to a time finds them without reading the whole timeline.
+    async fn read(&self, applied: Slot, revision: Revision) -> Result<Batch, Error> {
+        let head = self.context.head();
+        let mut batch = Batch { time: head.time, ..Batch::default() };
+        let mut next = head.link.slot.next();
+        let mut room = self.context.options.object_bytes;
+
         while next <= applied && room > 0 {
-            let batch = self.context.journal.read(next, room).await?;
-            if batch.is_empty() {
-                return Err(not_readable_yet(next));
+            let records = self.context.journal.read(next, room).await?;
+            if records.is_empty() {
+                return Err(lineage::not_readable_yet(next).into());
             }
-            for record in batch.into_iter().take_while(|record| record.slot <= applied) {
+            for record in records.into_iter().take_while(|record| record.slot <= applied) {
                 assert_eq!(record.slot, next, "the archive skips no entry");
+                let entry = Entry::decode(&record.body).map_err(|error| {
+                    Error::Damaged(format!("slot {} of the journal: {error}", record.slot))
+                })?;
+
+                // If the store has gone on without reaching the timeline's revision, the entry was void or refused.
+                if let Some(timeline) = entry.timeline()
+                    && timeline.base.is_some()
+                    && (timeline.first <= revision || record.slot == applied)
+                {
+                    return Ok(Batch { next_timeline: Some(timeline.first), ..batch });
+                }
+                if timestamp::goes_back(batch.time, entry.clock) {
+                    if batch.records.is_empty() {
+                        let records = vec![record];
+                        batch = Batch { records, time: entry.clock, is_clock_step: true, ..batch };
+                    }
+                    return Ok(batch);
+                }
+
                 next = next.next();
                 room = room.saturating_sub(record.body.len());
-                records.push(record);
+                batch.time = entry.clock;
+                batch.records.push(record);
             }
         }
-        Ok(records)
+        Ok(batch)
     }
 
-    async fn write(&mut self, records: &[Record], revision: Revision) -> Result<(), Error> {
-        let (head, last) = (self.context.head(), records.last().expect("a segment has an entry"));
-        let entry = Entry::decode(&last.body);
-        let entry = entry.map_err(|error| {
-            Error::Damaged(format!("slot {} of the journal: {error}", last.slot))
-        })?;
-        let end = Point { timeline: head.timeline, link: last.into(), time: entry.clock, revision };
+    async fn write(&mut self, batch: &Batch, revision: Revision) -> Result<(), Error> {
+        let Some(last) = batch.records.last() else { return Ok(()) };
+        let head = self.context.head();
+        let end = Point { timeline: head.timeline, link: last.into(), time: batch.time, revision };
         let mut payload = Vec::new();
-        segment::encode(records, &mut payload);
+        segment::encode(&batch.records, &mut payload);
+
         let key = self.write_key().await?;
         if self.unmerged_payload.len() + payload.len() > self.context.options.object_bytes
             || self.unmerged_names.len() >= self.context.options.merge_segments
+            || batch.is_clock_step
         {
             self.merge(head, &key).await?;
         }
+
         let name =
             self.context.upload(end, Kind::Segment { after: head.link }, &key, &payload).await?;
         self.context.set_head(end);
-        self.unmerged_names.push(name);
-        self.unmerged_payload.append(&mut payload);
+
+        if batch.is_clock_step {
+            // A merge would take its time out of the names.
+            self.unmerged_after = end.link;
+        } else {
+            self.unmerged_names.push(name);
+            self.unmerged_payload.append(&mut payload);
+        }
         Ok(())
     }
 
     async fn write_key(&mut self) -> Result<Arc<WriteKey>, Error> {
         let key = self.context.store.write_key()?;
         if self.registered_key != Some(KeyId::of(&key)) {
+            self.context.confirm().await?;
             self.context.store.register_key(&key).await?;
             self.registered_key = Some(KeyId::of(&key));
         }

@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
+use journal::Slot;
 use tokio::time::{Instant, sleep};
 
-use super::checkpoint;
+use super::checkpoint::{self, Pinned};
 use super::context::Context;
-use super::retention::Retention;
+use super::expiry::Ages;
+use super::lineage;
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
 use crate::name::{Kind, Name, Point};
+use crate::note::Note;
+use crate::retention::Retention;
 
 /// The longest time between two listings.
 const PERIOD: Duration = Duration::from_secs(300);
@@ -24,17 +28,134 @@ enum Next {
     LeaveTimeline,
 }
 
-/// Maintains the archive. Returns when the current timeline cannot be continued.
-pub(super) async fn run(context: &Context) {
-    loop {
-        match round(context).await {
-            Ok(Next::LeaveTimeline) => return,
-            Ok(Next::After(bytes)) => wait(context, bytes, period(context.options.retention)).await,
-            Err(error) => {
-                context.report("maintain the archive", &error);
-                wait(context, u64::MAX, context.options.interval * RETRY_INTERVALS).await;
+/// The maintenance of one open timeline.
+pub(super) struct Maintenance<'a> {
+    context: &'a Context,
+    /// The newest entry that was applied when the timeline was opened.
+    opened_at: Slot,
+    /// The archive's running time in the first listing, and the monotonic time of that listing.
+    running: Option<(Duration, Duration)>,
+    /// The archive has refused to delete segments that a merged one replaces.
+    keeps_replaced: bool,
+}
+
+impl<'a> Maintenance<'a> {
+    pub(super) fn new(context: &'a Context) -> Self {
+        let opened_at = Slot(context.engine.status().applied.0);
+        Self { context, opened_at, running: None, keeps_replaced: false }
+    }
+
+    /// Maintains the archive. Returns when the current timeline cannot be continued.
+    pub(super) async fn run(mut self) {
+        let context = self.context;
+        while context.is_open() {
+            match self.round().await {
+                Ok(Next::LeaveTimeline) => return,
+                Ok(Next::After(bytes)) => {
+                    wait(context, bytes, period(context.options.retention)).await;
+                }
+                Err(error) => {
+                    context.report("maintain the archive", &error);
+                    wait(context, u64::MAX, context.options.interval * RETRY_INTERVALS).await;
+                }
             }
         }
+    }
+
+    async fn round(&mut self) -> Result<Next, Error> {
+        let context = self.context;
+        // A listing is not atomic: it is complete only up to the head at its beginning.
+        let head = context.head();
+        context.confirm().await?;
+        let catalog = context.store.catalog().await?;
+        context.confirm().await?;
+        context.stats.lock().stored_bytes = catalog.bytes();
+
+        let Some(timeline) = catalog.timeline(head.timeline) else {
+            context.set_broken(Point::default());
+            return Ok(Next::LeaveTimeline);
+        };
+        let listed = timeline.head().link;
+        if listed > context.head().link && !lineage::has(&*context.journal, listed).await? {
+            return Ok(Next::LeaveTimeline);
+        }
+        check_chain(context, timeline, head);
+
+        // Deletions come first, to make room in a full store. A store that forbids them still gets checkpoints.
+        if let Err(error) = self.expire(&catalog, timeline).await {
+            context.stats.lock().failures += 1;
+            let remedy = "allow deletes, or set --archive-retention to forever or to more than the time for \
+                          which the archive locks objects";
+            tracing::warn!(%error, remedy, "cannot delete expired backups; the archive grows");
+        }
+        self.delete_replaced().await;
+
+        let remaining = bytes_until_checkpoint(context, timeline, head);
+        if remaining > 0 {
+            return Ok(Next::After(remaining));
+        }
+        // The backlog may have an entry that ends this timeline. The current state would then be of the next one.
+        if context.head().link.slot < self.opened_at {
+            return Ok(Next::After(1));
+        }
+        checkpoint::upload(context, &catalog, head.timeline, Pinned::now(context).await?).await?;
+        context.set_head(context.head());
+        Ok(Next::After(0))
+    }
+
+    /// Deletes what has expired, and notes what the archive has now.
+    async fn expire(&mut self, catalog: &Catalog, own: &Timeline) -> Result<(), Error> {
+        let Context { store, options, .. } = self.context;
+        if options.retention == Retention::Unlimited {
+            return Ok(());
+        }
+
+        let now = options.clock.monotonic();
+        let noted = catalog.sightings().last().map(|last| last.running).unwrap_or_default();
+        let (before, since) = *self.running.get_or_insert((noted, now));
+        let ages = Ages::new(catalog, own, before + now.saturating_sub(since));
+
+        let (checkpoints, rest): (Vec<Name>, Vec<Name>) = ages
+            .expired(options.retention)
+            .into_iter()
+            .partition(|name| matches!(name.kind, Kind::Checkpoint { .. }));
+        // In this order, an interruption leaves no checkpoint without its parts and segments.
+        let mut deleted = store.delete_all(checkpoints).await;
+        if deleted.is_ok() {
+            deleted = store.delete_all(rest).await;
+        }
+
+        // A note that is not written now delays the expiry by a round, and one that is not deleted takes a few bytes.
+        let noting = async {
+            self.context.confirm().await?;
+            for sighting in ages.new_sightings() {
+                store.write_note(Note::Sighting(sighting)).await?;
+            }
+            store.delete_all(ages.useless_sightings().into_iter().map(Note::Sighting)).await
+        };
+        if let Err(error) = noting.await {
+            tracing::debug!(%error, "cannot note the age of the archive's objects");
+        }
+        deleted
+    }
+
+    /// A bucket that locks new objects refuses this. That is no failure, because they expire like the others.
+    async fn delete_replaced(&mut self) {
+        let replaced = std::mem::take(&mut *self.context.replaced.lock());
+        if let Err(error) = self.context.store.delete_all(replaced).await
+            && !std::mem::replace(&mut self.keeps_replaced, true)
+        {
+            tracing::info!(%error, "merged segments cannot be deleted, and stay until they expire");
+        }
+    }
+}
+
+/// Withdraws the figures if entries between the newest checkpoint and `head` are missing.
+pub(super) fn check_chain(context: &Context, timeline: &Timeline, head: Point) {
+    let newest = timeline.newest_checkpoint().end;
+    if let Err(error) = timeline.chain(newest.link.slot, head.link) {
+        tracing::warn!(%error, "objects were removed from the archive; writing a new checkpoint");
+        context.set_broken(timeline.reach(newest));
     }
 }
 
@@ -45,74 +166,34 @@ fn period(retention: Retention) -> Duration {
     }
 }
 
-/// Waits until `bytes` more are uploaded, the key changes or `limit` has passed, and trims the journal meanwhile.
+/// Waits until `bytes` more are uploaded, the key changes, damage is found or `limit` has passed, and trims the journal
+/// meanwhile.
 async fn wait(context: &Context, bytes: u64, limit: Duration) {
     let uploaded = || context.stats.lock().uploaded_bytes;
-    let (began, before, key) = (Instant::now(), uploaded(), context.store.key());
+    let circumstances = || (context.store.key(), context.is_broken());
+    let (began, before, at_first) = (Instant::now(), uploaded(), circumstances());
     loop {
         sleep(context.options.interval).await;
         if let Err(error) = context.journal.trim_postponed().await {
             tracing::warn!(%error, "cannot trim the journal behind the archive");
         }
-        if uploaded() - before >= bytes || began.elapsed() >= limit || context.store.key() != key {
+        if uploaded() - before >= bytes || began.elapsed() >= limit || circumstances() != at_first {
             return;
         }
     }
-}
-
-async fn round(context: &Context) -> Result<Next, Error> {
-    context.owner.claim(&context.store).await?;
-    // A listing is not atomic: it is complete only up to the head at its beginning.
-    let head = context.head();
-    let catalog = context.store.catalog().await?;
-    context.stats.lock().stored_bytes = catalog.bytes();
-    let Some(timeline) = catalog.timeline(head.timeline) else { return Ok(Next::LeaveTimeline) };
-    let listed = timeline.head().link;
-    if listed > context.head().link && !context.journal_has(listed).await? {
-        return Ok(Next::LeaveTimeline);
-    }
-    // Deletions come first, to make room in a full store. A store that forbids them still gets checkpoints.
-    if let Err(error) = delete_obsolete(context, &catalog, timeline).await {
-        context.report("delete expired objects", &error);
-    }
-    let remaining = bytes_until_checkpoint(context, timeline, head);
-    if remaining == 0 {
-        checkpoint::upload(context, &catalog, head.timeline).await?;
-    }
-    Ok(Next::After(remaining))
 }
 
 /// Checkpoints are spaced by their own size, so they cost about as much as the entries do, whatever the size of the state.
 fn bytes_until_checkpoint(context: &Context, timeline: &Timeline, head: Point) -> u64 {
     let newest = timeline.newest_checkpoint();
     // Without a new checkpoint, clear text or a retired key would never expire.
-    if newest.key != context.store.key() {
+    if newest.key != context.store.key() || context.is_broken() {
         return 0;
     }
-    match timeline.chain(newest.end.link.slot, head.link) {
-        Ok(steps) => {
-            // A merged segment can begin before the checkpoint.
-            let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
-            let since = after.map(|step| step.segment.bytes).sum();
-            newest.bytes.max(context.options.checkpoint_after).saturating_sub(since)
-        }
-        Err(error) => {
-            tracing::warn!(%error, "objects were removed from the archive; writing a new checkpoint");
-            0
-        }
-    }
-}
 
-async fn delete_obsolete(
-    context: &Context,
-    catalog: &Catalog,
-    own: &Timeline,
-) -> Result<(), Error> {
-    let expired = context.options.retention.expired(catalog, own, context.now());
-    let (checkpoints, mut rest): (Vec<Name>, Vec<Name>) =
-        expired.into_iter().partition(|name| matches!(name.kind, Kind::Checkpoint { .. }));
-    // In this order, an interruption leaves no checkpoint without its parts and segments.
-    context.store.delete_all(checkpoints).await?;
-    rest.append(&mut context.replaced.lock());
-    context.store.delete_all(rest).await
+    // A merged segment can begin before the checkpoint.
+    let steps = timeline.chain(newest.end.link.slot, head.link).unwrap_or_default();
+    let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
+    let since = after.map(|step| step.segment.bytes).sum();
+    newest.bytes.max(context.options.checkpoint_after).saturating_sub(since)
 }

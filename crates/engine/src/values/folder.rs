@@ -68,7 +68,8 @@ impl ValueFolder {
     }
 
     /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a name in `folder`.
-    pub(crate) fn scratch(folder: PathBuf, memory_limit: Option<u64>) -> Self {
+    #[must_use]
+    pub fn scratch(folder: PathBuf, memory_limit: Option<u64>) -> Self {
         Self {
             destination: Destination {
                 folder,

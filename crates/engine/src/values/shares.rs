@@ -82,6 +82,12 @@ impl MemoryShares {
     /// The memory that the tombstones of one request may take, when keys and values in memory take `used`.
     #[must_use]
     pub fn deletions(self, used: u64) -> Option<u64> {
+        self.beyond(used)
+    }
+
+    /// All that the process may still take, when keys and values in memory take `used`.
+    #[must_use]
+    pub fn beyond(self, used: u64) -> Option<u64> {
         self.limit.map(|limit| (limit + limit / 4).saturating_sub(RESERVE + used))
     }
 }

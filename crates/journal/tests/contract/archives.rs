@@ -137,3 +137,21 @@ fn bytes_that_changed_are_not_an_object() {
     let damaged = read(&archive);
     assert!(matches!(damaged, Err(JournalError::Damaged(_))), "{damaged:?}");
 }
+
+#[test]
+fn an_empty_folder_replaces_a_lost_one_once_the_operator_says_so() {
+    let [lost, empty] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    let list = MemoryObjects::default();
+    block_on(archive(&list, lost.path()).put("one", pieces(&[5]))).expect("put");
+
+    let replaced = archive(&list, empty.path());
+    let refused =
+        block_on(replaced.put("two", pieces(&[5]))).expect_err("it may be the wrong folder");
+    assert!(refused.to_string().contains("create the subfolder TOKEN/replaced"), "{refused}");
+
+    let own = FolderObjects::subfolder(empty.path(), "a cluster/of ours").expect("a name");
+    std::fs::create_dir(own.join("replaced")).expect("created");
+    block_on(replaced.put("two", pieces(&[5]))).expect("put");
+    block_on(replaced.delete("one")).expect("deleted");
+    assert!(block_on(replaced.get("two")).expect("read").is_some());
+}

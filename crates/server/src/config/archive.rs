@@ -1,4 +1,4 @@
-//! `--archive` and `--archive-retention`: where backups are kept, and for how long.
+//! `--archive` and its companions: where backups are kept, for how long, and how often they are tested.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -57,22 +57,35 @@ pub struct ArchiveSettings {
     pub url: ArchiveUrl,
     /// `--archive-retention`
     pub retention: Retention,
+    /// `--archive-proof-interval`; `None` if it is 0.
+    pub proof_interval: Option<Duration>,
 }
 
 impl ArchiveSettings {
     /// Returns `None` if `url` is empty.
-    pub(crate) fn parse(url: &str, retention: &str) -> Result<Option<Self>, String> {
+    pub(crate) fn parse(
+        url: &str,
+        retention: &str,
+        proof_interval: &str,
+    ) -> Result<Option<Self>, String> {
         let retention = parse_retention(retention).ok_or_else(|| {
             format!(
                 "--archive-retention={retention} is invalid: give an age such as 7d or 36h, a number such as \
                  10checkpoints, or forever"
             )
         })?;
+        let proof_interval = match proof_interval {
+            "0" | "0s" => None,
+            text => Some(parse_period(text).ok_or_else(|| {
+                format!("--archive-proof-interval={text} is invalid: give a period such as 1d or 6h, or 0 for no proofs")
+            })?),
+        };
+
         if url.is_empty() {
             return Ok(None);
         }
         let url = ArchiveUrl::parse(url).map_err(|error| format!("--archive: {error}"))?;
-        Ok(Some(Self { url, retention }))
+        Ok(Some(Self { url, retention, proof_interval }))
     }
 }
 
@@ -84,11 +97,16 @@ fn parse_retention(text: &str) -> Option<Retention> {
     if let Some(count) = text.strip_suffix("checkpoints").or(text.strip_suffix("checkpoint")) {
         return count.trim().parse().ok().map(Retention::Checkpoints);
     }
-    let age = match text.strip_suffix('d') {
+    parse_period(text).map(Retention::Age)
+}
+
+/// Days, or a duration as Go writes it. `None` unless it is above zero.
+fn parse_period(text: &str) -> Option<Duration> {
+    let period = match text.strip_suffix('d') {
         Some(days) => Duration::from_secs(24 * 3600) * days.parse::<u32>().ok()?,
         None => duration::parse(text).ok()?.positive()?,
     };
-    (!age.is_zero()).then_some(Retention::Age(age))
+    (!period.is_zero()).then_some(period)
 }
 
 #[cfg(test)]
@@ -98,7 +116,7 @@ mod tests {
     #[test]
     fn a_wrong_url_is_refused_without_its_secret() {
         assert_eq!(ArchiveUrl::parse("file:///mnt/a"), Ok(ArchiveUrl::Folder("/mnt/a".into())));
-        assert_eq!(ArchiveSettings::parse("", "7d"), Ok(None));
+        assert_eq!(ArchiveSettings::parse("", "7d", "1d"), Ok(None));
         for (text, words) in [
             ("s3://key:s3cret@bucket", "s3://...: "),
             ("nfs://u:s3cret@h/x", "nfs://... is not an archive"),

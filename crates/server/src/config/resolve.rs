@@ -84,7 +84,11 @@ fn build(
         listen_dashboard_urls: listen_addresses(dashboard::urls(flags)?)?,
         advertise_client_urls: flags.urls("advertise-client-urls"),
         journal: JournalPlace::File,
-        archive: ArchiveSettings::parse(&flags.text("archive"), &flags.text("archive-retention"))?,
+        archive: ArchiveSettings::parse(
+            &flags.text("archive"),
+            &flags.text("archive-retention"),
+            &flags.text("archive-proof-interval"),
+        )?,
         listen_peer_urls: listen_addresses(flags.urls("listen-peer-urls"))?,
         peer_tls: None,
         initial_advertise_peer_urls: member.peer_urls,

@@ -115,6 +115,12 @@ const MERIDIAN: &[Flag] = &[
         "7d",
         "History that the archive keeps: an age, a number (10checkpoints), or forever.",
     ),
+    used(
+        "archive-proof-interval",
+        Text,
+        "1d",
+        "How often the leader restores the newest backup to test it; 0 is never.",
+    ),
     used(CONFIG_FILE, Path, "", "Read all settings from this file."),
     used("listen-dashboard-urls", Urls, "", "URLs of the read-only web page."),
     used("audit-policy", Path, "", "Write an audit log by the rules in this file."),

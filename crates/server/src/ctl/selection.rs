@@ -45,8 +45,8 @@ pub(super) fn rebuild(
     let restored = lines.phase("reading the archive", |step| {
         runtime.block_on(backup::restore(store, selection, step))
     })?;
-    for error in &restored.skipped {
-        lines.say(&format!("warning: an older checkpoint was used: {error}"));
+    for warning in restored.warnings(SystemClock::new().wall()) {
+        lines.say(&format!("warning: {warning}"));
     }
     let (revision, time) = (restored.state.revision(), timestamp::format(restored.time));
     lines.say(&format!(

@@ -26,9 +26,15 @@ impl Backups {
         if let Some(archiver) = metrics.archive.archiver() {
             archive = self.listing(&archiver).await;
             let stats = archiver.stats();
-            let lag = stats.lag(&status, SystemClock::new().wall()).as_secs_f64();
+            let lag = archiver.lag().as_secs_f64();
             archive["lag"] = json!((status.leader == status.member).then_some(lag));
             archive["failures"] = stats.failures.into();
+            let interval = archiver.options().proof_interval;
+            archive["proofInterval"] = json!(interval.map(|interval| interval.as_secs_f64()));
+            archive["proofFailures"] = stats.proof_failures.into();
+            // The listing may be half a minute old.
+            let proved = stats.proof.map(|proof| proof.time.0);
+            archive["provedAt"] = json!(proved.max(archive["provedAt"].as_u64()));
         }
         let encryption = metrics.encryption.lines();
         let encryption = encryption.lines().map(|line| line.trim_start_matches("[i]"));
@@ -64,5 +70,6 @@ fn describe_catalog(catalog: &Catalog) -> Value {
         let (id, checkpoints) = (timeline.id().to_string(), timeline.checkpoints().len());
         json!({ "id": id, "start": start, "end": end, "checkpoints": checkpoints })
     });
-    json!({ "bytes": catalog.bytes(), "timelines": timelines.collect::<Value>() })
+    let proved = catalog.proof(SystemClock::new().wall()).map(|proof| proof.time.0);
+    json!({ "bytes": catalog.bytes(), "provedAt": proved, "timelines": timelines.collect::<Value>() })
 }

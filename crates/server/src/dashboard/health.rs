@@ -34,6 +34,7 @@ pub(super) async fn checks(services: &Services, members: &[Member]) -> Vec<Value
     checks.extend(cluster(members));
     checks.extend(quota(&status));
     checks.extend(archive(services, &status));
+    checks.extend(proof(services, &status));
     checks.push(match services.engine.hub().counts().slow_watchers {
         0 => ok("No watcher is behind"),
         count => warning(
@@ -104,7 +105,25 @@ fn quota(status: &Status) -> Option<Value> {
 fn archive(services: &Services, status: &Status) -> Option<Value> {
     let archiver =
         services.metrics.archive.archiver().filter(|_| status.leader == status.member)?;
-    let lag = archiver.stats().lag(status, SystemClock::new().wall());
+    let lag = archiver.lag();
     let text = format!("The archive is {} s behind", lag.as_secs());
     Some(if lag < MAX_ARCHIVE_LAG { ok(&text) } else { warning(&text, "The log has the cause.") })
+}
+
+/// A proof that is missing is a problem only once an attempt has failed: a new leader may not have got to it yet.
+fn proof(services: &Services, status: &Status) -> Option<Value> {
+    let archiver = services.metrics.archive.archiver()?;
+    if status.leader != status.member {
+        return None;
+    }
+
+    let (interval, stats) = (archiver.options().proof_interval?, archiver.stats());
+    let age = |time: state::Timestamp| SystemClock::new().wall().0.saturating_sub(time.0);
+    let is_overdue =
+        stats.proof.is_none_or(|it| Duration::from_millis(age(it.time)) > interval * 2);
+    if is_overdue && stats.proof_failures > 0 {
+        return Some(warning("The backup cannot be proved to restore", "The log has the cause."));
+    }
+    let time = backup::timestamp::format(stats.proof?.time);
+    Some(ok(&format!("The backup was restored and compared at {time}")))
 }

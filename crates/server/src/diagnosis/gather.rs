@@ -144,7 +144,7 @@ async fn runtime(member: &Running<'_>) -> Runtime {
     let (read, usage) = tokio::join!(read, timeout(TIMEOUT, member.metrics.usage.report(engine)));
     let status = engine.status();
     Runtime {
-        gauges: gauges(member, &status),
+        gauges: gauges(member),
         status,
         live_bytes: engine.view().sizes().live,
         read,
@@ -153,10 +153,10 @@ async fn runtime(member: &Running<'_>) -> Runtime {
 }
 
 /// Reads the series that alerts use, so that the doctor and the alerts agree.
-fn gauges(member: &Running<'_>, status: &engine::Status) -> Gauges {
+fn gauges(member: &Running<'_>) -> Gauges {
     let mut out = Exposition::default();
     member.metrics.store.expose(&mut out);
-    member.metrics.archive.expose(status, &mut out);
+    member.metrics.archive.expose(&mut out);
     member.metrics.encryption.expose(&mut out);
     process::expose(&mut out, member.metrics.started);
     if let Some(journal) = member.journal {

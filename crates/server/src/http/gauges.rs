@@ -24,7 +24,7 @@ pub(super) fn metrics(services: &Services) -> String {
     if let Some(log) = services.audit_log() {
         log.expose(&mut out);
     }
-    services.metrics.archive.expose(&services.engine.status(), &mut out);
+    services.metrics.archive.expose(&mut out);
     process::expose(&mut out, services.metrics.started);
     out.finish()
 }

@@ -3,7 +3,6 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use backup::Archiver;
-use engine::{Clock, Status, SystemClock};
 
 use super::exposition::Exposition;
 use super::exposition::Type::{Counter, Gauge};
@@ -21,10 +20,10 @@ impl ArchiveMetrics {
         self.0.get().and_then(Weak::upgrade)
     }
 
-    pub(crate) fn expose(&self, status: &Status, out: &mut Exposition) {
+    pub(crate) fn expose(&self, out: &mut Exposition) {
         let Some(archiver) = self.archiver() else { return };
         let stats = archiver.stats();
-        let lag = stats.lag(status, SystemClock::new().wall()).as_secs_f64();
+        let lag = archiver.lag().as_secs_f64();
         let help = "For how long entries have been waiting to be archived; 0 on a follower.";
         out.single("meridian_archive_lag_seconds", Gauge, help, lag);
         let help = "The newest revision that this member has archived as the leader.";
@@ -35,5 +34,15 @@ impl ArchiveMetrics {
         out.single("meridian_archive_uploaded_bytes_total", Counter, help, stats.uploaded_bytes);
         let help = "Failed operations on the archive.";
         out.single("meridian_archive_failures_total", Counter, help, stats.failures);
+
+        let proved = stats.proof.map_or(0.0, |proof| proof.time.0 as f64 / 1000.0);
+        let help =
+            "When the newest backup was last restored and found equal to the store; 0 if never.";
+        out.single("meridian_archive_proof_time_seconds", Gauge, help, proved);
+        let interval = archiver.options().proof_interval.unwrap_or_default().as_secs_f64();
+        let help = "The pause between two proofs; 0 if there are none.";
+        out.single("meridian_archive_proof_interval_seconds", Gauge, help, interval);
+        let help = "Proofs that have failed or could not be made.";
+        out.single("meridian_archive_proof_failures_total", Counter, help, stats.proof_failures);
     }
 }

@@ -1,6 +1,8 @@
 //! Binds the archive to the cluster and starts the archiver.
 
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use backup::owner::{self, Owner};
 use backup::{Archiver, Error, HeldJournal, KeyInventory, Options, Store};
@@ -8,6 +10,7 @@ use encryption::{ArchiveKeys, Encryption};
 use engine::Engine;
 use engine::restore::ARCHIVE;
 use journal::FolderObjects;
+use state::Revision;
 
 use super::StartError;
 use super::journal::Opened;
@@ -15,6 +18,9 @@ use crate::archive;
 use crate::config::{ArchiveSettings, Config};
 use crate::member::ArchiverThread;
 use crate::observe::metrics::Metrics;
+
+/// How long a start waits to learn whether the store is behind its archive.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Refuses a wrong archive before a file journal is created, so that the data directory stays empty for a restore.
 pub(super) async fn check(config: &Config) -> Result<(), StartError> {
@@ -25,7 +31,7 @@ pub(super) async fn check(config: &Config) -> Result<(), StartError> {
     let (url, token) = (&settings.url, &config.initial_cluster_token);
     let checked = async {
         archive::create(url, token)?;
-        owner::check_unused(&Store::new(archive::open(url, token)?, Encryption::default())).await
+        owner::check_unused(&Store::new(archive::open(url, config)?, Encryption::default())).await
     };
     checked.await.map_err(|error| failed(settings, &error))
 }
@@ -36,6 +42,10 @@ pub(super) struct BoundArchive {
     store: Store,
     owner: Owner,
     options: Options,
+    /// The folder for the temporary files of a proof.
+    scratch: PathBuf,
+    /// The store has used this archive before this start.
+    was_bound: bool,
 }
 
 impl BoundArchive {
@@ -52,19 +62,58 @@ impl BoundArchive {
                 Some(objects) => objects,
                 None => Arc::new(FolderObjects::open(&config.data_dir, ARCHIVE)?),
             };
-            let location = format!("{url} {token}");
+            let location = archive::location(url, token);
             // A subfolder that disappears later indicates a missing mount, and is not created again on the local disk.
-            if !owner::is_bound(&*local, &location).await? {
+            let was_bound = owner::is_bound(&*local, &location).await?;
+            if !was_bound {
                 archive::create(url, token)?;
             }
-            let store = Store::new(archive::open(url, token)?, encryption.clone());
-            Ok((owner::bind(&store, &*local, &location).await?, store))
+            let store = Store::new(archive::open(url, config)?, encryption.clone());
+            Ok((owner::bind(&store, &*local, &location).await?, store, was_bound))
         };
-        let (owner, store) = bound.await.map_err(|error| failed(settings, &error))?;
+        let (owner, store, was_bound) = bound.await.map_err(|error| failed(settings, &error))?;
         let held = Arc::new(HeldJournal::new(Arc::clone(&opened.journal)));
         opened.journal = held.clone();
-        let options = Options { retention: settings.retention, ..Options::default() };
-        Ok(Some(Self { journal: held, store, owner, options }))
+        let options = Options {
+            retention: settings.retention,
+            proof_interval: settings.proof_interval,
+            ..Options::default()
+        };
+        let scratch = config.data_dir.clone();
+        Ok(Some(Self { journal: held, store, owner, options, scratch, was_bound }))
+    }
+
+    /// The highest revision in the archive, if the journal continues none of its timelines. A store that recovers to a
+    /// lower one has gone back without a restore. Call it before the engine is opened, whose recovery then finds the key
+    /// to write with.
+    ///
+    /// The first start after a restore gets `None`, because the restore has chosen the revision.
+    #[expect(dead_code, reason = "the start does not begin timelines yet")]
+    pub(super) async fn lost_revision(&self) -> Option<Revision> {
+        if !self.was_bound {
+            return None;
+        }
+
+        // A hanging mount blocks the thread that asks. That thread must not keep the journal locked.
+        let (store, owner) = (self.store.clone(), self.owner.clone());
+        let runtime = tokio::runtime::Handle::current();
+        let (sender, listed) = tokio::sync::oneshot::channel();
+        let list = move || drop(sender.send(runtime.block_on(owner.catalog(&store))));
+
+        let lookup = async {
+            let unavailable = |error: &dyn std::fmt::Display| Error::Unavailable(error.to_string());
+            let thread = std::thread::Builder::new().name("archive-lookup".to_owned());
+            thread.spawn(list).map_err(|error| unavailable(&error))?;
+            let catalog = listed.await.map_err(|error| unavailable(&error))??;
+            backup::lost_revision(&catalog, &*self.journal).await
+        };
+        let late = |_| Err(Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}")));
+        let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_else(late);
+
+        found.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot tell whether the store is behind its archive; starting with its own revision");
+            None
+        })
     }
 
     /// Lets the engine heal damaged values from the archive.
@@ -82,12 +131,14 @@ impl BoundArchive {
     pub(super) fn start(
         self,
         engine: &Engine,
+        cluster_id: u64,
         metrics: &Metrics,
     ) -> Result<ArchiverThread, StartError> {
-        let Self { journal, store, owner, options } = self;
+        let Self { journal, store, owner, options, scratch, .. } = self;
+        let options = Options { cluster_id, ..options };
         let archiver = Arc::new(Archiver::new(engine.clone(), journal, store, owner, options));
         metrics.archive.register(&archiver);
-        let thread = ArchiverThread::spawn(archiver, engine.failure());
+        let thread = ArchiverThread::spawn(archiver, scratch, engine.failure());
         thread.map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))
     }
 }

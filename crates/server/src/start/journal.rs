@@ -1,5 +1,6 @@
 //! Opens the file journal, and the checkpoint storage that the shared backends have in common.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use engine::{Database, Incarnation, salvage};
@@ -81,9 +82,9 @@ pub(super) async fn archive(
     let archive = match config.archive.as_ref().map(|archive| &archive.url) {
         // Members must be able to start during an outage of the bucket.
         None | Some(ArchiveUrl::Bucket(_)) => Archive::beside(list),
-        Some(ArchiveUrl::Folder(mounted)) => {
+        Some(url @ ArchiveUrl::Folder(mounted)) => {
             let name = format!("file://{}", mounted.display());
-            let place = FolderObjects::open(mounted, &config.initial_cluster_token);
+            let place = checkpoint_folder(config, url, mounted, &*list).await;
             let place = place.map_err(|why| StartError(format!("--archive={name}: {why}")))?;
             Archive::elsewhere(list, Arc::new(place), name)
         }
@@ -93,4 +94,19 @@ pub(super) async fn archive(
         tracing::error!(%why, "cannot read the shared checkpoints");
     }
     Ok(Arc::new(archive))
+}
+
+/// The subfolder for the contents of shared checkpoints. Only a cluster's first start with the folder creates it. Later
+/// its absence means a missing mount, in which the member must start, and must put nothing on the local disk.
+async fn checkpoint_folder(
+    config: &Config,
+    url: &ArchiveUrl,
+    mounted: &Path,
+    list: &dyn Objects,
+) -> Result<FolderObjects, backup::Error> {
+    let token = &config.initial_cluster_token;
+    if backup::owner::is_bound(list, &crate::archive::location(url, token)).await? {
+        return Ok(FolderObjects::at(FolderObjects::subfolder(mounted, token)?));
+    }
+    Ok(FolderObjects::open(mounted, token)?)
 }

@@ -1,13 +1,14 @@
 //! `--archive` on a file journal and a folder. `conformance/judge backup` covers clusters, buckets and etcd.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
 
 use super::running::{Process, free_address, meridian};
-use crate::support::everything;
+use super::standby::Pair;
+use crate::support::{eventually, everything};
 
 const SECRET: &str = "a-known-value";
 const KEYS: &str = "--encryption-config=keys.yaml";
@@ -34,6 +35,39 @@ impl Site {
         Process::spawn(command, address)
     }
 
+    /// Starts a server as the last line of a restore's output says.
+    fn start_as_told(&self, output: &str) -> Process {
+        let told = output.lines().last().and_then(|line| line.strip_prefix("ready: meridian "));
+        let words: Vec<&str> = told.expect("a command").split(' ').collect();
+        let address = free_address();
+        let mut command = meridian(Path::new(words[1]), address);
+        command.current_dir(&self.dir).args(&words[2..]);
+        Process::run(command, address)
+    }
+
+    /// Starts a member of a cluster on PostgreSQL.
+    fn member(&self, database: &Pair, name: &str) -> Process {
+        let peers = format!("http://{}", free_address());
+        let flags = [
+            format!("--name={name}"),
+            format!("--journal={}", database.url()),
+            format!("--listen-peer-urls={peers}"),
+            format!("--initial-advertise-peer-urls={peers}"),
+        ];
+        self.spawn(name, &flags.each_ref().map(String::as_str))
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Waits until the archive ends with `revision`.
+    async fn archives(&self, revision: i64) {
+        let has = |list: String| list.contains(&format!(" to {revision}\n"));
+        eventually("the revision to be archived", || self.run("backup list URL").is_ok_and(has))
+            .await;
+    }
+
     /// Starts a server that must have `keys` keys and archive a checkpoint, adds a key, and waits until that is archived.
     async fn add_key(&self, data: &str, flags: &[&str], keys: usize) -> i64 {
         let process = self.spawn(data, flags);
@@ -42,13 +76,7 @@ impl Site {
         assert_eq!(client.range(everything()).await.unwrap().kvs.len(), keys);
         let revision =
             client.put(&format!("{SECRET}-{keys}"), SECRET).await.header.unwrap().revision;
-        let archived =
-            || self.run("backup list URL").unwrap().contains(&format!(" to {revision}\n"));
-        let mut attempts = 0..600;
-        while !archived() {
-            attempts.next().expect("the revision is never archived");
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
+        self.archives(revision).await;
         revision
     }
 
@@ -88,7 +116,7 @@ async fn a_lost_disk_is_restored_from_the_archive() {
     site.refuses("restore URL --data-dir new --revision 3", "revisions 1 to 2");
     assert!(!site.dir.path().join("new").exists());
     site.run("restore URL --data-dir new").unwrap();
-    assert_eq!(site.add_key("new", &[], 1).await, 1_000_000_003);
+    assert!(site.add_key("new", &[], 1).await > 1_700_000_000_000_000);
     assert!(site.run("backup verify URL").unwrap().contains("timeline 2"));
 
     site.run("backup export URL old.db --revision 2").unwrap();
@@ -137,6 +165,165 @@ async fn the_retention_removes_older_checkpoints() {
     site.set_keys(&format!("{NEW}, {OLD}"));
     let _process = site.spawn("data", &[KEYS, "--archive-retention=1checkpoints"]);
     let is_expired = || site.run("backup list URL").is_ok_and(|list| !list.contains(" 1 to "));
-    crate::support::eventually("the first checkpoint to expire", is_expired).await;
+    eventually("the first checkpoint to expire", is_expired).await;
     site.refuses(&format!("restore URL --data-dir after --revision 1 {KEYS}"), "revision");
+}
+
+fn stop(process: Process) {
+    process.signal("TERM");
+    process.ended().said(0, &[]);
+}
+
+/// Runs the command that a log line quotes.
+fn carry_out(line: &str) {
+    let command = line.split('`').nth(1).expect("a command");
+    assert!(Command::new("sh").args(["-c", command]).status().unwrap().success());
+}
+
+#[tokio::test]
+async fn restores_in_a_row_give_no_revision_twice_and_keep_the_cluster_and_its_archive() {
+    let site = Site::new();
+    let flags = ["--initial-cluster-token=blue", "--archive-retention=forever"];
+    let original = site.spawn("original", &flags);
+    original.says(&["ready to serve"]);
+    let header = original.client().await.put("key", "value").await.header.unwrap();
+    stop(original);
+
+    // The first restore leaves no trace in the archive.
+    site.run("restore URL --data-dir trial").unwrap();
+    let trial = Process::start(&site.path("trial"));
+    let mut seen = trial.client().await.put("trial", "value").await.header.unwrap().revision;
+    stop(trial);
+
+    for (data, source) in [("second", "URL"), ("third", "URL/blue.backup")] {
+        let output = site.run(&format!("restore {source} --data-dir {data} --revision 2")).unwrap();
+        assert!(
+            output.contains("--archive-retention forever") && !output.contains("warning"),
+            "{output}"
+        );
+        let restored = site.start_as_told(&output);
+
+        let mut client = restored.client().await;
+        let first = client.range(everything()).await.unwrap().header.unwrap();
+        assert!(first.revision > seen);
+        assert_eq!((first.cluster_id, first.member_id), (header.cluster_id, header.member_id));
+
+        seen = client.put(data, "value").await.header.unwrap().revision;
+        stop(restored);
+        site.archives(seen).await;
+    }
+
+    let line = "restore URL --data-dir exact --revision 2 --bump-revision 5 --mark-compacted";
+    let output = site.run(line).unwrap();
+    assert!(
+        output.contains("restored revision 7 ") && output.contains("given out twice"),
+        "{output}"
+    );
+}
+
+#[tokio::test]
+async fn a_snapshot_keeps_its_revision_with_a_warning_unless_a_new_timeline_is_asked_for() {
+    let site = Site::new();
+    site.add_key("data", &[], 0).await;
+    site.run("backup export URL a.db").unwrap();
+
+    let kept = site.run("restore a.db --data-dir kept").unwrap();
+    assert!(kept.contains("restored revision 2 ") && kept.contains("--new-timeline"), "{kept}");
+
+    let jumped = site.run("restore a.db --data-dir jumped --new-timeline").unwrap();
+    assert!(!jumped.contains("warning"), "{jumped}");
+    let found = site.start_as_told(&jumped).client().await.range(everything()).await.unwrap();
+    assert!(found.count == 1 && found.header.unwrap().revision > 1_700_000_000_000_000);
+}
+
+#[tokio::test]
+async fn a_replaced_disk_is_used_after_the_command_in_the_log() {
+    let site = Site::new();
+    site.add_key("data", &[], 0).await;
+    fs::remove_dir_all(site.path("archive/etcd-cluster.backup")).unwrap();
+
+    let process = site.spawn("data", &[]);
+    let warning = process.says(&["archiving failed", "mount the backup volume"]);
+    let revision = process.client().await.put("key", "value").await.header.unwrap().revision;
+    assert_eq!(fs::read_dir(site.path("archive")).unwrap().count(), 0);
+
+    carry_out(&warning);
+    site.archives(revision).await;
+}
+
+#[tokio::test]
+async fn a_stop_without_the_archive_says_what_it_lacks() {
+    let site = Site::new();
+    let process = site.spawn("data", &[]);
+    process.says(&["started a new timeline"]);
+    fs::rename(site.path("archive"), site.path("away")).unwrap();
+    process.client().await.put("key", "value").await;
+
+    process.signal("TERM");
+    process.says(&["the archive may lack the last entries", r#""revision":"2""#]);
+    process.ended().said(0, &[]);
+
+    fs::rename(site.path("away"), site.path("archive")).unwrap();
+    let _leader = site.spawn("data", &[]);
+    site.archives(2).await;
+}
+
+#[tokio::test]
+async fn verify_passes_after_its_remedy() {
+    let site = Site::new();
+    site.add_key("data", &[], 0).await;
+    let files = fs::read_dir(site.path("archive/etcd-cluster.backup")).unwrap();
+    let mut paths = files.map(|file| file.unwrap().path());
+    let segment = paths.find(|path| path.to_string_lossy().contains("segment")).unwrap();
+
+    let process = site.spawn("data", &[]);
+    process.says(&["continuing the archive"]);
+    process.client().await.put("later", "value").await;
+    stop(process);
+    fs::write(&segment, "damage").unwrap();
+    site.refuses("backup verify URL", "Move damaged objects out");
+    site.refuses("restore URL --data-dir new", "--revision 1 restores");
+    site.run("restore URL --data-dir new --revision 1").unwrap();
+
+    fs::remove_file(&segment).unwrap();
+    site.refuses("backup verify URL", "one that starts does so at once");
+    site.spawn("data", &[]).says(&["archived a checkpoint"]);
+    assert!(site.run("backup verify URL").unwrap().contains("warning: timeline 1 lacks"));
+}
+
+#[tokio::test]
+async fn the_leader_proves_its_backup_at_the_interval() {
+    let site = Site::new();
+    let process = site.spawn("data", &["--archive-proof-interval=1s"]);
+    process.says(&["found it equal to the store", r#""revision":"1""#]);
+    process.client().await.put("key", "value").await;
+    process.says(&["found it equal to the store", r#""revision":"2""#]);
+    assert!(site.run("backup list URL").unwrap().contains("last proof: "));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_stop_together_leave_a_complete_archive_and_start_without_it() {
+    let Some(database) = Pair::start() else { return };
+    let site = Site::new();
+    let first = site.member(&database, "m1");
+    first.says(&["started a new timeline"]);
+    let mut members = vec![first];
+    for name in ["m2", "m3"] {
+        let member = site.member(&database, name);
+        member.says(&["ready to serve"]);
+        members.push(member);
+    }
+
+    let revision = members[1].client().await.put("last", "value").await.header.unwrap().revision;
+    members.iter().for_each(|member| member.signal("TERM"));
+    members.into_iter().for_each(|member| member.ended().said(0, &[]));
+    let output = site.run("restore URL --data-dir copy --bump-revision 0").unwrap();
+    assert!(output.contains(&format!("restored revision {revision} ")), "{output}");
+
+    fs::remove_dir_all(site.path("archive")).unwrap();
+    let member = site.member(&database, "m1");
+    let warning = member.says(&["archiving failed", "mount the backup volume"]);
+    let revision = member.client().await.put("more", "value").await.header.unwrap().revision;
+    carry_out(&warning);
+    site.archives(revision).await;
 }

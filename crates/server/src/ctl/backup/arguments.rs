@@ -25,7 +25,8 @@ Flags:
   --encryption-config FILE     the keys of an encrypted archive; the exported file is not encrypted
   --listen-dashboard-urls URL  also show the progress at this loopback http:// URL
 
-Exit code: 0 on success; 1 on failure or if the archive is damaged; 2 for a wrong command.
+Exit code: 0 on success; 1 on failure, or if an object is damaged or the latest state lacks one; 2 for a
+wrong command.
 ";
 
 /// A subcommand of `meridian backup`.

@@ -6,6 +6,7 @@ mod snapshot;
 use std::io::Write;
 
 use backup::{Catalog, Error, Report, Store, timestamp};
+use engine::{Clock, SystemClock};
 use tokio::runtime::Runtime;
 
 use self::arguments::Action;
@@ -61,19 +62,38 @@ fn list(catalog: &Catalog) -> Result<String, Error> {
         let bytes: u64 = timeline.segments().iter().map(|segment| segment.bytes).sum();
         text += &format!("  {} segments, {bytes} bytes\n", timeline.segments().len());
     }
+    if let Some(proof) = catalog.proof(SystemClock::new().wall()) {
+        let (time, revision) = (timestamp::format(proof.time), proof.revision);
+        text += &format!("last proof: {time}, at revision {revision}\n");
+    }
     Ok(format!("{text}total: {} bytes", catalog.bytes()))
 }
 
+/// Fails only for what the operator or a leader can still mend.
 fn verdict(report: &Report) -> Result<String, Error> {
-    if !report.problems.is_empty() {
-        let problems: String =
-            report.problems.iter().map(|problem| format!("\n  {problem}")).collect();
-        return Err(Error::Damaged(format!(
-            "the archive is damaged:{problems}\nMove damaged objects out of the archive: the leader then writes a \
-             new checkpoint if the latest state depends on them."
-        )));
+    let mut problems = String::new();
+    for problem in report.damaged.iter().chain(&report.lacking) {
+        problems += &format!("\n  {problem}");
     }
-    let timelines: String =
-        report.catalog.timelines().map(|timeline| format!("{timeline}\n")).collect();
-    Ok(format!("{timelines}verified {} bytes: no damage", report.catalog.bytes()))
+    if !report.damaged.is_empty() {
+        problems += "\nMove damaged objects out of the archive: the leader then writes a new checkpoint if the \
+                     latest state depends on them.";
+    } else if report.lacking.is_some() {
+        problems += "\nThe latest state cannot be restored. A running leader writes a new checkpoint within five \
+                     minutes, and one that starts does so at once.";
+    }
+
+    let holes: String = report.holes.iter().map(|hole| format!("\nwarning: {hole}")).collect();
+    if !problems.is_empty() {
+        return Err(Error::Damaged(format!("the archive is damaged:{problems}{holes}")));
+    }
+
+    let timelines: Vec<String> = report.catalog.timelines().map(ToString::to_string).collect();
+    let outcome = if holes.is_empty() {
+        "no damage"
+    } else {
+        "the latest state can be restored, and the missing part of the past expires with the retention"
+    };
+    let bytes = report.catalog.bytes();
+    Ok(format!("{}{holes}\nverified {bytes} bytes: {outcome}", timelines.join("\n")))
 }

@@ -3,20 +3,18 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Restored, Selection, Store};
+use backup::{Error, Restored, Store};
 use encryption::Encryption;
 use engine::restore::Destination;
 use journal::Objects;
 use tokio::runtime::Runtime;
 
-use super::output::Contents;
-use crate::archive;
-use crate::config::ArchiveUrl;
+use super::arguments::ArchiveSource;
+use super::output::{Contents, SourceArchive};
+use crate::archive::{self, FolderPlace};
+use crate::config::{ArchiveUrl, Identity};
 use crate::ctl::progress::Lines;
 use crate::ctl::selection;
-
-/// Clients may have seen revisions that never reached the archive. This covers eleven days of 1,000 writes a second.
-const REVISION_MARGIN: u64 = 1_000_000_000;
 
 pub(super) fn open(url: &ArchiveUrl, encryption: &Encryption) -> Result<Store, Error> {
     Ok(Store::new(archive::find(url)?, encryption.clone()))
@@ -26,7 +24,7 @@ pub(super) fn open(url: &ArchiveUrl, encryption: &Encryption) -> Result<Store, E
 pub(super) fn load(
     runtime: &Runtime,
     store: Store,
-    selection: Selection,
+    source: &ArchiveSource,
     destination: &Destination,
     lines: &mut Lines<'_>,
 ) -> Result<Contents, Error> {
@@ -36,12 +34,12 @@ pub(super) fn load(
         lines.say(&format!("resuming with {kept} objects that were downloaded before"));
     }
     let store = store.with_cache(Arc::new(downloads));
-    let rebuilt = selection::rebuild(runtime, &store, selection, lines);
+    let rebuilt = selection::rebuild(runtime, &store, source.selection, lines);
     if kept == 0 && matches!(rebuilt, Err(Error::Refused(_))) {
         // The same command would be refused again. The refusal matters more than a failed cleanup.
         drop(destination.remove_downloads());
     }
-    let Restored { mut state, highest_revision, .. } = rebuilt?;
+    let Restored { mut state, highest_revision, origin, .. } = rebuilt?;
     let owner = match runtime.block_on(Owner::of(&store)) {
         Err(Error::Damaged(error)) => {
             lines.say(&format!("warning: {error}; delete it before a server uses this archive"));
@@ -50,6 +48,20 @@ pub(super) fn load(
         owner => owner?,
     };
     state.start_new_journal();
-    let default_bump = highest_revision.0.abs_diff(state.revision().0) + REVISION_MARGIN;
-    Ok(Contents { state, identity: None, owner, default_bump })
+
+    let place = match &source.url {
+        ArchiveUrl::Folder(folder) => FolderPlace::of(folder),
+        ArchiveUrl::Bucket(_) => None,
+    };
+    let archive = SourceArchive {
+        owner,
+        highest_revision,
+        url: place
+            .as_ref()
+            .map_or(source.text.clone(), |it| format!("file://{}", it.mounted.display())),
+        token: place.map(|place| place.token),
+        retention: origin.map(|origin| origin.retention),
+    };
+    let identity = origin.map(|it| Identity { member_id: it.member_id, cluster_id: it.cluster_id });
+    Ok(Contents { state, identity, archive: Some(archive) })
 }

@@ -15,7 +15,29 @@ pub enum Source {
     /// A file or a directory.
     Path(PathBuf),
     /// A state in an archive.
-    Archive(ArchiveUrl, Selection),
+    Archive(ArchiveSource),
+}
+
+/// A state in an archive.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ArchiveSource {
+    /// The archive.
+    pub url: ArchiveUrl,
+    /// Its URL as it was given, with the parameters that a server needs too. A URL with a secret is refused.
+    pub text: String,
+    /// The state.
+    pub selection: Selection,
+}
+
+/// What becomes of the restored revision. All history before a higher one is compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Jump {
+    /// It stays: the default for a file or directory, as in etcd.
+    None,
+    /// It is raised by so much: `--bump-revision`.
+    By(u64),
+    /// It becomes the first of a new timeline: the default for an archive, and `--new-timeline`.
+    NewTimeline,
 }
 
 /// The parsed arguments of `meridian restore`.
@@ -35,8 +57,8 @@ pub struct Options {
     pub dashboard: Vec<Listen>,
     /// Do without the checksum of a snapshot.
     pub skip_hash_check: bool,
-    /// Raise the revision by this much and compact. Only an archive has `Some(0)`, which overrides its default.
-    pub bump: Option<u64>,
+    /// What becomes of the revision.
+    pub jump: Jump,
     /// The new member's identity, if one of its flags was given.
     pub identity: Option<Identity>,
     /// The identity if neither the flags nor the source give one.
@@ -56,7 +78,7 @@ pub enum Refused {
 const IDENTITY: [&str; 4] =
     ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 /// Flags without a value.
-const SWITCHES: [&str; 3] = ["skip-hash-check", "mark-compacted", "help"];
+const SWITCHES: [&str; 4] = ["skip-hash-check", "mark-compacted", "new-timeline", "help"];
 const VALUES: [&str; 7] = [
     "listen-dashboard-urls",
     "data-dir",
@@ -82,6 +104,7 @@ struct RawArguments {
     selection: Selection,
     bump: Option<u64>,
     mark_compacted: bool,
+    new_timeline: bool,
     skip_hash_check: bool,
 }
 
@@ -94,10 +117,7 @@ impl Options {
         let raw = RawArguments::read(arguments)?;
         let source = raw.source().map_err(Refused::Wrong)?;
         let journal = raw.journal().map_err(Refused::Wrong)?;
-        if raw.bump.is_some_and(|by| by > 0) != raw.mark_compacted {
-            let what = "--mark-compacted required if --bump-revision > 0, disallowed otherwise";
-            return Err(Refused::Wrong(what.to_owned()));
-        }
+        let jump = raw.jump(&source).map_err(Refused::Wrong)?;
         // The members of a shared journal get their identities when they start.
         let identity_flags = if journal.is_some() { &[] } else { raw.identity.as_slice() };
         let identity = restored_identity(identity_flags).map_err(Refused::Wrong)?;
@@ -110,7 +130,7 @@ impl Options {
             encryption_config: raw.encryption_config.map(PathBuf::from),
             dashboard: raw.dashboard,
             skip_hash_check: raw.skip_hash_check,
-            bump: raw.bump.filter(|by| *by > 0 || matches!(source, Source::Archive(..))),
+            jump,
             identity: Some(identity).filter(|_| !raw.identity.is_empty()),
             default_identity,
             source,
@@ -163,10 +183,34 @@ impl RawArguments {
             );
         };
         match source.to_str().filter(|text| text.contains("://")) {
-            Some(url) => Ok(Source::Archive(ArchiveUrl::parse(url)?, self.selection)),
+            Some(url) => Ok(Source::Archive(ArchiveSource {
+                url: ArchiveUrl::parse(url)?,
+                text: url.to_owned(),
+                selection: self.selection,
+            })),
             None if self.selection == Selection::default() => Ok(Source::Path(source.into())),
             None => Err("--at, --revision and --timeline need the URL of an archive".into()),
         }
+    }
+
+    fn jump(&self, source: &Source) -> Result<Jump, String> {
+        if self.new_timeline {
+            return match self.bump {
+                Some(_) => Err("give only one of --new-timeline and --bump-revision".into()),
+                None => Ok(Jump::NewTimeline),
+            };
+        }
+        if self.bump.is_some_and(|by| by > 0) != self.mark_compacted {
+            return Err(
+                "--mark-compacted required if --bump-revision > 0, disallowed otherwise".into()
+            );
+        }
+
+        Ok(match (self.bump, source) {
+            (None, Source::Archive(_)) => Jump::NewTimeline,
+            (None | Some(0), _) => Jump::None,
+            (Some(by), _) => Jump::By(by),
+        })
     }
 
     /// The settings of a server with the same `--journal` and token, if that journal is shared.
@@ -193,6 +237,7 @@ impl RawArguments {
         match name {
             "skip-hash-check" => self.skip_hash_check = on,
             "mark-compacted" => self.mark_compacted = on,
+            "new-timeline" => self.new_timeline = on,
             _ if on => return Err(Refused::Help),
             _ => {}
         }
@@ -254,7 +299,7 @@ mod tests {
         assert_eq!(options.data_dir, PathBuf::from("/new"));
         assert_eq!(options.wal_dir, Some(PathBuf::from("/wal")));
         assert!(options.skip_hash_check);
-        assert_eq!(options.bump, Some(1000));
+        assert_eq!(options.jump, Jump::By(1000));
         assert_ne!(options.identity, Some(options.default_identity));
         assert_eq!(options.default_identity.member_id, 0x8e9e_05c5_2164_694d);
     }
@@ -263,7 +308,7 @@ mod tests {
     fn the_defaults_are_those_of_etcdutl() {
         let options = parse("a.db").expect("an order");
         assert_eq!(options.data_dir, PathBuf::from("default.etcd"));
-        assert_eq!((options.wal_dir, options.bump, options.identity), (None, None, None));
+        assert_eq!((options.wal_dir, options.jump, options.identity), (None, Jump::None, None));
         assert_eq!(parse("a.db --name m").expect("an order").data_dir, PathBuf::from("m.etcd"));
     }
 
@@ -278,6 +323,7 @@ mod tests {
         assert!(wrong("a --bump-revision 5").contains("--mark-compacted required"));
         assert!(wrong("a --mark-compacted").contains("--mark-compacted required"));
         assert!(wrong("a --bump-revision -5").contains("a number is wanted"));
+        assert!(wrong("a --new-timeline --bump-revision 0").contains("only one"));
         assert!(wrong("a --datadir x").contains("unknown flag: --datadir"));
         assert!(wrong("a --data-dir").contains("needs an argument"));
         assert!(wrong("a --initial-cluster a=http://a:1,b=http://b:1").contains("2 members"));

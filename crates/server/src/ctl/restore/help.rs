@@ -32,13 +32,14 @@ Flags:
   --encryption-config FILE              the keys that decrypt SOURCE; the first one encrypts DIR
   --listen-dashboard-urls URL           also show the progress at this loopback http:// URL
   --skip-hash-check                     take a file that has no checksum, as a copy of member/snap/db
-  --bump-revision N                     go N revisions forward, so that clients that saw more of the
-                                        lost history than is restored see no revision twice
-                                        [0; from an archive, to a billion above its highest revision]
+  --new-timeline                        go on above every revision that clients can have seen, and
+                                        compact there, so that they list again [from an archive]
+  --bump-revision N                     go exactly N revisions forward instead; 0 keeps the revision
+                                        [0, except from an archive]
   --mark-compacted                      compact at that revision; required with --bump-revision
   --name NAME                           } who the new member is; computed from these as by etcd.
-  --initial-cluster NAME=URL            } Without any of them a data directory keeps its member and
-  --initial-cluster-token TOKEN         } cluster, and a snapshot or checkpoint becomes
+  --initial-cluster NAME=URL            } Without any of them an archive or data directory keeps its
+  --initial-cluster-token TOKEN         } member and cluster, and a snapshot or checkpoint becomes
   --initial-advertise-peer-urls URL     } default=http://localhost:2380, etcd-cluster
   --initial-memory-map-size N           accepted, without meaning here
 "

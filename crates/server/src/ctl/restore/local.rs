@@ -11,7 +11,7 @@ use engine::restore::{
 };
 use tokio::runtime::Runtime;
 
-use super::arguments::Options;
+use super::arguments::{Jump, Options};
 use super::checksum::Checksum;
 use super::{CHECKPOINT, request};
 use crate::config::Identity;
@@ -34,7 +34,7 @@ impl LocalSource<'_> {
     ) -> Result<Option<(Transcribed, Destination)>, StoreError> {
         let Self { path, options, encryption } = *self;
         if path.is_dir()
-            || options.bump.is_some()
+            || options.jump != Jump::None
             || options.journal.is_some()
             || is_checkpoint(path)?
         {

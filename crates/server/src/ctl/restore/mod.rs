@@ -5,6 +5,7 @@ mod archived;
 mod arguments;
 mod checksum;
 mod help;
+mod jump;
 mod local;
 mod output;
 mod packed;
@@ -17,7 +18,7 @@ use encryption::Encryption;
 use engine::restore::{Destination, Loaded, StoreError};
 use tokio::runtime::Runtime;
 
-pub use self::arguments::{Options, Refused, Source};
+pub use self::arguments::{ArchiveSource, Jump, Options, Refused, Source};
 pub use self::help::help;
 use self::local::LocalSource;
 use self::output::{Contents, Output};
@@ -39,12 +40,12 @@ pub fn restore(options: &Options, out: &mut dyn io::Write) -> Result<(), StoreEr
         &Runtime::new().map_err(|error| StoreError(format!("cannot start threads: {error}")))?;
     let output = Output::open(options, encryption, runtime)?;
     match &options.source {
-        Source::Archive(url, selection) => {
-            let failed = |error| StoreError(format!("{url}: {error}"));
-            let store = archived::open(url, encryption).map_err(failed)?;
+        Source::Archive(source) => {
+            let failed = |error| StoreError(format!("{}: {error}", source.url));
+            let store = archived::open(&source.url, encryption).map_err(failed)?;
             let destination = Destination::claim(&options.data_dir, encryption)?;
             let contents =
-                archived::load(runtime, store, *selection, &destination, lines).map_err(failed)?;
+                archived::load(runtime, store, source, &destination, lines).map_err(failed)?;
             output.write(contents, destination, lines)
         }
         Source::Path(path) => match packed::unpack(path, &options.data_dir, lines)? {
@@ -68,10 +69,11 @@ fn restore_local(
     let source = LocalSource { path, options, encryption };
     if let Some((transcribed, destination)) = source.transcribe(lines)? {
         transcribed.notes.iter().for_each(|note| lines.say(note));
-        return output.finish_directory(&transcribed, None, destination, lines);
+        jump::warn_of_kept(transcribed.rest.revision(), lines);
+        return output.finish_directory(&transcribed, None, None, destination, lines);
     }
     let (Loaded { state, notes }, identity) = source.load(output.runtime, lines)?;
     notes.iter().for_each(|note| lines.say(note));
-    let contents = Contents { state, identity, owner: None, default_bump: 0 };
+    let contents = Contents { state, identity, archive: None };
     output.write(contents, Destination::claim(&options.data_dir, encryption)?, lines)
 }

@@ -1,13 +1,16 @@
 //! Writes a restored state to a data directory or a shared journal.
 
+use backup::Retention;
 use backup::owner::Owner;
 use encryption::Encryption;
 use engine::restore::{ARCHIVE, Destination, EmptyJournal, StoreError, Transcribed};
 use journal::{FolderObjects, Objects};
-use state::{Digest, State};
+use state::{Digest, Revision, State};
 use tokio::runtime::Runtime;
 
 use super::arguments::Options;
+use super::jump;
+use crate::archive::shell_word;
 use crate::config::Identity;
 use crate::ctl::progress::Lines;
 use crate::start;
@@ -15,13 +18,38 @@ use crate::start;
 /// Everything that a restore takes from its source.
 pub(super) struct Contents {
     pub(super) state: State,
-    /// The member that a source directory belonged to.
+    /// The member that a source directory or archive belonged to.
     pub(super) identity: Option<Identity>,
-    /// The id with which the new cluster may continue a source archive.
-    pub(super) owner: Option<Owner>,
-    /// Applies without `--bump-revision`.
-    pub(super) default_bump: u64,
+    pub(super) archive: Option<SourceArchive>,
 }
+
+/// The archive that a state is from, and that the new cluster continues.
+pub(super) struct SourceArchive {
+    /// The id with which it may do so.
+    pub(super) owner: Option<Owner>,
+    /// The highest revision in any of its timelines.
+    pub(super) highest_revision: Revision,
+    /// The value for `--archive`.
+    pub(super) url: String,
+    /// In a folder, the token that selects the backups.
+    pub(super) token: Option<String>,
+    /// The retention that it had. A server with a shorter one would delete history.
+    pub(super) retention: Option<Retention>,
+}
+
+impl SourceArchive {
+    /// The flags with which a server continues it, except for the token.
+    fn flags(&self) -> String {
+        let mut flags = format!("--archive {}", shell_word(&self.url));
+        if let Some(retention) = self.retention.filter(|it| *it != Retention::default()) {
+            flags += &format!(" --archive-retention {retention}");
+        }
+        flags
+    }
+}
+
+/// The token of a server that is given none.
+const DEFAULT_TOKEN: &str = "etcd-cluster";
 
 /// The target of a restore. A shared journal is opened and checked before the source is read.
 pub(super) struct Output<'a> {
@@ -48,21 +76,23 @@ impl<'a> Output<'a> {
         destination: Destination,
         lines: &mut Lines<'_>,
     ) -> Result<(), StoreError> {
-        bump(&mut contents.state, self.options.bump.unwrap_or(contents.default_bump), lines)?;
+        let archived = contents.archive.as_ref().map(|archive| archive.highest_revision);
+        jump::carry_out(self.options.jump, &mut contents.state, archived, lines)?;
+
         if let Some(journal) = self.journal.take() {
             return self.write_journal(journal, contents, &destination, lines);
         }
-        let Contents { state, identity, owner, .. } = contents;
+        let Contents { state, identity, archive } = contents;
         let expected = state.sizes().in_use;
         let (bytes, digest) = lines.phase("writing", |step| {
             destination.write(&state, &mut |bytes| step(bytes, expected.max(bytes)))
         })?;
-        if let Some(owner) = owner {
+        if let Some(owner) = archive.as_ref().and_then(|archive| archive.owner.as_ref()) {
             let local = FolderObjects::open(&self.options.data_dir, ARCHIVE).map_err(unusable)?;
-            self.copy_owner(&owner, &local)?;
+            self.copy_owner(owner, &local)?;
         }
         let written = Transcribed { rest: state, digest, bytes, notes: Vec::new() };
-        self.finish_directory(&written, identity, destination, lines)
+        self.finish_directory(&written, identity, archive.as_ref(), destination, lines)
     }
 
     /// Completes a data directory that has its checkpoint. `found` is the identity in the source.
@@ -70,6 +100,7 @@ impl<'a> Output<'a> {
         &self,
         written: &Transcribed,
         found: Option<Identity>,
+        archive: Option<&SourceArchive>,
         destination: Destination,
         lines: &mut Lines<'_>,
     ) -> Result<(), StoreError> {
@@ -85,10 +116,20 @@ impl<'a> Output<'a> {
             written.bytes
         ));
         destination.finish()?;
-        let keys = options.encryption_config.iter();
-        let keys: String =
-            keys.map(|file| format!(" --encryption-config {}", file.display())).collect();
-        lines.say(&format!("ready: meridian --data-dir {dir}{keys}"));
+
+        let mut command = format!("meridian --data-dir {}", shell_word(&dir.to_string()));
+        if let Some(file) = &options.encryption_config {
+            command += &format!(" --encryption-config {}", shell_word(&file.to_string_lossy()));
+        }
+        if let Some(archive) = archive {
+            note_cluster_id(found, identity.cluster_id, "--name and the --initial-* flags", lines);
+            lines.say("for a trial beside a cluster that still runs, start without the archive");
+            command += &format!(" {}", archive.flags());
+            if let Some(token) = archive.token.as_ref().filter(|token| *token != DEFAULT_TOKEN) {
+                command += &format!(" --initial-cluster-token {}", shell_word(token));
+            }
+        }
+        lines.say(&format!("ready: {command}"));
         Ok(())
     }
 
@@ -99,19 +140,25 @@ impl<'a> Output<'a> {
         scratch: &Destination,
         lines: &mut Lines<'_>,
     ) -> Result<(), StoreError> {
-        let Contents { mut state, owner, .. } = contents;
+        let Contents { mut state, identity, archive } = contents;
         let reserved = self.runtime.block_on(journal.reserve())?;
-        if let Some(owner) = owner {
-            self.copy_owner(&owner, reserved.objects())?;
+        if let Some(owner) = archive.as_ref().and_then(|archive| archive.owner.as_ref()) {
+            self.copy_owner(owner, reserved.objects())?;
         }
         let digest = lines.phase("writing to the journal", |step| {
             self.runtime.block_on(reserved.fill(&mut state, scratch, step))
         })?;
         scratch.remove_downloads()?;
         lines.say(&summary(&state, digest));
-        lines.say(
-            "ready: start the members with this --journal and token, and empty data directories",
-        );
+
+        let mut ready =
+            "ready: start the members with this --journal and token, and empty data directories"
+                .to_owned();
+        if let (Some(archive), Some(config)) = (&archive, &self.options.journal) {
+            note_cluster_id(identity, config.identity.cluster_id, "the token", lines);
+            ready += &format!(", and with {}", archive.flags());
+        }
+        lines.say(&ready);
         Ok(())
     }
 
@@ -124,16 +171,22 @@ fn unusable(error: impl std::error::Error) -> StoreError {
     StoreError(error.to_string())
 }
 
-fn bump(state: &mut State, by: u64, lines: &mut Lines<'_>) -> Result<(), StoreError> {
-    if by > 0 {
-        let before = state.revision();
-        state
-            .bump_revision(by)
-            .map_err(|error| StoreError(format!("--bump-revision {by}: {error}")))?;
-        let after = state.revision();
-        lines.say(&format!("revision {before} became {after}, and everything before it compacted"));
+/// Says so if the cluster id is not the one that the archive has noted, `found`.
+fn note_cluster_id(
+    found: Option<Identity>,
+    chosen: u64,
+    follows_from: &str,
+    lines: &mut Lines<'_>,
+) {
+    match found.map(|found| found.cluster_id) {
+        Some(old) if old == chosen => {}
+        Some(old) => lines.say(&format!(
+            "the cluster id changes from {old:016x} to {chosen:016x}, because it follows from {follows_from}"
+        )),
+        None => lines.say(&format!(
+            "the archive does not record the cluster id; it is {chosen:016x} now, and follows from {follows_from}"
+        )),
     }
-    Ok(())
 }
 
 fn summary(state: &State, digest: Digest) -> String {

@@ -1,0 +1,113 @@
+//! Notes: objects that hold no history, but a fact about the archive. The fact is in the name, so a listing has them all,
+//! and earlier versions pass over them. `docs/format.md` describes the names.
+
+use std::fmt;
+use std::time::Duration;
+
+use journal::Slot;
+use state::{Revision, Timestamp};
+
+use crate::name::{Link, Point, TimelineId};
+use crate::retention::Retention;
+
+/// The cluster that writes a timeline, and its settings. A restore gives the new cluster the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Origin {
+    pub(crate) timeline: TimelineId,
+    /// Orders the origins of a timeline. Its random tag makes the name one that no other archive has.
+    pub(crate) since: Link,
+    /// The cluster id in responses.
+    pub cluster_id: u64,
+    /// The member that has written the note.
+    pub member_id: u64,
+    /// That member's `--archive-retention`.
+    pub retention: Retention,
+}
+
+/// Records that a timeline had reached a point when the archive had run for a certain time.
+///
+/// An archive's *running time* is counted by its leaders, one after the other, on their monotonic clocks. Retention goes
+/// by it, so no setting of a wall clock can make history expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Sighting {
+    pub(crate) running: Duration,
+    pub(crate) timeline: TimelineId,
+    slot: Slot,
+    /// The time in the point's name. It only tells two checkpoints of one slot apart.
+    time: Timestamp,
+}
+
+impl Sighting {
+    pub(crate) const fn of(point: Point, running: Duration) -> Self {
+        Self { running, timeline: point.timeline, slot: point.link.slot, time: point.time }
+    }
+
+    /// True if the archive had `point` at that time.
+    pub(crate) fn covers(&self, point: Point) -> bool {
+        self.timeline == point.timeline && (point.link.slot, point.time) <= (self.slot, self.time)
+    }
+}
+
+/// Records that a leader has restored the newest backup, and that the result was equal to its own state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Proof {
+    /// When the comparison ended.
+    pub time: Timestamp,
+    /// The timeline that was restored.
+    pub timeline: TimelineId,
+    /// The revision at which the states were compared.
+    pub revision: Revision,
+}
+
+/// The parsed name of a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Note {
+    Origin(Origin),
+    Sighting(Sighting),
+    Proof(Proof),
+}
+
+impl Note {
+    /// Returns `None` for an object that is not a note.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let hex = |field| u64::from_str_radix(field, 16).ok();
+        let note = match text.split('-').collect::<Vec<_>>()[..] {
+            ["origin", timeline, slot, tag, cluster, member, retention] => Self::Origin(Origin {
+                timeline: TimelineId(timeline.parse().ok()?),
+                since: Link { slot: Slot(slot.parse().ok()?), tag: hex(tag)? },
+                cluster_id: hex(cluster)?,
+                member_id: hex(member)?,
+                retention: Retention::from_note(retention)?,
+            }),
+            ["seen", running, timeline, slot, time] => Self::Sighting(Sighting {
+                running: Duration::from_millis(running.parse().ok()?),
+                timeline: TimelineId(timeline.parse().ok()?),
+                slot: Slot(slot.parse().ok()?),
+                time: Timestamp(time.parse().ok()?),
+            }),
+            ["proof", time, timeline, revision] => Self::Proof(Proof {
+                time: Timestamp(time.parse().ok()?),
+                timeline: TimelineId(timeline.parse().ok()?),
+                revision: Revision(revision.parse().ok()?),
+            }),
+            _ => return None,
+        };
+        (note.to_string() == text).then_some(note)
+    }
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Origin(Origin { timeline, since, cluster_id, member_id, retention }) => {
+                write!(f, "origin-{timeline}-{since}-{cluster_id:x}-{member_id:x}-{retention}")
+            }
+            Self::Sighting(Sighting { running, timeline, slot, time }) => {
+                write!(f, "seen-{}-{timeline}-{}-{}", running.as_millis(), slot.0, time.0)
+            }
+            Self::Proof(Proof { time, timeline, revision }) => {
+                write!(f, "proof-{}-{timeline}-{}", time.0, revision.0)
+            }
+        }
+    }
+}

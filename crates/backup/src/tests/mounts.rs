@@ -1,0 +1,68 @@
+//! A volume that is mounted or replaced under a running member gets no foreign objects, and the figures tell.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::{MemoryJournal, MemoryObjects, Objects};
+use state::Revision;
+
+use super::support::{contents, pass, simulate};
+use crate::{Selection, Target, TimelineId};
+
+#[test]
+fn a_late_mount_gets_nothing_from_an_empty_store() {
+    for is_worst_moment in [false, true] {
+        simulate(async |mut world| {
+            world.start().await.write("real", 3).await;
+            let real = world.archive.mount(Arc::default());
+            let before = real.list().await;
+
+            (world.journal, world.local) = (MemoryJournal::default(), MemoryObjects::default());
+            let empty = world.start().await;
+            empty.write("first", 1).await;
+            if is_worst_moment {
+                world.archive.mount_at_next_segment(real.clone());
+            } else {
+                world.archive.mount(real.clone());
+            }
+
+            empty.write("new", 10).await;
+            assert_eq!(empty.archiver.stats().archived.revision, Revision(0));
+            assert!(empty.archiver.lag() >= Duration::from_secs(20));
+            assert!(empty.stop().await.unwrap_err().to_string().contains("another cluster"));
+            assert_eq!(real.list().await, before);
+        });
+    }
+}
+
+#[test]
+fn a_late_mount_gets_a_new_timeline_from_a_restored_store() {
+    simulate(async |mut world| {
+        let old = world.start().await.write("old", 3).await;
+        let real = world.archive.mount(Arc::default());
+
+        // It has the same owner, and numbers its timeline 1 as well.
+        world.journal = MemoryJournal::default();
+        let restored = world.start().await;
+        restored.write("first", 1).await;
+        world.archive.mount(real);
+        let new = restored.write("new", 10).await;
+
+        let first = Selection { target: Target::Latest, timeline: Some(TimelineId(1)) };
+        assert_eq!(contents(&world.select(first).await.unwrap().state), old);
+        assert_eq!(world.restore(Target::Latest).await, Ok(new));
+        assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn an_idle_store_notices_that_its_archive_was_replaced() {
+    simulate(async |world| {
+        let member = world.start().await;
+        let expected = member.write("a", 2).await;
+        world.archive.mount(Arc::default());
+
+        pass(20).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}

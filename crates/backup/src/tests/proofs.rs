@@ -1,0 +1,99 @@
+//! The leader restores its newest backup and compares it with its own state.
+
+use std::time::Duration;
+
+use engine::ValueOptions;
+use journal::Objects;
+
+use super::support::{pass, simulate};
+use crate::Target;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[test]
+fn proofs_keep_their_interval_across_a_restart() {
+    simulate(async |mut world| {
+        world.options.proof_interval = Some(HOUR);
+        let member = world.start().await;
+        member.write("a", 20).await;
+        let first = member.archiver.stats().proof.expect("a proof while clients write");
+        drop(member);
+
+        pass(3000).await;
+        let member = world.start().await;
+        let expected = member.write("b", 20).await;
+        assert_eq!(member.archiver.stats().proof, Some(first));
+
+        pass(600).await;
+        let stats = member.archiver.stats();
+        assert_eq!((stats.proof.unwrap().revision, stats.proof_failures), (expected.0, 0));
+        assert_eq!(Vec::from_iter(world.catalog().await.proofs()), [stats.proof.unwrap()]);
+    });
+}
+
+#[test]
+fn a_proof_finds_damage_and_has_it_mended() {
+    for kind in ["segment", "part"] {
+        simulate(async |mut world| {
+            world.options.proof_interval = Some(HOUR);
+            let member = world.start().await;
+            let expected = member.write("a", 20).await;
+            let first = member.archiver.stats().proof;
+            world.edit(&world.names(kind).await[0], |bytes| bytes[15] ^= 1).await;
+            assert!(world.restore(Target::Latest).await.is_err());
+
+            while member.archiver.stats().proof_failures == 0 {
+                assert_eq!(member.archiver.stats().proof, first);
+                pass(1).await;
+            }
+            pass(100).await;
+            assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+            assert!(member.archiver.stats().proof > first);
+        });
+    }
+}
+
+#[test]
+fn an_intact_archive_of_other_contents_is_no_proof() {
+    simulate(async |mut world| {
+        world.options.proof_interval = Some(HOUR);
+        let member = world.start().await;
+        member.write("a", 1).await;
+
+        // The same entry with another value, and a checksum that matches.
+        let name = world.catalog().await.timelines().next().unwrap().segments()[0].name();
+        let payload = world.store.read(name).await.unwrap();
+        let mut forged = payload.to_vec();
+        forged[payload.windows(4).position(|bytes| bytes == b"vvvv").unwrap()] = b'w';
+        world.archive.delete(&name.to_string()).await.unwrap();
+        world.store.write(name, &world.store.write_key().unwrap(), &forged).await.unwrap();
+        assert_eq!(world.problems().await, "");
+
+        pass(20).await;
+        let stats = member.archiver.stats();
+        assert_eq!((stats.proof, stats.proof_failures), (None, 1));
+        assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
+    });
+}
+
+#[test]
+fn a_proof_that_would_exceed_the_memory_limit_waits_for_a_higher_one() {
+    simulate(async |mut world| {
+        (world.options.proof_interval, world.options.object_bytes) = (Some(HOUR), 6 << 20);
+        let limited = |mebibytes: u64| engine::Options {
+            values: ValueOptions { memory_limit: Some(mebibytes << 20), ..ValueOptions::default() },
+            ..engine::Options::default()
+        };
+
+        let member = world.start_with(limited(64)).await;
+        member.put("large", 26 << 20).await;
+        pass(20).await;
+        let stats = member.archiver.stats();
+        assert_eq!((stats.proof, stats.proof_failures), (None, 1));
+        drop(member);
+
+        let member = world.start_with(limited(128)).await;
+        pass(20).await;
+        assert!(member.archiver.stats().proof.is_some());
+    });
+}

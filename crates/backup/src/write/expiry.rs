@@ -1,0 +1,95 @@
+//! Decides which objects have expired. No I/O.
+//!
+//! The times in the names come from wall clocks, and a clock that is a month ahead would make everything look expired. So
+//! an object's age is the running time since its first [`Sighting`], and an object that has none is kept.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::catalog::{Catalog, Timeline};
+use crate::name::{Kind, Name, Point, TimelineId};
+use crate::note::Sighting;
+use crate::retention::Retention;
+
+/// The ages of the objects in one listing.
+pub(super) struct Ages<'a> {
+    catalog: &'a Catalog,
+    /// The timeline of the leader that asks.
+    own: &'a Timeline,
+    /// The running time now.
+    running: Duration,
+    /// The last object of each timeline, even of one that has lost its checkpoints.
+    ends: BTreeMap<TimelineId, Point>,
+    /// The sightings of each timeline, oldest first.
+    sightings: BTreeMap<TimelineId, Vec<Sighting>>,
+}
+
+impl<'a> Ages<'a> {
+    pub(super) fn new(catalog: &'a Catalog, own: &'a Timeline, running: Duration) -> Self {
+        let ends = catalog.names().map(|name| (name.end.timeline, name.end)).collect();
+        let mut sightings = BTreeMap::<_, Vec<_>>::new();
+        for sighting in catalog.sightings() {
+            sightings.entry(sighting.timeline).or_default().push(sighting);
+        }
+        Self { catalog, own, running, ends, sightings }
+    }
+
+    /// The objects that may be deleted, oldest first.
+    pub(super) fn expired(&self, retention: Retention) -> Vec<Name> {
+        let oldest_counted = match retention {
+            Retention::Checkpoints(count) => {
+                self.own.checkpoints().iter().nth_back(count.get() - 1)
+            }
+            Retention::Age(_) | Retention::Unlimited => None,
+        };
+        let oldest_counted = oldest_counted.map(|checkpoint| checkpoint.end);
+        let horizon = match retention {
+            Retention::Age(age) => self.running.checked_sub(age),
+            _ => oldest_counted.and_then(|oldest| self.first_seen(oldest)).map(|seen| seen.running),
+        };
+        let is_old = |point: Point| {
+            let is_seen = self.first_seen(point).is_some_and(|seen| Some(seen.running) <= horizon);
+            // A cluster that runs beside this one can have been seen along with the oldest checkpoint, and still be newer.
+            is_seen && oldest_counted.is_none_or(|oldest| point.time <= oldest.time)
+        };
+
+        let mut oldest_needed = BTreeMap::new();
+        for timeline in self.catalog.timelines() {
+            let mut ends = timeline.checkpoints().iter().map(|checkpoint| checkpoint.end);
+            oldest_needed.extend(ends.rfind(|end| is_old(*end)).map(|end| (timeline.id(), end)));
+        }
+        oldest_needed.extend(oldest_counted.map(|end| (self.own.id(), end)));
+
+        let others = self.ends.iter().filter(|(id, _)| **id != self.own.id());
+        let over: BTreeSet<_> = others.filter(|(_, end)| is_old(**end)).map(|(id, _)| id).collect();
+
+        let is_expired = |Name { end, kind, .. }: &Name| {
+            over.contains(&end.timeline)
+                || oldest_needed.get(&end.timeline).is_some_and(|needed| match kind {
+                    Kind::Segment { .. } => end.link.slot <= needed.link.slot,
+                    Kind::Checkpoint { .. } | Kind::Part(_) => end < needed,
+                })
+        };
+        self.catalog.names().filter(is_expired).collect()
+    }
+
+    /// The sightings to write now. The own timeline always gets one, which hands the running time to the next leader.
+    pub(super) fn new_sightings(&self) -> Vec<Sighting> {
+        let is_due =
+            |end: &&Point| end.timeline == self.own.id() || self.first_seen(**end).is_none();
+        self.ends.values().filter(is_due).map(|end| Sighting::of(*end, self.running)).collect()
+    }
+
+    /// The listed sightings that date nothing any more. The newest stays, because it has the running time.
+    pub(super) fn useless_sightings(&self) -> Vec<Sighting> {
+        let checkpoints = self.catalog.timelines().flat_map(Timeline::checkpoints);
+        let dated = checkpoints.map(|checkpoint| checkpoint.end).chain(self.ends.values().copied());
+        let mut needed: BTreeSet<_> = dated.filter_map(|point| self.first_seen(point)).collect();
+        needed.extend(self.catalog.sightings().last());
+        self.catalog.sightings().filter(|sighting| !needed.contains(sighting)).collect()
+    }
+
+    fn first_seen(&self, point: Point) -> Option<Sighting> {
+        self.sightings.get(&point.timeline)?.iter().find(|seen| seen.covers(point)).copied()
+    }
+}

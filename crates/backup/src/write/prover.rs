@@ -1,0 +1,280 @@
+//! Proves that the archive can be restored: the leader rebuilds the newest backup and compares it with its own state.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use engine::{ValueFolder, ValueOptions};
+use journal::file::{Disk, RealDisk};
+use state::{Digest, Revision};
+use tokio::time::sleep;
+
+use super::checkpoint::Pinned;
+use super::context::{Context, Options};
+use crate::catalog::{Catalog, Checkpoint, Timeline};
+use crate::error::Error;
+use crate::name::{Link, Point, TimelineId};
+use crate::note::{Note, Proof};
+use crate::read::{Goal, Replay};
+use crate::store::Store;
+use crate::timestamp;
+
+const MIB: u64 = 1 << 20;
+/// The memory that a proof needs beside its keys: one object of the archive, and the values that are not in files yet.
+const WORKING_MEMORY: u64 = 24 * MIB;
+/// A backup of this size is restored without temporary files.
+const FITS_IN_MEMORY: u64 = 4 * MIB;
+/// The disk space that a proof leaves to the member's writes, at least.
+const SPARED_DISK: u64 = 128 * MIB;
+/// A new leader waits for so many copy intervals before its first proof, and leaves the machine to the clients that return.
+const SETTLE_INTERVALS: u32 = 10;
+/// The pause after a failed proof, in copy intervals. It doubles with each further one, up to the interval of proofs.
+const RETRY_INTERVALS: u32 = 60;
+
+/// Makes the proofs of one member. It blocks its thread for as long as a restore takes, so it needs one of its own.
+pub struct Prover {
+    /// Weak, so that a proof that is under way does not keep the journal's files locked after the member has stopped.
+    context: Weak<Context>,
+    store: Store,
+    options: Options,
+    interval: Duration,
+    scratch: PathBuf,
+}
+
+/// What a restore must arrive at.
+struct Expected {
+    timeline: TimelineId,
+    link: Link,
+    revision: Revision,
+    digest: Digest,
+}
+
+/// The reason why there is no proof.
+enum Failure {
+    /// The member has stopped or no longer writes to the timeline, which says nothing about the archive.
+    Interrupted,
+    /// The member lacks the memory or the disk space for a second state.
+    NoRoom(String),
+    /// The archive or the member's own state could not be read.
+    Unreadable(Error),
+    /// The archive does not give the member's state.
+    Disproved(String),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Damaged(text) => Self::Disproved(text),
+            other => Self::Unreadable(other),
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Interrupted => f.write_str("the member no longer writes to the timeline"),
+            Self::NoRoom(text) => write!(
+                f,
+                "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on another machine"
+            ),
+            Self::Unreadable(error) => error.fmt(f),
+            Self::Disproved(text) => f.write_str(text),
+        }
+    }
+}
+
+impl Prover {
+    pub(super) fn new(context: &Arc<Context>, scratch: PathBuf) -> Option<Self> {
+        Some(Self {
+            context: Arc::downgrade(context),
+            store: context.store.clone().sparing_memory(),
+            options: context.options.clone(),
+            interval: context.options.proof_interval?,
+            scratch,
+        })
+    }
+
+    /// Makes a proof whenever one is due, until the future or the archiver is dropped.
+    pub async fn run(self) {
+        let first_retry = self.interval.min(self.options.interval * RETRY_INTERVALS);
+        let mut retry = first_retry;
+
+        while self.wait_until_due().await {
+            let outcome = self.prove().await;
+            let Some(context) = self.context.upgrade() else { return };
+            match outcome {
+                Ok(proof) => {
+                    context.stats.lock().proof = Some(proof);
+                    let Proof { timeline, revision, .. } = proof;
+                    tracing::info!(%timeline, %revision, "restored the newest backup and found it equal to the store");
+                    retry = first_retry;
+                    continue;
+                }
+                Err(Failure::Interrupted) => continue,
+                Err(error @ Failure::Disproved(_)) => {
+                    tracing::error!(%error, "the newest backup does not restore the store; writing a new checkpoint");
+                    context.set_broken(Point::default());
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot test whether the newest backup restores the store")
+                }
+            }
+
+            context.stats.lock().proof_failures += 1;
+            drop(context);
+            sleep(retry).await;
+            retry = self.interval.min(retry * 2);
+        }
+    }
+
+    /// Returns false if the archiver is gone.
+    async fn wait_until_due(&self) -> bool {
+        let settle = self.interval.min(self.options.interval * SETTLE_INTERVALS);
+        let mut leading_for = Duration::ZERO;
+        loop {
+            sleep(self.options.interval).await;
+            let Some(context) = self.context.upgrade() else { return false };
+            let Some(timeline) = current_timeline(&context) else {
+                leading_for = Duration::ZERO;
+                continue;
+            };
+            leading_for += self.options.interval;
+
+            // The time of the last proof comes from the archive, so neither a restart nor a new leader puts off the next.
+            let now = context.now();
+            let is_recent = |proof: Proof| {
+                let age = Duration::from_millis(now.0.saturating_sub(proof.time.0));
+                proof.timeline == timeline
+                    && age < self.interval
+                    && !timestamp::goes_back(proof.time, now)
+            };
+            if leading_for >= settle && !context.stats.lock().proof.is_some_and(is_recent) {
+                return true;
+            }
+        }
+    }
+
+    async fn prove(&self) -> Result<Proof, Failure> {
+        // The cheapest reason to give up comes first.
+        self.room_for_keys()?;
+        let expected = self.expect().await?;
+        while self.context(expected.timeline)?.head().link.slot < expected.link.slot {
+            sleep(self.options.interval).await;
+        }
+
+        let catalog = self.store.catalog().await?;
+        let restored = self.restore(&catalog, &expected).await;
+        // A volume that was replaced meanwhile proves nothing about this archive, for better or worse.
+        let context = self.context(expected.timeline)?;
+        context.confirm().await.map_err(Failure::Unreadable)?;
+
+        let Expected { timeline, link, revision, digest } = expected;
+        let restored = restored?;
+        if restored != digest {
+            return Err(Failure::Disproved(format!(
+                "at slot {} the store has the digest {digest}, but the backup gives {restored}",
+                link.slot
+            )));
+        }
+
+        let proof = Proof { time: context.now(), timeline, revision };
+        drop(context);
+        self.store.write_note(Note::Proof(proof)).await?;
+        // An archive that refuses this only keeps a few bytes more.
+        let older = catalog.proofs().filter(|older| *older != proof);
+        drop(self.store.delete_all(older.map(Note::Proof)).await);
+        Ok(proof)
+    }
+
+    /// Takes the digest of the member's state. The state is released before the restore begins.
+    async fn expect(&self) -> Result<Expected, Failure> {
+        let context = self.context.upgrade().ok_or(Failure::Interrupted)?;
+        let timeline = current_timeline(&context).ok_or(Failure::Interrupted)?;
+        let pinned = Pinned::now(&context).await.map_err(Failure::Unreadable)?;
+        let link = pinned.link(&context).await.map_err(Failure::Unreadable)?;
+        drop(context);
+
+        let digest = pinned.checkpoint.try_digest();
+        let digest = digest.map_err(|damaged| Error::Unavailable(damaged.to_string()))?;
+        Ok(Expected { timeline, link, revision: pinned.checkpoint.view().revision(), digest })
+    }
+
+    /// Restores the entry of `expected` from the newest checkpoint before it, and returns the digest. Unlike an operator's
+    /// restore it does not fall back to an older checkpoint, which would hide damage.
+    async fn restore(&self, catalog: &Catalog, expected: &Expected) -> Result<Digest, Failure> {
+        let timeline = catalog.timeline(expected.timeline).ok_or(Failure::Interrupted)?;
+        let mut checkpoints = timeline.checkpoints().iter();
+        let checkpoint = checkpoints.rfind(|it| it.end.link.slot <= expected.link.slot);
+        let checkpoint = checkpoint.ok_or(Failure::Interrupted)?;
+
+        let bytes = bytes_from(timeline, checkpoint, expected.link);
+        self.check_disk(bytes)?;
+        let max_key_bytes = self.room_for_keys()?;
+        // This limit leaves the values 8 MiB, and those of a large store enough to keep the number of their files low.
+        let keys = self.context(expected.timeline)?.engine.status().values.keys;
+        let memory = ValueOptions::MIN_MEMORY_LIMIT - 16 * MIB + keys + bytes / 128;
+        let values = ValueFolder::scratch(self.scratch.clone(), Some(memory));
+
+        let mut ignore = |_, _| {};
+        let mut replay =
+            Replay::load(&self.store, checkpoint, Goal::Last, values, &mut ignore).await?;
+        replay.max_key_bytes = max_key_bytes;
+        replay.advance(&self.store, timeline, expected.link, &mut ignore).await?;
+
+        let digest = replay.state.checkpoint().try_digest();
+        Ok(digest.map_err(|damaged| Error::Unavailable(format!("a temporary file: {damaged}")))?)
+    }
+
+    /// The memory that the limit leaves for the keys of a second state. Fails unless the member's own would fit into it.
+    fn room_for_keys(&self) -> Result<u64, Failure> {
+        let context = self.context.upgrade().ok_or(Failure::Interrupted)?;
+        let values = context.engine.status().values;
+        let spare = context.engine.readers().shares.beyond(values.keys + values.in_memory);
+        let Some(spare) = spare else { return Ok(u64::MAX) };
+
+        let working = WORKING_MEMORY + values.on_disk / 256;
+        let missing = (values.keys + working).saturating_sub(spare);
+        if missing > 0 {
+            return Err(Failure::NoRoom(format!(
+                "a second copy of the keys does not fit into memory: raise --memory-limit by {} MiB",
+                missing.div_ceil(MIB)
+            )));
+        }
+        Ok(spare - working)
+    }
+
+    fn check_disk(&self, bytes: u64) -> Result<(), Failure> {
+        let needed = bytes + SPARED_DISK.max(bytes / 2);
+        match RealDisk.available(&self.scratch) {
+            Some(available) if bytes > FITS_IN_MEMORY && available < needed => {
+                Err(Failure::NoRoom(format!(
+                    "the temporary files do not fit: free {} MiB in {}",
+                    (needed - available).div_ceil(MIB),
+                    self.scratch.display()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The archiver's handles, if it still writes to `timeline`.
+    fn context(&self, timeline: TimelineId) -> Result<Arc<Context>, Failure> {
+        let context = self.context.upgrade();
+        context.filter(|it| current_timeline(it) == Some(timeline)).ok_or(Failure::Interrupted)
+    }
+}
+
+/// The timeline that this member extends as the leader, if it has a checkpoint and no known damage.
+fn current_timeline(context: &Context) -> Option<TimelineId> {
+    let archived = context.stats.lock().archived;
+    let is_ready = context.is_open() && !context.is_broken() && archived != Point::default();
+    context.leading_epoch().and(is_ready.then_some(archived.timeline))
+}
+
+/// The size of the objects that lead to the entry `last`.
+fn bytes_from(timeline: &Timeline, checkpoint: &Checkpoint, last: Link) -> u64 {
+    let steps = timeline.chain(checkpoint.end.link.slot, last).unwrap_or_default();
+    checkpoint.bytes + steps.iter().map(|step| step.segment.bytes).sum::<u64>()
+}
