@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -22,6 +23,9 @@ use crate::link::Link;
 use crate::query::Value;
 use crate::{entries, records, removal};
 
+/// The time after which a connection that used to answer quickly is given up. A new one takes many round trips, so
+/// dropping a connection whose latency has risen to a second or two would turn a slow database into an absent one.
+const FIRST_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Bytes of a chunk.
 const CHUNK: usize = 256 << 10;
 
@@ -100,9 +104,10 @@ impl Backend for PostgresBackend {
             chunk: CHUNK,
             uploads: UPLOADS,
             appends: options.pipeline.max(1),
+            append_within: FIRST_TIMEOUT,
             one_instant: true,
             look_interval: self.database.address.barrier_interval,
-            look_within: [remote::SOON, options.deadline],
+            look_within: [FIRST_TIMEOUT, options.deadline],
             look_advice: "is a synchronous standby missing, or the server cut off?",
             // A hung connection is dropped without cancelling, so the server finishes the
             // statement.

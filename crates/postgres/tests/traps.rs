@@ -252,6 +252,27 @@ fn an_answer_that_is_lost_after_the_commit_is_found_by_its_nonce() {
 }
 
 #[test]
+fn connections_that_answer_after_two_seconds_are_kept() {
+    let Some(_alone) = alone() else { return };
+    let (proxy, journal) = behind_proxy(options());
+    assert!(settle(&journal, 1, 1));
+
+    proxy.set(Mode::RequestsHeld);
+    let began = Instant::now();
+    let requests =
+        futures::future::join(journal.append(Slot(2), Nonce(2), Bytes::new()), journal.tail());
+    std::thread::sleep(Duration::from_secs(2));
+    proxy.set(Mode::Open);
+    let (appended, tail) = block_on(requests);
+
+    // A busy machine may have added so much that the time-out was due.
+    if began.elapsed() < Duration::from_millis(2500) {
+        assert!(matches!(appended, Append::Committed) && tail.is_ok(), "{appended:?} {tail:?}");
+        assert_eq!(journal.stats().reconnects(), 0);
+    }
+}
+
+#[test]
 fn delayed_append_competes_by_arrival_order() {
     let Some(_alone) = alone() else { return };
     let options = options();

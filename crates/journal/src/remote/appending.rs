@@ -127,7 +127,7 @@ enum Event {
 impl Appender {
     pub(super) fn new(log: Arc<Log>, reads: Reads) -> Self {
         Self {
-            timeout: AdaptiveTimeout::new([SOON, log.deadline]),
+            timeout: AdaptiveTimeout::new([log.limits.append_within, log.deadline]),
             connection: Arc::new(Connection::new(Arc::clone(&log), Role::Append)),
             log,
             reads,

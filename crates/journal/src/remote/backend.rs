@@ -70,6 +70,8 @@ pub struct Limits {
     pub uploads: usize,
     /// Appends in flight. More than one only if the session creates slots in request order.
     pub appends: usize,
+    /// The initial timeout of an append.
+    pub append_within: Duration,
     /// True if a [`ReadBatch`] sees the log at one instant, at the cost of a barrier. All waiting reads
     /// then share one; otherwise each read is its own request.
     pub one_instant: bool,

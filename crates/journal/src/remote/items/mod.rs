@@ -274,6 +274,7 @@ impl Backend for ItemBackend {
             chunk: options.chunk,
             uploads: 1,
             appends: 1,
+            append_within: SOON,
             one_instant: false,
             look_interval: Duration::ZERO,
             look_within: [batch; 2],
