@@ -340,6 +340,10 @@ fn check_late(context: &Context<'_>, leases: &Leases, ends: &[LeaseEnd], finding
     let Some(late) = context.history.limits.late else { return };
     let due = |lease: LeaseId| {
         let calls = leases.by_id.get(&lease)?;
+        // A grant without a response may have had any TTL, and one for lease 0 any id.
+        if lease == LeaseId(0) || calls.grants.iter().any(|(_, header)| header.is_none()) {
+            return None;
+        }
         let ttl = calls.granted.last().map_or(0, |seconds| u64::try_from(*seconds).unwrap_or(0));
         let ttl = ttl.saturating_mul(1_000_000_000);
         let renewed = calls.last_attempt?.max(context.history.limits.recovered_at);
