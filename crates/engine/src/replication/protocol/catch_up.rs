@@ -66,6 +66,11 @@ impl CatchUp {
         self.latency
     }
 
+    /// For how long the read in flight has been running.
+    pub(super) fn reading_for(&self, step: &Step<'_>) -> Duration {
+        step.since(self.read_began)
+    }
+
     pub(super) fn is_reading(&self) -> bool {
         self.reading
     }
@@ -110,7 +115,7 @@ impl CatchUp {
     ) {
         self.reading = false;
         self.last_read = step.now;
-        self.latency = step.since(self.read_began);
+        self.latency = self.reading_for(step);
         self.reachable_since = result.is_ok().then(|| self.reachable_since.unwrap_or(step.now));
         match result {
             // There may be more.

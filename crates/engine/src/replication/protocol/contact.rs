@@ -34,6 +34,8 @@ pub(super) fn transfer_time(bytes: usize) -> Duration {
 pub(super) struct JournalContact {
     last_step: Duration,
     last_answer: Duration,
+    /// The duration of the last read or append that succeeded.
+    latency: Duration,
     /// When the first request since `last_answer` was made. Failures do not reset it.
     waiting_since: Option<Duration>,
     /// Since when appends have been in flight without any of them ending.
@@ -48,6 +50,7 @@ impl JournalContact {
         Self {
             last_step: now,
             last_answer: now,
+            latency: Duration::ZERO,
             waiting_since: None,
             appending_since: None,
             probing: false,
@@ -78,6 +81,10 @@ impl JournalContact {
         for since in [&mut self.waiting_since, &mut self.appending_since].into_iter().flatten() {
             *since += pause;
         }
+    }
+
+    pub(super) fn note_latency(&mut self, latency: Duration) {
+        self.latency = latency;
     }
 
     /// A read has succeeded.
@@ -148,7 +155,9 @@ impl JournalContact {
             self.probe(step);
         }
 
-        if !self.cut_off && (wait >= patience || self.is_append_stuck(step)) {
+        // On a journal that is slow already, a request may queue behind another, or need a second round trip.
+        let limit = patience + self.latency.min(patience / 2);
+        if !self.cut_off && (wait >= limit || self.is_append_stuck(step)) {
             self.cut_off = true;
             tracing::warn!("the journal does not answer; check the database and the network to it");
         }

@@ -160,13 +160,17 @@ impl Protocol {
         self.contact.begin_step(step.now);
         match event {
             Event::Tick => self.contact.tick(step, self.catch_up.is_reading()),
-            Event::JournalRead(Ok(_)) => self.contact.read_answered(step),
+            Event::JournalRead(Ok(_)) => {
+                self.contact.note_latency(self.catch_up.reading_for(step));
+                self.contact.read_answered(step);
+            }
             Event::JournalRead(Err(_)) => self.contact.read_failed(step.now),
             Event::JournalProbed(end) => self.contact.probe_ended(step, *end),
-            Event::Applied { append: Some(_), .. }
-            | Event::AppendRefused(_, EngineError::NoSpace) => {
-                self.contact.append_answered(step.now)
+            Event::Applied { append: Some(took), .. } => {
+                self.contact.note_latency(*took);
+                self.contact.append_answered(step.now);
             }
+            Event::AppendRefused(_, EngineError::NoSpace) => self.contact.append_answered(step.now),
             Event::Applied { append: None, .. } => self.contact.append_overtaken(),
             Event::LeaseOverdue => self.contact.confirm(step),
             _ => {}

@@ -126,6 +126,15 @@ async fn a_slow_journal_does_not_cost_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_journal_that_was_slow_before_gets_more_time() {
+    let (_cluster, links, members) = three().await;
+    for seconds in [2, 5] {
+        links.iter().for_each(|link| link.delays.lock().every_request = seconds * SECOND);
+        with_a_leader(&members, sleep(20 * SECOND)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_member_makes_one_request_a_second() {
     let (_cluster, links, members) = three().await;
     grant(&members[0], 7, 3600).await;
