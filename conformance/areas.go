@@ -83,6 +83,7 @@ var areas = []area{
 		with(tools, database, "objectstore/install.sh azurite"), with("objectstore/install.sh moto seaweedfs gcs"), backup.Main},
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every stage", with(tools), nil, moves.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
+	{"kubernetes-rollback", "3 min", "1 min", "a deleted namespace is back in running API servers and informers after `meridian rollback`", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
 	{"postgres-kubernetes", "5 min", "3 min", "a control plane on three members; the leader killed, PostgreSQL failed over", with(apiServer, database), with(controlPlane), kubernetes.OnPostgres},
 	{"cosmos-kubernetes", "5 min", "3 min", "a control plane on them; the leader killed, the write region moved", with(apiServer), with(controlPlane), kubernetes.OnCosmos},

@@ -133,7 +133,7 @@ func (r *run) outage() {
 	must.Do(leader.Restart())
 }
 
-// repair replaces all shared checkpoints with the one that `meridian repair` writes.
+// repair has `meridian repair` read the encrypted store and begin a timeline in it.
 func (r *run) repair() {
 	first := r.cluster.Members[0]
 	flags := strings.Split(string(must.Get(os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", first.PID())))), "\x00")

@@ -80,6 +80,8 @@ const (
 	clustered
 	// repaired is a run on three members whose database loses entries.
 	repaired
+	// rolledBack is a run on a store with an archive, which is taken back in time.
+	rolledBack
 	// vital marks a phase after whose failure nothing else makes sense.
 	vital
 	// whole marks phases that are slow or need more than kube-apiserver. A quick run omits them.
@@ -93,11 +95,12 @@ var phases = []struct {
 	do     func(*run)
 	traits trait
 }{
-	{"bootstrap", (*run).bootstrap, always | repaired | vital},
+	{"bootstrap", (*run).bootstrap, always | repaired | rolledBack | vital},
 	{"access control", (*run).access, alone},
-	{"create objects", (*run).createObjects, always | repaired | vital},
+	{"create objects", (*run).createObjects, always | repaired | rolledBack | vital},
 	{"failover, repair --keep=database", failOverAndRepair("database", "127.0.0.2"), repaired | vital},
 	{"failover, repair --keep=member", failOverAndRepair("member", "127.0.0.3"), repaired | vital},
+	{"namespace deleted, rolled back, undone", (*run).rollBackNamespace, rolledBack | vital},
 	{"pages while others write", (*run).pages, always},
 	{"a page is held", (*run).holdPages, alone | clustered},
 	{"resource versions", throughBoth((*run).resourceVersions), alone | clustered},

@@ -71,6 +71,9 @@ func (r *run) prepare() {
 			binary = r.tool("etcd")
 		}
 		r.store = r.newStore(binary)
+		if r.kind == rolledBack {
+			r.addArchive()
+		}
 		r.cached.etcd, r.plain.etcd = r.store.clients[0], r.store.clients[1]
 	}
 	r.sealed.etcd = r.cached.etcd

@@ -34,8 +34,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .skip_debug(SECRET.map(|message| format!(".etcdserverpb.{message}")))
         .compile_fds(descriptors)?;
     // These are not part of etcd's API, so the gateway needs no descriptors for them.
-    let descriptors =
-        protox::compile(["otlp.proto", "profile.proto", "peer.proto", "doctor.proto"], ["proto"])?;
+    let own = ["otlp", "profile", "peer", "doctor", "timeline"].map(|name| format!("{name}.proto"));
+    let descriptors = protox::compile(own, ["proto"])?;
     prost_build::Config::new().bytes(["."]).compile_fds(descriptors)?;
     println!("cargo:rerun-if-changed={PAGE}");
     fs::write(Path::new(&out).join("dashboard.rs"), format!("&[{}]", page_files("")?))?;

@@ -7,7 +7,7 @@ use text::Cause;
 
 use crate::config::{self, Config, FlagError, Flags, Notice};
 use crate::ctl::restore::{self, Options, Refused};
-use crate::ctl::{backup, check, cosmos, doctor, repair, salvage, status};
+use crate::ctl::{backup, check, cosmos, doctor, repair, rollback, salvage, status};
 
 /// The action that the command line asks for. `main` executes it.
 #[derive(Debug, PartialEq)]
@@ -22,6 +22,8 @@ pub enum Invocation {
     Backup(backup::Arguments),
     /// Repair a journal whose database has lost entries.
     Repair(Box<repair::Options>),
+    /// Take a running store back to an earlier state.
+    Rollback(Box<rollback::Arguments>),
     /// Verify a data directory.
     Check(check::Arguments),
     /// Give up the damaged values of a data directory.
@@ -81,6 +83,7 @@ pub fn from_process(
         [command, rest @ ..] if command == "check" => return parse_check(rest),
         [command, rest @ ..] if command == "salvage" => return parse_salvage(rest),
         [command, rest @ ..] if command == "repair" => return parse_repair(rest, &env, read),
+        [command, rest @ ..] if command == "rollback" => return parse_rollback(rest, &env),
         [command, rest @ ..] if command == "doctor" => return parse_doctor(rest, &env, read),
         [command, rest @ ..] if command == "status" => return parse_status(&texts(rest)),
         [command, rest @ ..] if command == "cosmos" => return parse_cosmos(&texts(rest)),
@@ -155,6 +158,17 @@ fn parse_doctor(
         Err(why) => {
             let message = format!("{why} (run 'meridian doctor --help')");
             Invocation::Refuse { exit_code: doctor::UNKNOWN, message }
+        }
+    }
+}
+
+fn parse_rollback(arguments: &[OsString], env: &[(OsString, OsString)]) -> Invocation {
+    match rollback::Arguments::parse(arguments, env) {
+        Ok(Some(arguments)) => Invocation::Rollback(Box::new(arguments)),
+        Ok(None) => Invocation::Print(rollback::HELP.to_owned()),
+        Err(why) => {
+            let message = format!("{why} (run 'meridian rollback --help')");
+            Invocation::Refuse { exit_code: 2, message }
         }
     }
 }

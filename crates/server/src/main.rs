@@ -8,7 +8,7 @@ use std::time::Duration;
 use journal::StoreFailure;
 use meridian::cli::{self, Invocation};
 use meridian::config::{Config, Notice};
-use meridian::ctl::{backup, check, cosmos, doctor, repair, restore, salvage, status};
+use meridian::ctl::{backup, check, cosmos, doctor, repair, restore, rollback, salvage, status};
 use meridian::member::{Member, MemberError, PANICKED, Stopped};
 use meridian::observe;
 use meridian::observe::supervisor::Supervisor;
@@ -60,6 +60,10 @@ fn main() -> ExitCode {
         Invocation::Repair(order) => {
             let done = repair::repair(&order, &mut std::io::stdout());
             report(done.map(|()| String::new()), "Error: ")
+        }
+        Invocation::Rollback(arguments) => {
+            let (out, err) = (&mut std::io::stdout(), &mut std::io::stderr());
+            report(rollback::rollback(&arguments, out, err).map(|()| String::new()), "Error: ")
         }
         Invocation::Check(arguments) => {
             let (out, err) = (&mut std::io::stdout(), &mut std::io::stderr());

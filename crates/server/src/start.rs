@@ -22,6 +22,7 @@ use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
 use encryption::{Encryption, unblock};
 use engine::restore::EmptyJournal;
+use engine::timeline::{self, Bases};
 use engine::{Options, SystemClock, Threads};
 use futures::FutureExt;
 use state::MemberId;
@@ -32,6 +33,7 @@ pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_iden
 use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
 pub use self::stopped::repair;
+pub(crate) use self::stopped::shared_store;
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::dashboard::Dashboard;
 use crate::grpc;
@@ -203,10 +205,11 @@ async fn assemble(
     member.serving.peers = member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
 
     let encryption = storage.encrypted.encryption.clone();
+    let bases = Bases::new(&checkpoints(config), storage.opened.objects.clone(), &encryption);
     storage.hand_over(config, ids, &mut member, &metrics).await?;
     let services = member.serving.services.clone().with_doctor(config).with_audit_log(audit_log);
     member.serving.dashboard = Dashboard::new(config, &services, dialer, encryption);
-    member.serving.services = services;
+    member.serving.services = services.with_rollback(bases);
     member.extras.exporter = exporter;
     let engine = member.engine().clone();
     member.add_task("the usage sampler", async move { metrics.usage.sample(&engine).await });
@@ -270,7 +273,7 @@ impl Storage {
     ) -> engine::Parts {
         engine::Parts {
             journal: Arc::clone(&self.opened.journal),
-            checkpoints: Some(config.data_dir.join("checkpoints")),
+            checkpoints: Some(checkpoints(config)),
             clock: Arc::new(SystemClock::new()),
             spawner: Arc::new(Threads),
             member: MemberId(ids.member_id),
@@ -304,6 +307,12 @@ impl Storage {
         }
 
         let archive = self.archive;
+        if let Some(archive) = &archive
+            && let Some(revision) = archive.lost_revision().await
+        {
+            timeline::stay_above(&engine, revision);
+        }
+
         let rotation = self.encrypted.rotation(config, &engine, metrics, archive.as_ref()).await;
         if let Some(rotation) = rotation {
             member.add_task("the key rotation", rotation.run());
@@ -316,6 +325,10 @@ impl Storage {
         member.extras.lock = Some(self.lock);
         Ok(())
     }
+}
+
+fn checkpoints(config: &Config) -> std::path::PathBuf {
+    config.data_dir.join("checkpoints")
 }
 
 fn check_request_limit(config: &Config) -> Result<(), StartError> {

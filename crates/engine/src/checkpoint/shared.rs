@@ -25,7 +25,9 @@ const KEPT: usize = 2;
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
 /// The beginning of the name of a timeline's [base](super::base). Its first revision follows.
-const BASE: &str = "base.";
+///
+/// An object with this beginning stays in the database, so that a wrong `--archive` cannot hide it from the members.
+const BASE: &str = "store.base.";
 
 /// Shares the full checkpoint at `position` in `folder`.
 pub(super) fn share_file(

@@ -93,6 +93,7 @@ async fn update_record(
         // This fails if the journal lacks the member's last entry, which its account relies on.
         journal.tail().await?;
         incarnation::record(objects, present).await?;
+        tracing::info!(?present, "recorded the database's incarnation");
         shared.continuity.lock().found_record(present);
     } else if is_settled {
         // Only the leader records a change of the settings. A follower that takes over starts from its own view.

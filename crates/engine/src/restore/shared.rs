@@ -153,7 +153,7 @@ impl Objects for CountingObjects {
 fn in_use() -> StoreError {
     StoreError(
         "the journal already holds a cluster with this token: restore with another --initial-cluster-token, or \
-         into another database or prefix"
+         into another database or prefix; or add --replace to give up that cluster's keys"
             .to_owned(),
     )
 }

@@ -37,6 +37,8 @@ pub(crate) fn help(program: &str) -> String {
          Inspect an archive, or export an etcd snapshot from it.\n\n  \
          {program} check DIRECTORY\n    \
          Verify every file in the data directory of a stopped server.\n\n  \
+         {program} rollback --to TIME\n    \
+         Take a running store back to an earlier state; see {program} rollback --help.\n\n  \
          {program} salvage DATA-DIR [--yes]\n    \
          List damaged values, or give them up; see {program} salvage --help.\n\n  \
          {program} repair [--keep=database|member] FLAGS\n    \

@@ -50,6 +50,7 @@ const fn required_access(method: Method) -> Access {
         | Method::MemberPromote
         | Method::Defragment
         | Method::Diagnose
+        | Method::Rollback
         | Method::Hash
         | Method::HashKv
         | Method::Snapshot

@@ -119,6 +119,9 @@ methods! {
     "meridian.doctor.v1.Doctor" {
         Diagnose "Diagnose" Unary,
     }
+    "meridian.timeline.v1.Timeline" {
+        Rollback "Rollback" ServerStream,
+    }
 }
 
 enum Missing {

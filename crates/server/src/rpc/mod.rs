@@ -19,6 +19,7 @@ mod maintenance;
 mod methods;
 mod range;
 mod response;
+mod rollback;
 mod server;
 mod services;
 mod shutdown;

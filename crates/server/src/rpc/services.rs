@@ -6,9 +6,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use engine::Engine;
+use engine::timeline::Bases;
 use http2::Fields;
 
 use super::audit::Auditor;
+use super::rollback::{self, Rollbacks};
 use super::server::{Authentication, Identity, Limits, ServerState};
 use super::shutdown::Shutdown;
 use super::snapshot::SnapshotLimit;
@@ -33,6 +35,7 @@ pub struct Services {
     request_room: Option<RequestRoom>,
     auditor: Option<Arc<Auditor>>,
     config: Option<Arc<tokio::sync::Mutex<Config>>>,
+    rollbacks: Option<Rollbacks>,
 }
 
 impl Services {
@@ -55,6 +58,7 @@ impl Services {
             shutdown: Shutdown::default(),
             auditor: None,
             config: None,
+            rollbacks: None,
         }
     }
 
@@ -68,6 +72,11 @@ impl Services {
     /// Enables the Doctor service, which examines the files and the database of `config`.
     pub(crate) fn with_doctor(self, config: &Config) -> Self {
         Self { config: Some(Arc::new(config.clone().into())), ..self }
+    }
+
+    /// Enables the Timeline service, if the member has an archive too.
+    pub(crate) fn with_rollback(self, bases: Bases) -> Self {
+        Self { rollbacks: Some(Rollbacks::new(bases)), ..self }
     }
 
     pub(crate) fn audit_log(&self) -> Option<&AuditLog> {
@@ -147,6 +156,9 @@ impl Services {
                 Ok(self.shutdown.interrupt_stream(leaders))
             }
             Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
+            Method::Rollback => {
+                rollback::rollback(self, self.rollbacks.as_ref(), decode(message)?).await
+            }
             Method::HealthWatch => {
                 Ok(self.shutdown.interrupt_stream(health::watch(&decode(message)?)))
             }

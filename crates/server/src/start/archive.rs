@@ -88,7 +88,6 @@ impl BoundArchive {
     /// to write with.
     ///
     /// The first start after a restore gets `None`, because the restore has chosen the revision.
-    #[expect(dead_code, reason = "the start does not begin timelines yet")]
     pub(super) async fn lost_revision(&self) -> Option<Revision> {
         if !self.was_bound {
             return None;

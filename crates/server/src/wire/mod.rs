@@ -31,6 +31,12 @@ pub mod doctor {
     include!(concat!(env!("OUT_DIR"), "/meridian.doctor.v1.rs"));
 }
 
+/// The service behind `meridian rollback`.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod timeline {
+    include!(concat!(env!("OUT_DIR"), "/meridian.timeline.v1.rs"));
+}
+
 /// User options and permissions.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod authpb {

@@ -97,3 +97,52 @@ async fn members_stop_after_data_loss_until_repaired() {
         assert!(found.header.unwrap().revision > 1_000_000);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_a_disk_gives_no_revision_twice_after_a_promotion() {
+    let Some(pair) = Pair::start() else { return };
+    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
+    let member = start();
+    member.says(&["recorded the database's incarnation"]);
+    let mut client = member.client().await;
+    client.put("kept", "1").await;
+    pair.detach_standby();
+    let lost = client.put("lost", "1").await.header.unwrap().revision;
+
+    drop(member);
+    std::fs::remove_dir_all(dir.path().join(&spec.name)).unwrap();
+    pair.fail_over();
+    let member = start();
+    member.says(&["may have been lost", "promoted"]);
+    let next = member.client().await.put("other", "1").await.header.unwrap().revision;
+    assert!(next > lost + 1_000_000, "{lost} was acknowledged, and the next is {next}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_replaces_the_keys_of_a_running_cluster() {
+    let Some(pair) = Pair::start() else { return };
+    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let source = Process::start(&dir.path().join("source"));
+    source.client().await.put("restored", "1").await;
+    drop(source);
+    let member = Process::run(spec.command(&pair, dir.path()), spec.clients);
+    member.client().await.put("replaced", "1").await;
+
+    let restore = |flags: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        command.current_dir(&dir).args(["restore", "source", "--journal", &pair.url()]).args(flags);
+        String::from_utf8(command.output().unwrap().stderr).unwrap()
+    };
+    assert!(restore(&[]).contains("add --replace"));
+    assert!(restore(&["--replace", "--initial-cluster-token=typo"]).contains("has no cluster"));
+    let said = restore(&["--replace"]);
+    assert!(
+        said.contains("1         0         1  (all keys)") && said.contains("ready:"),
+        "{said}"
+    );
+
+    member.says(&["ready to serve client requests"]);
+    let found = member.client().await.range(everything()).await.unwrap();
+    assert_eq!((found.count, &found.kvs[0].key[..]), (1, &b"restored"[..]));
+}

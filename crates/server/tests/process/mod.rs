@@ -19,6 +19,7 @@ mod memory;
 mod memory_limit;
 mod misbehaving;
 mod nesting;
+mod rollback;
 pub(crate) mod running;
 mod starting;
 mod supervised;

@@ -243,7 +243,7 @@ async fn joining_member_of_an_older_version_is_refused_without_a_trace() {
 /// Replaces marked entries with a command that only a later version could write.
 fn with_unknown_command(body: &Bytes) -> Bytes {
     let marked = body.windows(7).any(|bytes| bytes == b"unknown");
-    if marked { Bytes::from_static(b"\xe5\x01\x01\x02\x2b\x00\x01") } else { body.clone() }
+    if marked { Bytes::from_static(b"\xe5\x01\x01\x02\x7f\x00\x01") } else { body.clone() }
 }
 
 #[tokio::test(start_paused = true)]

@@ -53,7 +53,7 @@ async fn every_member_obeys_a_rollback_whether_it_runs_or_not() {
         let mut all = site.start_all().await;
         all[2].engine.commit(put("after", "")).await.unwrap();
         // The leader shares a checkpoint of the timeline, after which a new member needs no base.
-        while has_object(&site, "base.").await {
+        while has_object(&site, "store.base.").await {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
         all.push(site.start(4).await);
@@ -71,7 +71,7 @@ async fn an_interrupted_or_held_back_rollback_changes_nothing() {
     let only = site.start_all().await.remove(0);
     let refused = roll_back_to_one_key(&site, &only, false).await;
     assert!(matches!(refused, Err(RollbackError::Refused(_))), "{refused:?}");
-    assert!(!has_object(&site, "base.").await);
+    assert!(!has_object(&site, "store.base.").await);
     assert_eq!(only.engine.commit(put("key", "")).await.unwrap().revision, Revision(2));
 
     let mut site = Site::new(1);

@@ -1,14 +1,12 @@
 //! The command line and environment of `meridian doctor`. Errors never repeat a possible password.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::Path;
 
 use text::Cause;
 
-use crate::config::{self, Config, FlagError, Flags, Url};
-use crate::security::ClientTls;
+use crate::config::{self, Config, FlagError, Flags};
+use crate::ctl::remote::{self, Given, Remote};
 
 /// The text of `meridian doctor --help`.
 pub const HELP: &str = "Usage:
@@ -42,22 +40,7 @@ Exit code: 0 for no findings or only notices, 1 for a warning, 2 for a critical 
 if no member allowed the examination.
 ";
 
-const SWITCHES: [&str; 3] = ["cluster", "insecure-skip-tls-verify", "insecure-transport"];
-const VALUES: [&str; 10] = [
-    "endpoints",
-    "cacert",
-    "cert",
-    "key",
-    "user",
-    "password",
-    "auth-jwt-token",
-    "dial-timeout",
-    "command-timeout",
-    "write-out",
-];
-/// Flags of etcdctl that have no meaning for one short request.
-const IGNORED: [&str; 4] =
-    ["keepalive-time", "keepalive-timeout", "max-recv-bytes", "max-request-bytes"];
+const FLAGS: remote::Flags = remote::Flags { switches: &["cluster"], values: &["write-out"] };
 
 /// The parsed arguments.
 #[derive(Debug, PartialEq)]
@@ -68,32 +51,10 @@ pub struct Arguments {
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Target {
-    Remote(Box<Remote>),
+    /// With `--cluster`, the other members are examined too.
+    Remote { remote: Box<Remote>, cluster: bool },
     /// A member's settings, or the reason why they are invalid.
     Local(Box<Result<Config, String>>),
-}
-
-/// The way to running members.
-#[derive(Debug, PartialEq)]
-pub(super) struct Remote {
-    pub(super) endpoints: Vec<Url>,
-    pub(super) cluster: bool,
-    pub(super) tls: ClientTls,
-    pub(super) login: Option<Login>,
-    pub(super) dial_timeout: Duration,
-    pub(super) command_timeout: Duration,
-}
-
-#[derive(PartialEq)]
-pub(super) enum Login {
-    Password { name: String, password: String },
-    Token(String),
-}
-
-impl std::fmt::Debug for Login {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Login(..)")
-    }
 }
 
 impl Arguments {
@@ -108,7 +69,9 @@ impl Arguments {
         read: impl FnOnce(&Path) -> Result<String, Cause>,
     ) -> Result<Option<Self>, String> {
         let mut parts = arguments.splitn(2, |word| word == "--local");
-        let Some(given) = Given::read(parts.next().unwrap_or_default(), env)? else {
+        let Some(given) =
+            Given::read(parts.next().unwrap_or_default(), env, FLAGS).map_err(hint)?
+        else {
             return Ok(None);
         };
         let json = match given.text("write-out").as_deref() {
@@ -117,9 +80,11 @@ impl Arguments {
             Some(other) => return Err(format!("--write-out={other}: expected simple or json")),
         };
         let Some(server_flags) = parts.next() else {
-            return Ok(Some(Self { target: Target::Remote(Box::new(given.remote()?)), json }));
+            let remote = Box::new(given.remote()?);
+            let target = Target::Remote { remote, cluster: given.switch("cluster", false)? };
+            return Ok(Some(Self { target, json }));
         };
-        if let Some(name) = given.flags.keys().find(|name| **name != "write-out") {
+        if let Some(name) = given.names().find(|name| *name != "write-out") {
             return Err(format!("--{name} has no effect with --local: remove one of them"));
         }
         let mut flags = Flags::default();
@@ -138,109 +103,10 @@ impl Arguments {
     }
 }
 
-/// The flags as text. A flag takes precedence over its environment variable.
-struct Given<'a> {
-    flags: BTreeMap<&'static str, String>,
-    env: &'a [(OsString, OsString)],
-}
-
-impl<'a> Given<'a> {
-    fn read(words: &[OsString], env: &'a [(OsString, OsString)]) -> Result<Option<Self>, String> {
-        let mut flags = BTreeMap::new();
-        let mut words = words.iter().map(|word| word.to_string_lossy());
-        while let Some(word) = words.next() {
-            let (flag, inline) = word.split_once('=').map_or((&*word, None), |(a, b)| (a, Some(b)));
-            let name = match flag {
-                "-h" | "--help" => return Ok(None),
-                "-w" => "write-out",
-                _ => flag.strip_prefix("--").ok_or("unexpected argument: use --endpoints=URL")?,
-            };
-            let known = SWITCHES.into_iter().chain(VALUES).chain(IGNORED).find(|it| *it == name);
-            let name =
-                known.ok_or_else(|| format!("unknown flag {flag}; server flags follow --local"))?;
-            let mut value = match inline {
-                Some(value) => value.to_owned(),
-                None if SWITCHES.contains(&name) => "true".to_owned(),
-                None => words.next().ok_or_else(|| format!("{flag} needs a value"))?.into_owned(),
-            };
-            if let Some(earlier) = flags.get(name).filter(|_| name == "endpoints") {
-                value = format!("{earlier},{value}");
-            }
-            flags.insert(name, value);
-        }
-        Ok(Some(Self { flags, env }))
+fn hint(why: String) -> String {
+    if why.starts_with("unknown flag") {
+        format!("{why}; server flags follow --local")
+    } else {
+        why
     }
-
-    fn text(&self, name: &str) -> Option<String> {
-        let variable = format!("ETCDCTL_{}", name.to_ascii_uppercase().replace('-', "_"));
-        let in_env = self.env.iter().find(|(key, _)| *key == *variable);
-        let in_env = in_env.map(|(_, value)| value.to_string_lossy().into_owned());
-        self.flags.get(name).cloned().or(in_env).filter(|value| !value.is_empty())
-    }
-
-    fn switch(&self, name: &str, default: bool) -> Result<bool, String> {
-        match self.text(name).map(|text| text.to_ascii_lowercase()).as_deref() {
-            None => Ok(default),
-            Some("true" | "t" | "1") => Ok(true),
-            Some("false" | "f" | "0") => Ok(false),
-            Some(other) => Err(format!("--{name}={other}: expected true or false")),
-        }
-    }
-
-    fn duration(&self, name: &str, default_seconds: u64) -> Result<Duration, String> {
-        let Some(text) = self.text(name) else { return Ok(Duration::from_secs(default_seconds)) };
-        let duration = config::parse_duration(&text).ok().and_then(|parsed| parsed.positive());
-        duration.ok_or_else(|| format!("--{name}={text}: expected a duration such as 5s"))
-    }
-
-    fn remote(&self) -> Result<Remote, String> {
-        let path = |name| self.text(name).map(PathBuf::from);
-        if path("cert").is_some() != path("key").is_some() {
-            return Err("--cert and --key go together: give both or neither".into());
-        }
-        if self.text("discovery-srv").is_some() && self.text("endpoints").is_none() {
-            return Err("DNS discovery is not supported: use --endpoints=URL --cluster".into());
-        }
-        let tls = ClientTls {
-            authorities: path("cacert"),
-            identity: path("cert").zip(path("key")),
-            skip_verify: self.switch("insecure-skip-tls-verify", false)?,
-        };
-        let secure = !self.switch("insecure-transport", true)? || tls != ClientTls::default();
-        let endpoints = self.text("endpoints").unwrap_or_else(|| "127.0.0.1:2379".into());
-        Ok(Remote {
-            endpoints: endpoints
-                .split(',')
-                .map(|text| endpoint(text, secure))
-                .collect::<Result<_, _>>()?,
-            cluster: self.switch("cluster", false)?,
-            tls,
-            login: self.login()?,
-            dial_timeout: self.duration("dial-timeout", 2)?,
-            command_timeout: self.duration("command-timeout", 30)?,
-        })
-    }
-
-    fn login(&self) -> Result<Option<Login>, String> {
-        let Some(name) = self.text("user") else {
-            return Ok(self.text("auth-jwt-token").map(Login::Token));
-        };
-        if let Some(password) = self.text("password") {
-            return Ok(Some(Login::Password { name, password }));
-        }
-        let (name, password) =
-            name.split_once(':').ok_or("--user needs a password: set ETCDCTL_PASSWORD")?;
-        Ok(Some(Login::Password { name: name.into(), password: password.into() }))
-    }
-}
-
-fn endpoint(text: &str, secure: bool) -> Result<Url, String> {
-    let text = text.trim().trim_end_matches('/');
-    let is_unix = text.starts_with("unix:") || text.starts_with("unixs:");
-    if text.contains('@') && !is_unix {
-        return Err("--endpoints must not contain credentials: use --user".into());
-    }
-    let default = if secure { "https://" } else { "http://" };
-    let scheme = if is_unix || text.contains("://") { "" } else { default };
-    Url::parse(&format!("{scheme}{text}")).map_err(|why| format!("--endpoints: {why}"))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::ctl::remote::Failure;
 use crate::diagnosis::Findings;
 use crate::wire::doctor::Severity::{Critical, Notice, Warning};
 use crate::wire::doctor::{Diagnosis, Member};
@@ -18,13 +19,6 @@ pub(super) struct Attempt {
     pub(super) sent_ms: i64,
     pub(super) received_ms: i64,
     pub(super) result: Result<Diagnosis, Failure>,
-}
-
-pub(super) enum Failure {
-    Transport(String),
-    /// The server's certificate was rejected.
-    Certificate(String),
-    Status(Code, String),
 }
 
 pub(super) fn diagnoses(attempts: &[Attempt]) -> impl Iterator<Item = &Diagnosis> {

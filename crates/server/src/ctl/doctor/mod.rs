@@ -1,7 +1,6 @@
 //! `meridian doctor`: asks each member for its findings, compares the members and prints the result.
 
 mod arguments;
-mod client;
 mod cluster;
 mod report;
 
@@ -9,13 +8,15 @@ use std::io::Write;
 
 use futures::future::join_all;
 
+use self::arguments::Target;
 pub use self::arguments::{Arguments, HELP};
-use self::arguments::{Remote, Target};
-use self::client::Client;
+use self::cluster::Attempt;
 use self::report::Report;
 pub use self::report::UNKNOWN;
+use super::remote::{Client, Failure, Remote};
 use crate::config::{Config, Url};
 use crate::diagnosis::{self, Findings};
+use crate::wire::doctor::DiagnoseRequest;
 use crate::wire::doctor::Severity::Critical;
 
 /// Prints the findings to `out`, or an error to `err`. Returns the exit code.
@@ -36,7 +37,7 @@ fn examine(target: &Target) -> Result<Report, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
     let report = match target {
-        Target::Remote(remote) => runtime.block_on(examine_remote(remote)),
+        Target::Remote { remote, cluster } => runtime.block_on(examine_remote(remote, *cluster)),
         Target::Local(config) => Ok(runtime.block_on(examine_local(config))),
     };
     // Do not wait for blocked threads, such as a DNS lookup.
@@ -56,17 +57,18 @@ async fn examine_local(config: &Result<Config, String>) -> Report {
     Report::new(vec!["the local settings".to_owned()], findings.all)
 }
 
-async fn examine_remote(remote: &Remote) -> Result<Report, String> {
+async fn examine_remote(remote: &Remote, whole_cluster: bool) -> Result<Report, String> {
     let client = Client::new(remote)?;
-    let mut attempts = join_all(remote.endpoints.iter().map(|url| client.diagnose(url))).await;
-    if remote.cluster {
+    let mut attempts =
+        join_all(remote.endpoints.iter().map(|url| diagnose(&client, remote, url))).await;
+    if whole_cluster {
         let others = cluster::unexamined(&attempts).into_iter();
         let urls = others.filter_map(|member| {
             let urls = member.client_urls.iter().filter_map(|url| Url::parse(url).ok());
             urls.min_by_key(|url| (!url.is_tcp(), !url.scheme().is_secure()))
         });
         let urls: Vec<Url> = urls.collect();
-        attempts.extend(join_all(urls.iter().map(|url| client.diagnose(url))).await);
+        attempts.extend(join_all(urls.iter().map(|url| diagnose(&client, remote, url))).await);
     }
     let mut findings = cluster::evaluate(&attempts);
     if let Some((path, key)) = &remote.tls.identity {
@@ -80,4 +82,19 @@ async fn examine_remote(remote: &Remote) -> Result<Report, String> {
     }
     let examined = cluster::diagnoses(&attempts).map(|found| format!("member {}", found.name));
     Ok(Report::new(examined.collect(), findings.all))
+}
+
+async fn diagnose(client: &Client<'_>, remote: &Remote, url: &Url) -> Attempt {
+    let call = async {
+        let mut channel = client.open(url).await?;
+        let limit = remote.command_timeout;
+        let call = channel.unary("meridian.doctor.v1.Doctor/Diagnose", &DiagnoseRequest {});
+        let late =
+            |_| Failure::Transport(format!("no response within --command-timeout={limit:?}"));
+        tokio::time::timeout(limit, call).await.map_err(late)?
+    };
+
+    let sent_ms = diagnosis::now_ms();
+    let result = call.await;
+    Attempt { endpoint: url.as_str().to_owned(), sent_ms, received_ms: diagnosis::now_ms(), result }
 }

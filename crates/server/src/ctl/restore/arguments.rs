@@ -47,6 +47,8 @@ pub struct Options {
     pub source: Source,
     /// The settings of the shared journal to restore into; `None` for a file journal.
     pub journal: Option<Config>,
+    /// Begin a timeline in the cluster that the journal has, instead of creating one.
+    pub replace: bool,
     /// The directory to make.
     pub data_dir: PathBuf,
     /// Where an etcd's directory has its log.
@@ -78,8 +80,10 @@ pub enum Refused {
 const IDENTITY: [&str; 4] =
     ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 /// Flags without a value.
-const SWITCHES: [&str; 4] = ["skip-hash-check", "mark-compacted", "new-timeline", "help"];
-const VALUES: [&str; 7] = [
+const SWITCHES: [&str; 5] =
+    ["skip-hash-check", "mark-compacted", "new-timeline", "replace", "help"];
+const VALUES: [&str; 8] = [
+    "archive",
     "listen-dashboard-urls",
     "data-dir",
     "journal",
@@ -99,6 +103,8 @@ struct RawArguments {
     wal_dir: Option<OsString>,
     encryption_config: Option<OsString>,
     journal: Option<String>,
+    archive: Option<String>,
+    replace: bool,
     token: Option<String>,
     dashboard: Vec<Listen>,
     selection: Selection,
@@ -118,6 +124,7 @@ impl Options {
         let source = raw.source().map_err(Refused::Wrong)?;
         let journal = raw.journal().map_err(Refused::Wrong)?;
         let jump = raw.jump(&source).map_err(Refused::Wrong)?;
+        raw.check_replace(journal.as_ref()).map_err(Refused::Wrong)?;
         // The members of a shared journal get their identities when they start.
         let identity_flags = if journal.is_some() { &[] } else { raw.identity.as_slice() };
         let identity = restored_identity(identity_flags).map_err(Refused::Wrong)?;
@@ -131,6 +138,7 @@ impl Options {
             dashboard: raw.dashboard,
             skip_hash_check: raw.skip_hash_check,
             jump,
+            replace: raw.replace,
             identity: Some(identity).filter(|_| !raw.identity.is_empty()),
             default_identity,
             source,
@@ -213,6 +221,18 @@ impl RawArguments {
         })
     }
 
+    fn check_replace(&self, journal: Option<&Config>) -> Result<(), String> {
+        let why = match self.replace {
+            true if journal.is_none() => {
+                "--replace needs a shared --journal; a running single server has `meridian rollback`"
+            }
+            true if self.bump.is_some() => "--replace chooses the revision: remove --bump-revision",
+            false if self.archive.is_some() => "--archive needs --replace; the source comes first",
+            _ => return Ok(()),
+        };
+        Err(why.to_owned())
+    }
+
     /// The settings of a server with the same `--journal` and token, if that journal is shared.
     fn journal(&self) -> Result<Option<Config>, String> {
         let Some(journal) = &self.journal else { return Ok(None) };
@@ -220,6 +240,9 @@ impl RawArguments {
         flags.set_os("journal", journal.as_ref())?;
         if let Some(token) = &self.token {
             flags.set_os("initial-cluster-token", token.as_ref())?;
+        }
+        if let Some(archive) = &self.archive {
+            flags.set_os("archive", archive.as_ref())?;
         }
         let (config, _) = config::load(flags, &[], |_| unreachable!("--config-file is not set"))?;
         Ok(Some(config).filter(|config| config.journal.is_shared()))
@@ -237,6 +260,7 @@ impl RawArguments {
         match name {
             "skip-hash-check" => self.skip_hash_check = on,
             "mark-compacted" => self.mark_compacted = on,
+            "replace" => self.replace = on,
             "new-timeline" => self.new_timeline = on,
             _ if on => return Err(Refused::Help),
             _ => {}
@@ -259,6 +283,7 @@ impl RawArguments {
             "listen-dashboard-urls" => {
                 self.dashboard = config::command_dashboard(text?).map_err(|why| wrong(&why))?
             }
+            "archive" => self.archive = Some(text?.to_owned()),
             "journal" => self.journal = Some(text?.to_owned()),
             _ if selection::FLAGS.contains(&name) => {
                 selection::set(&mut self.selection, name, text?).map_err(wrong)?

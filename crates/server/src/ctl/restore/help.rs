@@ -24,6 +24,9 @@ again: objects that were downloaded from an archive are kept.
 Flags:
   --data-dir DIR                        the directory to make [NAME.etcd]
   --journal URL                         restore into this shared journal; the token must be unused there
+  --replace                             with --journal: replace the keys and users of the cluster that
+                                        has the token; its members may run
+  --archive URL                         with --replace: the members' --archive, if it is a folder
   --at TIME                             from an archive: the state at this time, as in
                                         2026-03-01T14:30:00Z [the latest]
   --revision N                          from an archive: the state at this revision

@@ -9,6 +9,7 @@ mod jump;
 mod local;
 mod output;
 mod packed;
+mod replace;
 mod request;
 
 use std::io;

@@ -4,12 +4,13 @@ use backup::Retention;
 use backup::owner::Owner;
 use encryption::Encryption;
 use engine::restore::{ARCHIVE, Destination, EmptyJournal, StoreError, Transcribed};
+use engine::timeline::OpenStore;
 use journal::{FolderObjects, Objects};
 use state::{Digest, Revision, State};
 use tokio::runtime::Runtime;
 
 use super::arguments::Options;
-use super::jump;
+use super::{jump, replace};
 use crate::archive::shell_word;
 use crate::config::Identity;
 use crate::ctl::progress::Lines;
@@ -55,7 +56,13 @@ const DEFAULT_TOKEN: &str = "etcd-cluster";
 pub(super) struct Output<'a> {
     pub(super) options: &'a Options,
     pub(super) runtime: &'a Runtime,
-    journal: Option<EmptyJournal>,
+    journal: Option<TargetJournal>,
+}
+
+enum TargetJournal {
+    Empty(EmptyJournal),
+    /// With `--replace`.
+    InUse(Box<OpenStore>),
 }
 
 impl<'a> Output<'a> {
@@ -64,8 +71,18 @@ impl<'a> Output<'a> {
         encryption: &Encryption,
         runtime: &'a Runtime,
     ) -> Result<Self, StoreError> {
-        let open = |config| runtime.block_on(start::restore_target(config, encryption));
-        let journal = options.journal.as_ref().map(open).transpose().map_err(unusable)?;
+        let journal = match &options.journal {
+            None => None,
+            Some(config) if options.replace => {
+                let scratch = options.data_dir.with_extension("present");
+                let store = runtime.block_on(replace::open(config, encryption, &scratch))?;
+                Some(TargetJournal::InUse(Box::new(store)))
+            }
+            Some(config) => {
+                let empty = runtime.block_on(start::restore_target(config, encryption));
+                Some(TargetJournal::Empty(empty.map_err(unusable)?))
+            }
+        };
         Ok(Self { options, runtime, journal })
     }
 
@@ -77,9 +94,15 @@ impl<'a> Output<'a> {
         lines: &mut Lines<'_>,
     ) -> Result<(), StoreError> {
         let archived = contents.archive.as_ref().map(|archive| archive.highest_revision);
+        let journal = self.journal.take();
+        if let Some(TargetJournal::InUse(store)) = journal {
+            let highest = archived.unwrap_or_default();
+            replace::carry_out(self.runtime, *store, contents.state, highest, lines)?;
+            return destination.remove_downloads();
+        }
         jump::carry_out(self.options.jump, &mut contents.state, archived, lines)?;
 
-        if let Some(journal) = self.journal.take() {
+        if let Some(TargetJournal::Empty(journal)) = journal {
             return self.write_journal(journal, contents, &destination, lines);
         }
         let Contents { state, identity, archive } = contents;

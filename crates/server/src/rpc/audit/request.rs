@@ -40,7 +40,7 @@ const fn kind(method: M) -> Kind {
         M::RoleGrantPermission | M::RoleRevokePermission => Kind::Auth,
         M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => Kind::Admin,
         M::Compact | M::Alarm | M::Defragment | M::Hash | M::HashKv => Kind::Admin,
-        M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose => Kind::Admin,
+        M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose | M::Rollback => Kind::Admin,
         M::Status | M::MemberList | M::HealthCheck | M::HealthList | M::HealthWatch => Kind::Status,
     }
 }

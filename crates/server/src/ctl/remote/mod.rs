@@ -1,0 +1,7 @@
+//! The way of a subcommand to running members: etcdctl's flags and variables, and a gRPC client.
+
+mod arguments;
+mod client;
+
+pub(super) use self::arguments::{Flags, Given, Remote};
+pub(super) use self::client::{Channel, Client, Failure};

@@ -1,0 +1,161 @@
+//! `meridian rollback` on a running single server, and the revisions of a store that went back behind its archive.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::running::{Process, free_address, meridian};
+use crate::support::everything;
+
+const READY: &str = "ready to serve client requests";
+
+/// A server with an archive in `archive/` and its data in `data/`.
+struct Site {
+    dir: TempDir,
+    server: Process,
+}
+
+impl Site {
+    fn start(flags: &[&str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("archive")).unwrap();
+        let server = serve(dir.path(), flags);
+        server.says(&["archived a checkpoint"]);
+        Self { dir, server }
+    }
+
+    fn restart(self, signal: &str, between: impl FnOnce(&Path)) -> Self {
+        self.server.signal(signal);
+        self.server.ended();
+        between(self.dir.path());
+        Self { server: serve(self.dir.path(), &[]), dir: self.dir }
+    }
+
+    async fn put(&self, key: &str, value: &str) -> i64 {
+        self.server.client().await.put(key, value).await.header.unwrap().revision
+    }
+
+    /// All keys as `key=value`, and the revision.
+    async fn contents(&self) -> (Vec<String>, i64) {
+        let found = self.server.client().await.range(everything()).await.unwrap();
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        let pairs = found.kvs.iter().map(|kv| format!("{}={}", text(&kv.key), text(&kv.value)));
+        (pairs.collect(), found.header.unwrap().revision)
+    }
+}
+
+fn serve(dir: &Path, flags: &[&str]) -> Process {
+    let address = free_address();
+    let mut command = meridian(&dir.join("data"), address);
+    command.arg(format!("--archive=file://{}/archive", dir.display())).args(flags);
+    Process::run(command, address)
+}
+
+/// The exit code and all output.
+fn rollback(server: &Process, flags: &str) -> (i32, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    command.args(["rollback", &format!("--endpoints={}", server.address)]).args(flags.split(' '));
+    let output = command.stdin(Stdio::null()).output().unwrap();
+    (
+        output.status.code().unwrap(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
+}
+
+#[track_caller]
+fn assert_says((code, said): &(i32, String), expected: i32, words: &[&str]) {
+    assert_eq!(*code, expected, "{said}");
+    for word in words {
+        assert!(said.contains(word), "no {word:?} in {said}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_is_previewed_carried_out_and_undone() {
+    let site = Site::start(&[]);
+    site.put("/a/b/1", "old").await;
+    tokio::time::sleep(Duration::from_millis(5)).await;
+    let moment = backup::timestamp::format(engine::Clock::wall(&engine::SystemClock::new()));
+    tokio::time::sleep(Duration::from_millis(5)).await;
+    site.put("/a/b/1", "new").await;
+    let last = site.put("/a/c/2", "new").await;
+    let before = site.contents().await;
+
+    let rows = ["0         1         0  /a/b/", "0         0         1  /a/c/"];
+    assert_says(&rollback(&site.server, "--revision=2 --dry-run"), 0, &rows);
+    assert_says(&rollback(&site.server, "--revision=2"), 1, &["add --yes"]);
+    assert_says(&rollback(&site.server, "--revision=99 --yes"), 1, &["does not have revision 99"]);
+    assert_eq!(site.contents().await, before);
+
+    let undo = format!("to undo it: meridian rollback --revision {last}");
+    let done = rollback(&site.server, &format!("--to={moment} --yes"));
+    assert_says(&done, 0, &[rows[0], &undo, "serves the new timeline"]);
+    site.server.says(&[READY]);
+    let (keys, first) = site.contents().await;
+    assert_eq!(keys, ["/a/b/1=old"]);
+    assert!(first > 1 << 50 && first < 1 << 53, "{first}");
+
+    let site = site.restart("KILL", |_| {});
+    assert_eq!(site.put("/a/d/3", "between").await, first + 1);
+    assert_says(&rollback(&site.server, &format!("--revision={last} --yes")), 0, &["rolled back"]);
+    let (keys, second) = site.contents().await;
+    assert_eq!(keys, before.0);
+    assert!(second > first + 1);
+
+    // Every timeline stays in the archive, and the data directory is sound.
+    let between = format!("--revision={} --dry-run", first + 1);
+    assert_says(&rollback(&site.server, &between), 0, &["1         0         0  /a/d/"]);
+    site.restart("TERM", |dir| {
+        let archive = format!("file://{}/archive", dir.display());
+        for arguments in [&["backup", "verify", &archive][..], &["check", "data"]] {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+            let output = command.current_dir(dir).args(arguments).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_that_cannot_be_done_says_why() {
+    let dir = tempfile::tempdir().unwrap();
+    let plain = Process::start(dir.path());
+    assert_says(
+        &rollback(&plain, "--revision=1 --yes"),
+        1,
+        &["nothing was rolled back", "--archive"],
+    );
+    assert_says(&rollback(&plain, "--yes"), 2, &["--to TIME or --revision N"]);
+    assert_says(&rollback(&plain, "--to=yesterday"), 2, &["2026-03-01T14:30:00Z"]);
+
+    let held = Site::start(&["--hold-level=2"]);
+    assert_says(&rollback(&held.server, "--revision=1 --yes"), 1, &["remove --hold-level"]);
+    let released = held.restart("TERM", |_| {});
+    assert_says(&rollback(&released.server, "--revision=1 --yes"), 0, &["no key changes"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_copy_of_the_data_directory_goes_on_above_its_archive() {
+    let site = Site::start(&[]);
+    site.put("kept", "").await;
+    let site = site.restart("TERM", |dir| {
+        assert!(
+            Command::new("cp")
+                .current_dir(dir)
+                .args(["-a", "data", "copy"])
+                .status()
+                .unwrap()
+                .success()
+        );
+    });
+    let seen = site.put("forgotten", "").await;
+    let site = site.restart("TERM", |dir| {
+        std::fs::remove_dir_all(dir.join("data")).unwrap();
+        std::fs::rename(dir.join("copy"), dir.join("data")).unwrap();
+    });
+
+    assert!(site.put("other", "").await > seen + 1_000_000);
+    assert_says(&rollback(&site.server, &format!("--revision={seen} --yes")), 0, &["rolled back"]);
+    assert_eq!(site.contents().await.0, ["forgotten=", "kept="]);
+}
