@@ -31,6 +31,7 @@ pub mod salvage;
 mod space;
 mod spawner;
 mod status;
+mod store_id;
 pub mod timeline;
 mod values;
 pub mod watch;
@@ -52,6 +53,7 @@ pub use refusal::WritesRefused;
 pub use space::limit_open_value_files;
 pub use spawner::{Spawner, Threads};
 pub use status::{Status, StopReason};
+pub use store_id::{JournalContents, StoreId};
 pub use values::{
     DamageReport, MemoryShares, Pressure, ValueFolder, ValueOptions, ValueStatus,
     container_memory_limit,

@@ -32,6 +32,8 @@ pub enum StopReason {
     Overtaken,
     /// The journal has lost entries that were applied here. The operator must run `meridian repair`.
     Diverged,
+    /// A newer process has started as this member.
+    Displaced,
     /// Any other failure; the log has the cause.
     Failed,
 }

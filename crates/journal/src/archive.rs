@@ -15,7 +15,7 @@ use crate::{JournalError, Object, Objects, Pieces};
 
 /// Objects whose names begin with this always stay in the database.
 pub const INLINE_PREFIX: &str = "archive.";
-/// So do the members' reports about encryption keys.
+/// So do the members' reports about encryption keys, and the store's identity.
 const INLINE: [&str; 3] = [INLINE_PREFIX, "keys.", "store."];
 /// The operator puts this name into an empty folder to say that it replaces one that was lost.
 pub const REPLACED: &str = "replaced";

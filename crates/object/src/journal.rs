@@ -65,6 +65,19 @@ impl BucketJournal {
         Self::open_in(bucket, options(cluster), failure).await
     }
 
+    /// True if a journal was ever opened at this address. Unlike opening, it does not reserve the prefix for a cluster.
+    ///
+    /// # Errors
+    /// As [`BucketJournal::open_for`].
+    pub async fn exists(address: &Address) -> Result<bool, JournalError> {
+        let bucket = Bucket::open(address).map_err(Error::at_open)?;
+        let beginning = Layout::new(LOG).map_err(Failure::into_journal)?.beginning();
+        wait_for_store(&bucket, &key(&beginning)).await.map_err(Error::at_open)?;
+
+        let found = BucketItems(bucket.with_retries()).get(Purpose::Tail, beginning).await;
+        Ok(found.map_err(Failure::into_journal)?.is_some())
+    }
+
     pub(crate) async fn open_in(
         bucket: Bucket,
         options: ItemOptions,

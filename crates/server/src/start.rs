@@ -12,6 +12,7 @@ mod listen;
 mod postgres;
 mod rotation;
 mod stopped;
+mod store;
 mod values;
 
 use std::fmt;
@@ -34,6 +35,7 @@ use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
 pub use self::stopped::repair;
 pub(crate) use self::stopped::shared_store;
+use self::store::ConfirmedStore;
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::dashboard::Dashboard;
 use crate::grpc;
@@ -221,8 +223,8 @@ struct Storage {
     opened: Opened,
     encrypted: Encrypted,
     archive: Option<BoundArchive>,
-    /// The member id from an earlier start on a shared journal.
-    known_id: Option<u64>,
+    /// `None` for a file journal.
+    store: Option<ConfirmedStore>,
     lock: DirectoryLock,
     commit_thread: CommitThread,
     reserve: Reserve,
@@ -238,7 +240,7 @@ impl Storage {
         shared_dir: Option<SharedDirectory>,
         failure: FailureSignal,
         lobby: &Lobby,
-    ) -> Result<Self, StartError> {
+    ) -> Result<Self, MemberError> {
         let commit_thread = CommitThread::start()
             .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
         let reserve = Reserve::new(Arc::new(RealDisk), &config.data_dir);
@@ -253,6 +255,7 @@ impl Storage {
         let mut opened = backend::open(config, context).await?;
 
         let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
+        let store = ConfirmedStore::check(config, &opened, known_id).await?;
         let lock = match shared_dir {
             Some(dir) => DirectoryLock::File(dir.lock),
             None => DirectoryLock::Journal(Arc::clone(&opened.journal)),
@@ -261,7 +264,7 @@ impl Storage {
         let encrypted = Encrypted::wrap(&mut opened, keys);
         lobby.waits_for(WaitsFor::Archive);
         let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
-        Ok(Self { opened, encrypted, archive, known_id, lock, commit_thread, reserve, failure })
+        Ok(Self { opened, encrypted, archive, store, lock, commit_thread, reserve, failure })
     }
 
     fn engine_parts(
@@ -277,9 +280,10 @@ impl Storage {
             clock: Arc::new(SystemClock::new()),
             spawner: Arc::new(Threads),
             member: MemberId(ids.member_id),
-            cluster: self.opened.objects.clone().map(|objects| {
-                cluster::options(config, self.known_id, objects, &metrics.peers, dialer.clone())
-            }),
+            cluster: self
+                .store
+                .as_ref()
+                .map(|store| cluster::options(config, store, &metrics.peers, dialer.clone())),
             observer: Arc::<StoreMetrics>::clone(&metrics.store),
             options: Options {
                 encryption: self.encrypted.encryption.clone(),
@@ -301,7 +305,10 @@ impl Storage {
         metrics: &Metrics,
     ) -> Result<(), StartError> {
         let engine = member.engine().clone();
-        if config.journal.is_shared() {
+        if let Some(store) = &self.store {
+            store.record(config).await?;
+            member.serving.peers =
+                member.serving.peers.take().map(|peers| peers.of_store(store.known.clone()));
             let ids = Ids { member_id: engine.status().member.0, ..config.identity };
             directory::save_ids(config, ids)?;
         }

@@ -80,6 +80,7 @@ fn is_exempt(command: &Command) -> bool {
             | Command::MemberPromote { .. }
             | Command::MemberPublish { .. }
             | Command::MemberUpdate { .. }
+            | Command::Presence(_)
             | Command::LeaseRenew { .. }
             | Command::DigestDue
             | Command::DigestIs { .. }

@@ -4,9 +4,9 @@
 //! always is. Requests are rejected for the same reasons and in the same order as in etcd; limits that etcd does not
 //! have are checked last.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::command::Command;
+use crate::command::{Command, Presence, Start};
 use crate::ids::MemberId;
 use crate::outcome::{Refusal, Reply};
 use crate::version::{ClusterVersion, Level};
@@ -18,8 +18,10 @@ pub struct Cluster {
     pub(crate) peer_urls: BTreeMap<MemberId, Vec<String>>,
     pub(crate) downgrade: Option<ClusterVersion>,
     pub(crate) members: BTreeMap<MemberId, Member>,
-    /// As in etcd, the ids of removed members are kept for ever. Each removal requires an addition before.
+    /// The ids of removed members. Those that are not in `removals` are kept for ever.
     pub(crate) removed: BTreeSet<MemberId>,
+    /// The members removed at [`Presence::LEVEL`] or above, oldest first.
+    pub(crate) removals: VecDeque<MemberId>,
     /// The member that made the newest claim since members are listed; 0 is none.
     pub(crate) leader: MemberId,
     pub(crate) version: Option<ClusterVersion>,
@@ -41,6 +43,10 @@ pub struct Member {
     pub version: Option<ClusterVersion>,
     /// The highest level that it supports; the first until it has started.
     pub level: Level,
+    /// The newest of its processes that has registered.
+    pub start: Start,
+    /// True if it is known that an operator has listed it, and so will remove it.
+    pub permanent: bool,
 }
 
 impl Member {
@@ -53,6 +59,8 @@ impl Member {
 impl Cluster {
     /// The greatest number of members.
     pub const MAX_MEMBERS: usize = 100;
+    /// The number of removals that are remembered. A member that was removed before these can join again.
+    pub const MAX_REMOVALS: usize = 1_000;
     /// The greatest number of learners by default, as in etcd.
     pub const DEFAULT_MAX_LEARNERS: u64 = 1;
 
@@ -145,7 +153,8 @@ impl Cluster {
                 Reply::MemberAdd
             }
             Command::MemberRemove { member } => {
-                self.remove(*member)?;
+                self.unlist(*member)?;
+                remember_removal(self, *member);
                 Reply::MemberRemove
             }
             Command::MemberPromote { member } => {
@@ -215,13 +224,13 @@ impl Cluster {
         Ok(())
     }
 
-    fn remove(&mut self, member: MemberId) -> Result<(), Refusal> {
+    /// Takes a member off the list.
+    pub(crate) fn unlist(&mut self, member: MemberId) -> Result<(), Refusal> {
         let found = self.members.get(&member).ok_or(Refusal::MemberNotFound)?;
         if !found.learner && self.voters() == 1 {
             return Err(Refusal::LastVoter);
         }
         self.members.remove(&member);
-        self.removed.insert(member);
         self.raise_version();
         Ok(())
     }
@@ -314,6 +323,21 @@ impl Cluster {
     fn is_taken(&self, peer_urls: &[String], member: MemberId) -> bool {
         let others = self.members.iter().filter(|(id, _)| **id != member);
         others.flat_map(|(_, other)| &other.peer_urls).any(|url| peer_urls.contains(url))
+    }
+}
+
+fn remember_removal(cluster: &mut Cluster, member: MemberId) {
+    cluster.removed.insert(member);
+
+    // Programs of a lower level forget no id, and all members must have the same state.
+    if cluster.level < Presence::LEVEL {
+        return;
+    }
+    cluster.removals.push_back(member);
+    if cluster.removals.len() > Cluster::MAX_REMOVALS
+        && let Some(oldest) = cluster.removals.pop_front()
+    {
+        cluster.removed.remove(&oldest);
     }
 }
 

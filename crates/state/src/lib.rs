@@ -29,6 +29,7 @@ mod lease;
 mod load;
 mod mvcc;
 mod outcome;
+mod presence;
 mod range;
 mod selection;
 mod state;
@@ -47,7 +48,7 @@ pub use codec::DecodeError;
 pub use command::{
     AlarmAction, AlarmType, AuthChange, Authenticated, Command, Compare, CompareResult,
     CompareTarget, DeleteRange, Entry, Identity, MAX_TXN_DEPTH, Op, Origin, PasswordHash,
-    Permission, PermissionType, Put, TokenDigest, Txn,
+    Permission, PermissionType, Presence, Put, Start, TokenDigest, Txn,
 };
 pub use digest::Digest;
 pub use entry::EntryWriter;

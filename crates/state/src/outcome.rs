@@ -76,6 +76,8 @@ pub enum Reply {
     MemberPromote,
     /// To `MemberPublish`.
     MemberPublish,
+    /// To `Presence`.
+    Presence,
     /// To `LevelRaise`.
     LevelRaise,
     /// To `MemberUpdate`.

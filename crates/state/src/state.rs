@@ -15,8 +15,8 @@ use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, StoredValues, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
 use crate::timeline::{Base, REVISION_LIMIT, Timeline};
-use crate::txn;
 use crate::undecided::{Assumption, Undecided};
+use crate::{presence, txn};
 
 /// The state after the journal's entries up to a position. The same on every member at that position.
 #[derive(Default)]
@@ -149,6 +149,7 @@ impl State {
             | Command::MemberUpdate { .. }
             | Command::LevelRaise { .. }
             | Command::Downgrade { .. } => self.cluster.change(command),
+            Command::Presence(command) => presence::apply(&mut self.cluster, *command),
             Command::LeaseRenew { ids } => {
                 let granted = ids.iter().map(|id| self.keyspace.leases.ttl(*id).unwrap_or(0));
                 Ok(Reply::LeaseRenew(granted.collect()))

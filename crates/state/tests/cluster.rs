@@ -266,10 +266,10 @@ fn a_checkpoint_contains_the_level_of_the_cluster() {
     assert_eq!(loaded.digest(), state.digest());
 
     let read = |level| load(&with_block(&state, &[&before[..], &[level]].concat())).map(|_| ());
-    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(3) else {
-        panic!("{:?}", read(3))
+    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(4) else {
+        panic!("{:?}", read(4))
     };
-    assert!(error.to_string().contains("level 3"), "{error}");
+    assert!(error.to_string().contains("level 4"), "{error}");
     let mut chunks = checkpoint(&state);
     chunks[0][17] = 6;
     let sum = crc32c::crc32c_append(crc32c::crc32c(&chunks[0][..5]), &chunks[0][9..]);

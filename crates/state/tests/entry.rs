@@ -77,7 +77,7 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_cause_no_panic(bytes in vec(any::<u8>(), 0..200), tag in 0u8..44) {
+    fn random_bytes_cause_no_panic(bytes in vec(any::<u8>(), 0..200), tag in 0u8..48) {
         let with_head = [&[0xe5, 1, 1, 1, tag][..], &bytes[..]].concat();
         for bytes in [bytes, with_head] {
             let bytes = Bytes::from(bytes);
@@ -120,7 +120,7 @@ fn a_newer_format_is_not_reported_as_damage() {
         words,
         [
             "entry format 2 at byte 1 was made by a newer version; this one understands up to 1",
-            "command 127 at byte 4 was made by a newer version; this one understands up to 43",
+            "command 127 at byte 4 was made by a newer version; this one understands up to 46",
         ]
     );
     for tag in [14, 31, 127, 255] {

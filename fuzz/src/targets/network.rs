@@ -237,6 +237,7 @@ pub(super) fn peers() -> Vec<Vec<u8>> {
     let body = || Bytes::from_static(b"\xe5\x01\x01\x02\x00\x00");
     vec![
         request(follow_request::Says::Hello(Hello {
+            store: String::new(),
             cluster: 1,
             member: 2,
             proof: Bytes::from_static(&[7; 16]),

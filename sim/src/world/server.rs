@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, LocalMember};
+use engine::replication::{ClusterOptions, Joining, LocalMember};
 use engine::{Clock, Engine, Options, Parts};
 use meridian::grpc::Settings;
 use meridian::http::Access;
@@ -250,6 +250,7 @@ impl Spec {
                 objects: Arc::new(objects),
                 local,
                 initial_members: initial_members.collect(),
+                joining: Joining::default(),
                 digest_every: self.config.digest_every,
                 election_timeout: self.config.election_timeout,
             }),

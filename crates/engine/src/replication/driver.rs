@@ -8,6 +8,7 @@ use journal::{Journal, JournalError, Record, Slot};
 use state::{AlarmAction, AlarmType, Command, Entry, MemberId, Outcome};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
+use super::attendance::Attendance;
 use super::connection::LeaderConnection;
 use super::handle::{DriverHandle, Input, Outgoing};
 use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
@@ -28,6 +29,7 @@ const READ_BYTES: usize = 4 << 20;
 /// requests that the protocol knows by number.
 pub(crate) struct Driver {
     protocol: Protocol,
+    attendance: Attendance,
     handle: Arc<DriverHandle>,
     inputs: mpsc::Receiver<Input>,
     leader: LeaderConnection,
@@ -60,6 +62,7 @@ impl Driver {
             DriverHandle::new(Arc::clone(&node.shared), journal, node.state().position());
         let mut driver = Self {
             protocol: Protocol::new(config, node.state(), node.shared.clock.monotonic()),
+            attendance: Attendance::new(node, options.clone()),
             handle: Arc::clone(&handle),
             inputs,
             leader: LeaderConnection::new(
@@ -79,6 +82,8 @@ impl Driver {
 
     /// Gives an event to the protocol and carries out its actions, which may cause further events.
     fn step(&mut self, node: &mut Node, event: Event<'_>) {
+        self.attendance.observe(node, &event);
+
         let now = node.shared.clock.monotonic();
         let local = Local {
             state: node.state(),

@@ -1,15 +1,21 @@
 //! Makes a starting process a member of the cluster that the journal describes, or creates that cluster.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{Journal, JournalError, Slot};
-use state::{Cluster, Command, Level, Member, MemberId, Origin, Outcome, Position, Refusal, State};
+use state::{
+    Cluster, Command, Entry, Identity, Level, Member, MemberId, Outcome, Position, Presence,
+    Refusal, State,
+};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::admission::nonce_at;
 use super::message::{FollowerMessage, Hello, LeaderMessage};
-use super::options::{ClusterOptions, LocalMember, PeerConnection};
+use super::options::{ClusterOptions, Listing, LocalMember, PeerConnection};
+use super::process::Registration;
+use super::seat::{Answer, Plan, Seat, is_other_cluster, shares_url};
 use crate::append::append_and_apply;
 use crate::clock::Clock;
 use crate::entries::{decode, is_void};
@@ -20,8 +26,15 @@ const READ_BYTES: usize = 8 << 20;
 const READ_PAUSE: Duration = Duration::from_millis(5);
 /// After this many election time-outs the member appends its forwarded commands itself. A duplicate does no harm.
 const FORWARD_TIMEOUTS: u32 = 5;
+/// A called member has a second to find the call, and this many election time-outs to get its answer ordered.
+const CALL_TIMEOUTS: u32 = 2;
+/// The reads of the journal over which that time is spread.
+const CALL_READS: u32 = 20;
+/// The attempts to register a process whose member is listed as it is.
+const REGISTER_ATTEMPTS: u32 = 2;
 
-/// Adds this member if the cluster lacks it, and publishes its attributes if they have changed. Returns its id.
+/// Adds this member if the cluster lacks it, publishes its attributes if they have changed, and registers its process.
+/// Returns its id.
 pub(crate) async fn join(
     state: &mut State,
     journal: &Arc<dyn Journal>,
@@ -29,136 +42,257 @@ pub(crate) async fn join(
     options: &ClusterOptions,
     level: Level,
 ) -> Result<MemberId, OpenError> {
-    let new_id = MemberId(rand::random_range(1..=u64::MAX));
-    let mut joiner = Joiner { state, journal: &**journal, options, level };
+    let random_id = MemberId(rand::random_range(1..=u64::MAX));
+    let mut seat = Seat::new(options, level, random_id);
+    let mut joiner = Joiner { state, journal, clock, options, level, heard: BTreeSet::new() };
+    warn_of_other_cluster(options, joiner.state.cluster());
+
+    let mut register_attempts = 0..REGISTER_ATTEMPTS;
     loop {
         // This goes first: a member that was added and may not publish would hold the cluster back.
         check_version(joiner.state.cluster(), &options.local, level)?;
-        let (member, commands) = joiner.missing_commands(new_id)?;
-        if commands.is_empty() {
-            return Ok(member);
+
+        let (registration, mut commands) = match seat.plan(joiner.state.cluster())? {
+            Plan::Commit(registration, commands) => (registration, commands),
+            Plan::Call(members) => {
+                let answers = joiner.call(random_id, &members).await?;
+                seat.answers.extend(answers);
+                continue;
+            }
+        };
+
+        // A restart must succeed where this process gets no entry in, as when the database is full. If nothing else is
+        // missing, it therefore gives up soon, and registers while it runs.
+        let only_registers = commands.is_empty();
+        let must_register = is_unregistered(joiner.state.cluster(), registration);
+        if only_registers && (!must_register || register_attempts.next().is_none()) {
+            options.joining.process.joined(registration);
+            return Ok(registration.member);
         }
-        // A busy leader is always one round trip ahead, so a direct append is the last resort.
-        if joiner.forward(member, &commands).await? {
-            continue;
-        }
-        match append_and_apply(joiner.state, journal, clock, commands, level).await? {
-            Some(outcomes) => check_outcomes(&outcomes)?,
-            None => drop(joiner.read_until(|_| false).await?),
+
+        commands.extend(must_register.then(|| registration.command()));
+        if let Attempt::Refused(error) = joiner.commit(registration.member, commands).await?
+            && !only_registers
+        {
+            return Err(error);
         }
     }
 }
 
+fn is_unregistered(cluster: &Cluster, registration: Registration) -> bool {
+    let listed = cluster.members().get(&registration.member);
+    cluster.level() >= Presence::LEVEL
+        && listed.is_none_or(|member| member.start != registration.start)
+}
+
+fn warn_of_other_cluster(options: &ClusterOptions, cluster: &Cluster) {
+    let is_new = options.local.member.is_none();
+    if is_new && options.joining.listing == Listing::Advisory && is_other_cluster(options, cluster)
+    {
+        tracing::warn!(
+            members = cluster.members().len(),
+            "--initial-cluster lists only this member, but it joins the existing cluster that the token names"
+        );
+    }
+}
+
+/// The result of one attempt to get commands into the journal.
+enum Attempt {
+    Applied,
+    /// They are not in the entries so far. The cluster may have changed.
+    Missed,
+    /// The journal takes no entry at present.
+    Refused(OpenError),
+}
+
+/// The I/O of a process that joins. Its commit loop does not run yet.
 struct Joiner<'a> {
     state: &'a mut State,
-    journal: &'a dyn Journal,
+    journal: &'a Arc<dyn Journal>,
+    clock: &'a dyn Clock,
     options: &'a ClusterOptions,
     level: Level,
+    /// The members that have registered in the entries read since the last call.
+    heard: BTreeSet<MemberId>,
 }
 
 impl Joiner<'_> {
-    /// This member's id, and the commands that the journal still lacks for it.
-    fn missing_commands(&self, new_id: MemberId) -> Result<(MemberId, Vec<Command>), OpenError> {
-        let (cluster, local) = (self.state.cluster(), &self.options.local);
-        let add = |member, urls: &[String]| Command::MemberAdd {
-            member,
-            peer_urls: urls.to_vec(),
-            learner: false,
-        };
-        let initial = &self.options.initial_members;
-        let (member, mut commands) = match find_member(cluster, local)? {
-            Some(member) => (member, Vec::new()),
-            None if cluster.members().is_empty() && !initial.is_empty() => (
-                find_initial_member(self.options)?,
-                initial.iter().map(|(id, urls)| add(*id, urls)).collect(),
-            ),
-            None => (new_id, vec![add(new_id, &local.peer_urls)]),
-        };
-        let is_published = cluster.members().get(&member).is_some_and(|known| {
-            (&known.name, &known.client_urls) == (&local.name, &local.client_urls)
-                && (known.version, known.level) == (Some(local.version), self.level)
-        });
-        if !is_published {
-            let LocalMember { name, client_urls, version, .. } = local.clone();
-            commands.push(Command::MemberPublish {
-                member,
-                name,
-                client_urls,
-                version,
-                level: self.level,
-            });
+    /// Makes one attempt to commit `commands` in the name of `member`.
+    async fn commit(
+        &mut self,
+        member: MemberId,
+        mut commands: Vec<Command>,
+    ) -> Result<Attempt, OpenError> {
+        // Changing members takes root's rights, and whoever can write to the journal has more than those.
+        if self.state.auth().is_enabled() {
+            commands = commands.into_iter().map(|command| command.by(Identity::Server)).collect();
         }
-        Ok((member, commands))
+
+        // A busy leader is always one round trip ahead, so a direct append is the last resort.
+        let planned_for = self.state.cluster().clone();
+        match self.forward(member, &commands).await? {
+            Attempt::Missed if *self.state.cluster() == planned_for => {}
+            attempt => return Ok(attempt),
+        }
+
+        match append_and_apply(self.state, self.journal, self.clock, commands, self.level).await {
+            Ok(Some(outcomes)) => check_outcomes(&outcomes).map(|()| Attempt::Applied),
+            Ok(None) => self.read(|_, _| Ok(false)).await.map(|_| Attempt::Missed),
+            Err(error @ OpenError::Journal(JournalError::Diverged(_))) => Err(error),
+            Err(error @ OpenError::Journal(_)) => Ok(Attempt::Refused(error)),
+            Err(error) => Err(error),
+        }
     }
 
-    /// Sends commands to the leader. True if they were found in the journal in time.
-    async fn forward(&mut self, member: MemberId, commands: &[Command]) -> Result<bool, OpenError> {
+    /// Sends commands to the leader, and waits for them to appear in the journal.
+    async fn forward(
+        &mut self,
+        member: MemberId,
+        commands: &[Command],
+    ) -> Result<Attempt, OpenError> {
         let (session, epoch) = (rand::random(), self.state.epoch());
         let applied = self.state.position();
         let is_listed = self.state.cluster().members().contains_key(&member);
-        let proof = if is_listed { None } else { nonce_at(self.journal, applied).await };
+        let proof = if is_listed { None } else { nonce_at(&**self.journal, applied).await };
         let hello = Hello { member, session, epoch, applied, proof };
-        let Some(mut connection) = self.connect(hello).await else { return Ok(false) };
-        if connection
-            .to_leader
-            .send(FollowerMessage::commands(epoch, 1, commands.to_vec()))
-            .await
-            .is_err()
-        {
-            return Ok(false);
+        let Some(mut connection) = self.connect(hello).await else { return Ok(Attempt::Missed) };
+
+        let message = FollowerMessage::commands(epoch, 1, commands.to_vec());
+        if connection.to_leader.send(message).await.is_err() {
+            return Ok(Attempt::Missed);
         }
+
+        // The leader may spread the commands over several entries.
+        let mut missing = commands.len();
+        let mut has_all = |entry: &Entry, outcomes: &[Outcome]| {
+            let own = entry
+                .origins
+                .iter()
+                .filter(|origin| (origin.member, origin.session) == (member, session));
+            for origin in own {
+                let count = usize::try_from(origin.count).unwrap_or(usize::MAX);
+                check_outcomes(outcomes.iter().skip(origin.at).take(count))?;
+                missing = missing.saturating_sub(count);
+            }
+            Ok(missing == 0)
+        };
+
         let deadline = Instant::now() + self.options.election_timeout * FORWARD_TIMEOUTS;
+        let mut is_connected = true;
         while Instant::now() < deadline && self.state.epoch() == epoch {
-            if self
-                .read_until(|origin| (origin.member, origin.session) == (member, session))
-                .await?
-            {
-                return Ok(true);
+            if self.read(&mut has_all).await? == Read::Found {
+                return Ok(Attempt::Applied);
+            }
+            if !is_connected {
+                break;
             }
             match timeout_at(deadline, connection.from_leader.recv()).await {
-                Ok(Some(LeaderMessage::Refused { error, .. })) => return Err(cannot_join(error)),
+                Ok(Some(LeaderMessage::Refused { error, .. })) => {
+                    return Ok(Attempt::Refused(cannot_join(error)));
+                }
                 // Any other message is a reason to read the journal again.
                 Ok(Some(_)) => sleep(READ_PAUSE).await,
-                _ => break,
+                // An older process of this member ends as soon as it has ordered the commands, so look once more.
+                _ => is_connected = false,
             }
         }
-        Ok(false)
+        Ok(Attempt::Missed)
     }
 
     async fn connect(&self, hello: Hello) -> Option<PeerConnection> {
         let cluster = self.state.cluster();
-        let leader = cluster.leader().filter(|leader| *leader != hello.member)?;
-        let connect =
-            self.options.peers.connect(leader, cluster.peer_urls(leader)?.to_vec(), hello);
+        let leader = cluster.leader()?;
+        let urls = cluster.peer_urls(leader)?;
+        // This process has bound that address, and does not serve it yet.
+        if shares_url(&self.options.local, urls) {
+            return None;
+        }
+
+        let connect = self.options.peers.connect(leader, urls.to_vec(), hello);
         let result = timeout(self.options.election_timeout, connect).await.ok()?;
         result.inspect_err(|error| tracing::info!(%error, "cannot connect to the leader, joining through the journal")).ok()
     }
 
-    /// Applies entries until the journal ends, or until commands of a `wanted` origin have taken effect. True in the
-    /// second case.
-    async fn read_until(&mut self, wanted: impl Fn(&Origin) -> bool) -> Result<bool, OpenError> {
+    /// Calls `members` through the journal, and waits for their processes to register again. `caller` is an id that
+    /// no member has.
+    async fn call(
+        &mut self,
+        caller: MemberId,
+        members: &[MemberId],
+    ) -> Result<BTreeMap<MemberId, Answer>, OpenError> {
+        tracing::info!(
+            members = members.len(),
+            "asking whether the members that are in the way still run"
+        );
+        let listed = self.state.cluster().members();
+        let starts: Vec<_> = members.iter().map(|id| (*id, listed[id].start)).collect();
+
+        // An answer may come in the same read as the call itself.
+        self.heard.clear();
+        let calls = members.iter().map(|id| Command::Presence(Presence::Call { member: *id }));
+        match self.commit(caller, calls.collect()).await? {
+            Attempt::Applied => {}
+            Attempt::Missed => return Ok(BTreeMap::new()),
+            Attempt::Refused(error) => return Err(error),
+        }
+
+        // Reads are counted instead of time, because nobody can answer while the database is away.
+        let pause =
+            (Duration::from_secs(1) + self.options.election_timeout * CALL_TIMEOUTS) / CALL_READS;
+        let mut reads = 0;
+        while reads < CALL_READS && !members.iter().all(|id| self.heard.contains(id)) {
+            sleep(pause).await;
+            match self.read(|_, _| Ok(false)).await? {
+                Read::Found | Read::Ended => reads += 1,
+                Read::Unavailable => reads = 0,
+            }
+        }
+
+        let answer = |(id, start)| {
+            (id, if self.heard.contains(&id) { Answer::Running } else { Answer::Silent(start) })
+        };
+        Ok(starts.into_iter().map(answer).collect())
+    }
+
+    /// Applies entries until the journal ends, or until `wanted` has returned true for one that took effect.
+    async fn read(
+        &mut self,
+        mut wanted: impl FnMut(&Entry, &[Outcome]) -> Result<bool, OpenError>,
+    ) -> Result<Read, OpenError> {
         let mut found = false;
         while !found {
-            let records =
-                match self.journal.read(Slot(self.state.position().0).next(), READ_BYTES).await {
-                    Ok(records) if !records.is_empty() => records,
-                    Ok(_) | Err(JournalError::Unavailable(_)) => break,
-                    Err(error) => return Err(error.into()),
-                };
+            let next = Slot(self.state.position().0).next();
+            let records = match self.journal.read(next, READ_BYTES).await {
+                Ok(records) if records.is_empty() => return Ok(Read::Ended),
+                Ok(records) => records,
+                Err(JournalError::Unavailable(_)) => return Ok(Read::Unavailable),
+                Err(error) => return Err(error.into()),
+            };
+
             for record in records {
                 let entry = decode(record.slot, &record.body, self.level)?;
                 let outcomes = self.state.apply(Position(record.slot.0), &entry);
                 OpenError::check_decided(self.state)?;
-                for origin in
-                    entry.origins.iter().filter(|origin| wanted(origin) && !is_void(&outcomes))
-                {
-                    let count = usize::try_from(origin.count).unwrap_or(usize::MAX);
-                    check_outcomes(outcomes.iter().skip(origin.at).take(count))?;
-                    found = true;
-                }
+                self.heard.extend(entry.commands.iter().filter_map(registered_member));
+                found |= !is_void(&outcomes) && wanted(&entry, &outcomes)?;
             }
         }
-        Ok(found)
+        Ok(Read::Found)
+    }
+}
+
+/// Why [`Joiner::read`] has stopped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Read {
+    Found,
+    Ended,
+    Unavailable,
+}
+
+fn registered_member(command: &Command) -> Option<MemberId> {
+    match command.bare() {
+        Command::Presence(Presence::Register { member, .. }) => Some(*member),
+        _ => None,
     }
 }
 
@@ -174,48 +308,6 @@ fn check_version(cluster: &Cluster, local: &LocalMember, level: Level) -> Result
     }
 }
 
-/// Finds this member by its earlier id, or else by its peer URLs.
-fn find_member(cluster: &Cluster, local: &LocalMember) -> Result<Option<MemberId>, OpenError> {
-    if let Some(id) = local.member {
-        if cluster.is_removed(id) {
-            return Err(OpenError::Entry(format!(
-                "member {:016x} ({}) was removed from the cluster and cannot come back: to add this machine again, \
-                 empty its --data-dir and start it",
-                id.0, local.name
-            )));
-        }
-        if cluster.members().contains_key(&id) {
-            return Ok(Some(id));
-        }
-    }
-    let mut same_url =
-        cluster.members().iter().filter(|(_, member)| shares_url(local, &member.peer_urls));
-    if let Some((_, other)) =
-        same_url.clone().find(|(_, member)| !member.name.is_empty() && member.name != local.name)
-    {
-        return Err(OpenError::Entry(format!(
-            "--initial-advertise-peer-urls {} belongs to member {} of this cluster, and this one is called {}: give \
-             each member its own --name and peer URL",
-            local.peer_urls.join(","),
-            other.name,
-            local.name
-        )));
-    }
-    Ok(same_url.next().map(|(id, _)| *id))
-}
-
-fn find_initial_member(options: &ClusterOptions) -> Result<MemberId, OpenError> {
-    let found = options.initial_members.iter().find(|(_, urls)| shares_url(&options.local, urls));
-    found.map(|(id, _)| *id).ok_or_else(|| {
-        let urls = options.local.peer_urls.join(",");
-        OpenError::Entry(format!("--initial-cluster names no member with the peer URL {urls}"))
-    })
-}
-
-fn shares_url(local: &LocalMember, urls: &[String]) -> bool {
-    urls.iter().any(|url| local.peer_urls.contains(url))
-}
-
 /// Turns the first refusal into an error with its remedy.
 fn check_outcomes<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Result<(), OpenError> {
     let Some(refusal) = outcomes.into_iter().find_map(|outcome| outcome.result.as_ref().err())
@@ -224,7 +316,8 @@ fn check_outcomes<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Result
     };
     Err(cannot_join(match refusal {
         Refusal::TooManyMembers => format!(
-            "the cluster has {} members, which is the limit: remove one that is gone (`etcdctl member remove`)",
+            "the cluster has {} members, which is the limit: remove one that is gone (`etcdctl member remove`), or \
+             start under its name",
             Cluster::MAX_MEMBERS
         ),
         Refusal::MemberTooLarge => format!(

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use journal::Objects;
-use state::{ClusterVersion, MemberId};
+use state::{ClusterVersion, Member, MemberId};
 use tokio::sync::mpsc;
 
 use super::message::{FollowerMessage, Hello, LeaderMessage};
+use super::process::Process;
 
 /// The settings that make an engine one member of a cluster.
 #[derive(Clone)]
@@ -21,10 +22,37 @@ pub struct ClusterOptions {
     pub local: LocalMember,
     /// The members that an empty journal starts with, this one included, and their peer URLs.
     pub initial_members: Vec<(MemberId, Vec<String>)>,
+    /// How this member finds its place in the cluster, and when others lose theirs.
+    pub joining: Joining,
     /// How often members compare digests of their states.
     pub digest_every: Duration,
     /// A follower claims the next epoch if the leader is silent for this long.
     pub election_timeout: Duration,
+}
+
+/// The settings for joining a cluster and for keeping its list of members.
+#[derive(Clone, Debug, Default)]
+pub struct Joining {
+    /// The process in which the engine is opened.
+    pub process: Process,
+    /// What the initial members mean for a journal that has members already.
+    pub listing: Listing,
+    /// The operator has not given other peer URLs since the last start, so a change by `MemberUpdate` stands.
+    pub keeps_peer_urls: bool,
+    /// As the leader, retire a member that has been silent for this long. `None` is never.
+    pub retire_after: Option<Duration>,
+}
+
+/// What a process without a data directory does if the cluster has none of its initial members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Listing {
+    /// It joins: the operator has not described a cluster.
+    #[default]
+    Open,
+    /// It joins with a warning.
+    Advisory,
+    /// It is refused, because it was meant for another cluster.
+    Binding,
 }
 
 /// The attributes that a member publishes when it starts.
@@ -40,6 +68,13 @@ pub struct LocalMember {
     pub client_urls: Vec<String>,
     /// The newest cluster version that it supports.
     pub version: ClusterVersion,
+}
+
+impl LocalMember {
+    /// True if the cluster lists `member` with this name and these client URLs.
+    pub(super) fn is_published_as(&self, member: &Member) -> bool {
+        member.name == self.name && member.client_urls == self.client_urls
+    }
 }
 
 /// The network between members.

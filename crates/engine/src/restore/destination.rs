@@ -212,7 +212,9 @@ fn clear(dir: &Path) -> io::Result<()> {
             // Succeeds only if the folder is empty.
             DOWNLOADS => drop(fs::remove_dir(path)),
             "checkpoints" | ARCHIVE => fs::remove_dir_all(path)?,
-            "LOCK" | "identity" | "identity.unfinished" | "spare.tmp" => fs::remove_file(path)?,
+            "LOCK" | "member" | "identity" | "identity.unfinished" | "spare.tmp" => {
+                fs::remove_file(path)?
+            }
             name if name.ends_with(".journal") => fs::remove_file(path)?,
             name => {
                 let what = format!("it holds {name}, which no restore has written");

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use super::{Destination, Progress, StoreError};
 use crate::checkpoint;
 use crate::entries::RESTORING;
+use crate::store_id::StoreId;
 
 /// Attempts to append the marker while the outcome is unknown, and the pause between them.
 const ATTEMPTS: u32 = 10;
@@ -100,6 +101,9 @@ impl ReservedJournal {
         scratch: &Destination,
         progress: Progress<'_>,
     ) -> Result<Digest, StoreError> {
+        // The data directories of the store that this one is restored from must not be taken for its own.
+        StoreId::renew(&*self.objects).await.map_err(failed)?;
+
         state.start_new_journal();
         let (epoch, clock) = (state.epoch(), state.clock());
         let empty = Entry { epoch, clock, commands: Vec::new(), origins: Vec::new() };

@@ -382,12 +382,32 @@ pub fn refuse_etcd(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
     if !disk.exists(&member.join("snap")) && !disk.exists(&member.join("wal")) {
         return Ok(());
     }
+    refuse_mixed(disk, dir)?;
     Err(JournalError::Occupied(format!(
         "{} is the data directory of an etcd; it was left untouched. To migrate the data, stop \
          that etcd, run `meridian restore {} --data-dir DIR`, and start this server with \
          --data-dir DIR",
         dir.display(),
         dir.display()
+    )))
+}
+
+/// Refuses a directory with etcd's files that Meridian has used too. Meridian never writes into etcd's directory, so it
+/// was there first, and etcd knew nothing of its data.
+///
+/// # Errors
+/// [`JournalError::Occupied`].
+pub fn refuse_mixed(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
+    let names = disk.list(dir).unwrap_or_default();
+    if !names.iter().any(|name| name == "identity" || name.ends_with(".journal")) {
+        return Ok(());
+    }
+    Err(JournalError::Occupied(format!(
+        "{dir} holds Meridian's data, and in {dir}/member that of an etcd which was started here \
+         later and began without it; both were left untouched. To go on with Meridian's data, \
+         stop that etcd, move {dir}/member out of the directory and start again. To take etcd's \
+         instead, run `meridian restore {dir}/member --data-dir DIR`",
+        dir = dir.display()
     )))
 }
 

@@ -3,17 +3,23 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::time::Duration;
+
+use engine::replication::Listing;
 
 use super::flags::{FlagError, Flags};
 use super::identity::{self, Identity};
 use super::url::{self, Url};
 
+/// etcd's default for `--initial-cluster-token`.
+const DEFAULT_TOKEN: &str = "etcd-cluster";
+
 /// `--initial-cluster-state`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InitialClusterState {
-    /// An empty data directory begins a new cluster.
+    /// An empty journal begins a new cluster.
     New,
-    /// There has to be a cluster already: an empty data directory is refused.
+    /// There has to be a cluster already: an empty journal is refused.
     Existing,
 }
 
@@ -26,6 +32,58 @@ pub struct InitialMember {
     pub peer_urls: Vec<Url>,
 }
 
+/// How a member of a shared journal joins, and when it retires others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Membership {
+    /// What `--initial-cluster` means for a cluster that has none of its members.
+    pub listing: Listing,
+    /// A flag gives the peer URLs. The default must not replace those that the cluster lists.
+    pub names_peer_urls: bool,
+    /// `--retire-members-after`; `None` is never.
+    pub retire_after: Option<Duration>,
+}
+
+impl Membership {
+    fn resolve(flags: &Flags, state: InitialClusterState, listed: usize) -> Result<Self, String> {
+        let retire_after = flags.positive("retire-members-after");
+        let shortest = Duration::from_millis(flags.uint("election-timeout")).saturating_mul(3);
+        let is_given = flags.is_set("retire-members-after");
+        if is_given && retire_after.is_some_and(|after| after < shortest) {
+            return Err(format!(
+                "--retire-members-after must be at least three times --election-timeout, so that \
+                 members can connect to a new leader: give {shortest:?} or more, or 0 for never"
+            ));
+        }
+
+        Ok(Self {
+            listing: listing(flags, state, listed),
+            names_peer_urls: flags.is_set("initial-advertise-peer-urls")
+                || flags.is_set("initial-cluster"),
+            retire_after,
+        })
+    }
+}
+
+fn listing(flags: &Flags, state: InitialClusterState, listed: usize) -> Listing {
+    if !flags.is_set("initial-cluster") {
+        return Listing::Open;
+    }
+    if listed > 1 {
+        return Listing::Binding;
+    }
+
+    // The member lists only itself. So does the first of each cluster that kubeadm makes, all with the default token.
+    // Only a token that somebody chose shows that an existing cluster may be meant.
+    let has_own_token = flags.text("initial-cluster-token") != DEFAULT_TOKEN;
+    match state {
+        InitialClusterState::Existing => Listing::Open,
+        InitialClusterState::New if has_own_token && !flags.is_set("initial-cluster-state") => {
+            Listing::Advisory
+        }
+        InitialClusterState::New => Listing::Binding,
+    }
+}
+
 /// The validated bootstrap flags.
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
@@ -34,6 +92,7 @@ pub(crate) struct Bootstrap {
     pub(crate) initial_members: Vec<InitialMember>,
     pub(crate) token: String,
     pub(crate) state: InitialClusterState,
+    pub(crate) membership: Membership,
 }
 
 impl Bootstrap {
@@ -68,7 +127,8 @@ impl Bootstrap {
         if shared {
             identity.cluster_id = identity::shared_cluster_id(&token);
         }
-        Ok(Self { peer_urls, identity, initial_members, token, state })
+        let membership = Membership::resolve(flags, state, members.len())?;
+        Ok(Self { peer_urls, identity, initial_members, token, state, membership })
     }
 }
 

@@ -55,7 +55,7 @@ pub use journal::JournalPlace;
 pub(crate) use load::load;
 pub use log::{LogFormat, LogLevel, LogOutput, LogSettings};
 pub(crate) use members::restored_identity;
-pub use members::{InitialClusterState, InitialMember};
+pub use members::{InitialClusterState, InitialMember, Membership};
 pub use memory::Values;
 pub use notice::Notice;
 pub use rotation::Rotation;
@@ -113,8 +113,10 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// Peer URLs reported by MemberList.
     pub initial_advertise_peer_urls: Vec<Url>,
-    /// `Existing` rejects an empty data directory.
+    /// `Existing` never creates a store.
     pub initial_cluster_state: InitialClusterState,
+    /// How a member of a shared journal joins, and when it retires others.
+    pub membership: Membership,
     /// The ids for a new data directory; an existing one keeps its own. A shared journal may assign
     /// a different member id.
     pub identity: Identity,

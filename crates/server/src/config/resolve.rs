@@ -94,6 +94,7 @@ fn build(
         initial_advertise_peer_urls: member.peer_urls,
         initial_cluster_state: member.state,
         identity: member.identity,
+        membership: member.membership,
         initial_members: member.initial_members,
         initial_cluster_token: member.token,
         encryption_config: flags.path("encryption-config"),

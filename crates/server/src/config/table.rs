@@ -98,6 +98,12 @@ const MERIDIAN: &[Flag] = &[
     used("values-in-memory", Bool, "false", "Write no value files, to allow a rollback."),
     used("encryption-config", Path, "", "Encrypt stored data with this EncryptionConfiguration."),
     used(
+        "retire-members-after",
+        Duration,
+        "10m0s",
+        "Take a member that added itself off the list after this silence; 0 is never.",
+    ),
+    used(
         "hold-level",
         Uint,
         "0",
@@ -206,7 +212,7 @@ const CLUSTERING: &[Flag] = &[
         "initial-cluster-state",
         OneOf(&["new", "existing"]),
         "new",
-        "'existing' refuses an empty data directory.",
+        "'existing' never creates a store.",
     ),
     used(
         "initial-cluster-token",

@@ -32,6 +32,8 @@ pub enum MemberError {
     Diverged(String),
     /// The journal takes no further entries from it. The log has the cause.
     Rejected,
+    /// A newer process has started as this member. The log says where.
+    Displaced,
     /// Its disk failed, or a part of it panicked.
     Failed(StoreFailure),
 }
@@ -43,7 +45,10 @@ impl MemberError {
         match self {
             Self::Diverged(_) => DIVERGED,
             Self::Failed(StoreFailure::Panic { .. }) => PANICKED,
-            Self::Refused(_) | Self::Rejected | Self::Failed(StoreFailure::Disk(_)) => 1,
+            Self::Refused(_)
+            | Self::Rejected
+            | Self::Displaced
+            | Self::Failed(StoreFailure::Disk(_)) => 1,
         }
     }
 }
@@ -62,6 +67,11 @@ impl fmt::Display for MemberError {
                  since, start this member again"
             ),
             Self::Rejected => f.write_str("the commit loop ended: the journal rejects appends"),
+            Self::Displaced => f.write_str(
+                "a newer process has started as this member, and a member has only one. Do not start \
+                 this one again as it is: that would end the other. If both are meant to run, give \
+                 this one its own --name and peer URL, and an empty --data-dir",
+            ),
             Self::Failed(failure) => failure.fmt(f),
         }
     }
@@ -96,6 +106,7 @@ pub(super) fn of(engine: &Engine, requested: Option<&'static str>) -> Result<Sto
         (Some(why), _) => Ok(Stopped::Requested(why)),
         (None, Some(StopReason::Removed)) => Ok(Stopped::Removed),
         (None, Some(StopReason::Overtaken)) => Ok(Stopped::Overtaken),
+        (None, Some(StopReason::Displaced)) => Err(MemberError::Displaced),
         (None, _) => Err(MemberError::Rejected),
     }
 }

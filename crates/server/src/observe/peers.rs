@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::exposition::{Exposition, Type};
 use super::histogram::Histogram;
 
-/// Limit on tracked members. Traffic of further members is not counted.
+/// Limit on tracked members. Traffic of further members is not counted while all of these are connected.
 const MAX_PEERS: usize = 256;
 
 /// The counters of all remote members. Clones share them.
@@ -85,7 +85,10 @@ impl PeerMetrics {
     pub fn of(&self, member: u64) -> Arc<Peer> {
         let mut peers = self.0.lock();
         if !peers.contains_key(&member) && peers.len() >= MAX_PEERS {
-            return Arc::default();
+            // Pods come and go for years, so a member without a connection makes room.
+            let idle = peers.iter().find(|(_, peer)| Arc::strong_count(peer) == 1);
+            let Some(idle) = idle.map(|(id, _)| *id) else { return Arc::default() };
+            peers.remove(&idle);
         }
         Arc::clone(peers.entry(member).or_default())
     }
@@ -144,5 +147,21 @@ impl PeerMetrics {
         for (remote, peer) in &peers {
             out.histogram(name, &[("To", remote)], &peer.round_trip);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_member_is_counted_in_place_of_one_that_is_gone() {
+        let metrics = PeerMetrics::default();
+        let _connected = ActiveConnection::with(metrics.of(0));
+        (1..=MAX_PEERS as u64).for_each(|member| metrics.of(member).failed());
+
+        let peers = metrics.0.lock();
+        assert_eq!(peers.len(), MAX_PEERS);
+        assert!(peers.contains_key(&0) && peers.contains_key(&(MAX_PEERS as u64)));
     }
 }

@@ -97,6 +97,9 @@ pub fn of_command(command: &Command) -> String {
                 client_urls.join(",")
             ),
         ),
+        Command::Presence(presence) => {
+            put_text(&mut out, format_args!("member_presence:<ID:{}>", presence.member().0));
+        }
         Command::LeaseRenew { ids } => {
             put_text(&mut out, format_args!("lease_renew:<count:{}>", ids.len()));
         }

@@ -302,6 +302,7 @@ impl StoreMetrics {
                 | Command::MemberPublish { .. }
                 | Command::LevelRaise { .. }
                 | Command::MemberUpdate { .. }
+                | Command::Presence(_)
                 | Command::LeaseRenew { .. }
                 | Command::Timeline(_)
                 | Command::DigestDue

@@ -25,6 +25,7 @@ use tokio::time::timeout;
 use super::dial::{Dialer, Transport};
 use super::message::{self, Opening};
 use super::queue::Queue;
+use super::store::KnownStore;
 use super::{FOLLOW, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
 use crate::config::Url;
 use crate::grpc::Decoder;
@@ -39,6 +40,7 @@ const COALESCE_BYTES: usize = 64 << 10;
 #[derive(Clone, Debug)]
 pub struct PeerClient {
     cluster: u64,
+    store: KnownStore,
     dialer: Dialer,
     counts: PeerMetrics,
     timing: Timing,
@@ -50,7 +52,20 @@ impl PeerClient {
     /// A client for the members of `cluster`. `runtime` must drive I/O and time.
     #[must_use]
     pub fn new(cluster: u64, dialer: Dialer, runtime: Handle) -> Self {
-        Self { cluster, dialer, counts: PeerMetrics::default(), timing: Timing::default(), runtime }
+        Self {
+            cluster,
+            store: KnownStore::default(),
+            dialer,
+            counts: PeerMetrics::default(),
+            timing: Timing::default(),
+            runtime,
+        }
+    }
+
+    /// Names `store` to the leader.
+    #[must_use]
+    pub fn of_store(self, store: KnownStore) -> Self {
+        Self { store, ..self }
     }
 
     /// Replaces the default times.
@@ -73,9 +88,14 @@ impl Peers for PeerClient {
         peer_urls: Vec<String>,
         hello: Hello,
     ) -> BoxFuture<'static, Result<PeerConnection, String>> {
-        let Self { cluster, dialer, counts, timing, runtime } = self.clone();
+        let Self { cluster, store, dialer, counts, timing, runtime } = self.clone();
         let peer = counts.of(member.0);
-        let first = message::encode_hello(Opening { cluster, hello, heartbeat: timing.heartbeat });
+        let first = message::encode_hello(Opening {
+            cluster,
+            store: store.get(),
+            hello,
+            heartbeat: timing.heartbeat,
+        });
         let opening = runtime.spawn(open_any(dialer, peer_urls, first, Arc::clone(&peer), timing));
         let mut opening = AbortOnDrop(opening);
         Box::pin(async move {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::EngineError;
+use engine::StoreId;
 use engine::replication::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
 use journal::{Nonce, Slot};
 use prost::Message;
@@ -29,15 +30,18 @@ pub(super) fn unknown_message(what: &str) -> String {
 pub struct Opening {
     /// The id of the caller's cluster.
     pub cluster: u64,
+    /// The identity of the caller's store, if it knows one.
+    pub store: Option<StoreId>,
     /// The caller.
     pub hello: Hello,
     /// The caller expects a message at least this often.
     pub heartbeat: Duration,
 }
 
-pub(super) fn encode_hello(Opening { cluster, hello, heartbeat }: Opening) -> Bytes {
+pub(super) fn encode_hello(Opening { cluster, store, hello, heartbeat }: Opening) -> Bytes {
     request(Request::Hello(pb::Hello {
         cluster,
+        store: store.map(|id| id.to_string()).unwrap_or_default(),
         member: hello.member.0,
         session: hello.session,
         epoch: hello.epoch.0,
@@ -68,7 +72,12 @@ pub fn decode_hello(message: Bytes) -> Result<Opening, String> {
         0 => UNSTATED_HEARTBEAT,
         millis => Duration::from_millis(millis.into()),
     };
-    Ok(Opening { cluster: message.cluster, hello, heartbeat })
+    Ok(Opening {
+        cluster: message.cluster,
+        store: StoreId::parse(&message.store),
+        hello,
+        heartbeat,
+    })
 }
 
 fn encode_nonce(nonce: Option<Nonce>) -> Bytes {
@@ -238,7 +247,12 @@ mod tests {
             applied: Position(9),
             proof: Some(Nonce(5)),
         };
-        let opening = Opening { cluster: 0xc1, hello: message, heartbeat: Duration::from_secs(2) };
+        let opening = Opening {
+            cluster: 0xc1,
+            store: Some(StoreId(7)),
+            hello: message,
+            heartbeat: Duration::from_secs(2),
+        };
         assert_eq!(decode_hello(bare(encode_hello(opening))), Ok(opening));
         let earlier = decode_hello(bare(request(Request::Hello(pb::Hello::default())))).unwrap();
         assert_eq!((earlier.hello.proof, earlier.heartbeat), (None, UNSTATED_HEARTBEAT));

@@ -9,6 +9,7 @@ pub mod message;
 pub(crate) mod position;
 mod queue;
 mod service;
+mod store;
 mod timing;
 
 use std::time::Duration;
@@ -21,6 +22,7 @@ use tokio::sync::mpsc;
 pub use client::PeerClient;
 pub use dial::{Dialer, Network};
 pub use service::{Method, PeerService};
+pub use store::KnownStore;
 pub use timing::Timing;
 
 /// The limit at each end, in each direction.

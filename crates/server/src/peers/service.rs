@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use super::message::{self, Opening};
 use super::queue::Queue;
+use super::store::KnownStore;
 use super::{Leader, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
 use crate::grpc::{Code, Context, Kind, Messages, Payload, Requests, Service, Settings, Status};
 use crate::observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
@@ -33,6 +34,7 @@ const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct PeerService {
     cluster: u64,
+    store: KnownStore,
     leader: Arc<dyn Leader>,
     /// Required by the gRPC layer, and not exported.
     metrics: Arc<Metrics>,
@@ -63,12 +65,19 @@ impl PeerService {
         let metrics = Arc::new(Metrics::new([NAME].into_iter(), MetricsSettings::default()));
         Self {
             cluster,
+            store: KnownStore::default(),
             leader,
             metrics,
             counts: PeerMetrics::default(),
             timing: Timing::default(),
             refusal_logged: Arc::default(),
         }
+    }
+
+    /// Refuses the members of other stores than `store`.
+    #[must_use]
+    pub fn of_store(self, store: KnownStore) -> Self {
+        Self { store, ..self }
     }
 
     /// Replaces the default times.
@@ -108,9 +117,12 @@ impl PeerService {
         let limit = self.timing.open_timeout();
         let first = timeout(limit, requests.next()).await.map_err(|_| hello_timeout())?;
         let first = first.ok_or_else(hello_timeout)??;
-        let Opening { cluster, hello, heartbeat } =
+        let Opening { cluster, store, hello, heartbeat } =
             message::decode_hello(first).map_err(malformed)?;
-        if cluster != self.cluster || !self.leader.admits(hello).await {
+        if cluster != self.cluster
+            || self.store.differs_from(store)
+            || !self.leader.admits(hello).await
+        {
             self.log_refusal(cluster, hello.member);
             return Err(NOT_A_MEMBER);
         }
@@ -148,7 +160,7 @@ impl PeerService {
         drop(logged);
 
         let reason = if cluster == self.cluster {
-            "the caller is not a member, or was removed".to_owned()
+            "the caller is not a member, or was removed, or belongs to another store with this token".to_owned()
         } else {
             format!(
                 "this is a member of cluster {:x}, and the caller belongs to cluster {cluster:x}: \

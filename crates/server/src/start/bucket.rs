@@ -5,8 +5,8 @@ use std::sync::Arc;
 use journal::JournalError;
 use object_journal::{Address, BucketJournal, Operation};
 
-use super::StartError;
 use super::journal::{Context, Opened, archive, known_by};
+use super::{StartError, directory, store};
 use crate::config::Config;
 use crate::observe::exposition::{Exposition, Type};
 use crate::observe::journal::SharedJournal;
@@ -18,6 +18,14 @@ pub(super) async fn open(
     context: Context,
 ) -> Result<Opened, StartError> {
     tracing::info!(journal = %address, "opening the journal");
+    // Opening reserves an unused prefix for this token, which would lock the right one out if this one is mistyped.
+    if directory::must_join(config) {
+        let exists = BucketJournal::exists(address).await;
+        if !exists.map_err(|error| StartError(format!("--journal={address}: {error}")))? {
+            return Err(store::nothing_to_join(config));
+        }
+    }
+
     let cluster = format!("{:x}", config.identity.cluster_id);
     let opened = BucketJournal::open_for(address, &cluster, context.failure).await;
     let journal = opened.map_err(|error| match error {

@@ -1,13 +1,16 @@
 //! Builds the parts that only a member of a shared journal needs: peer client and cluster
 //! options.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use engine::replication::{ClusterOptions, LocalMember};
-use journal::Objects;
+use engine::replication::{ClusterOptions, Joining, LocalMember, Process};
+use parking_lot::Mutex;
 use state::MemberId;
 use tokio::runtime::Handle;
 
+use super::store::ConfirmedStore;
 use super::{StartError, texts};
 use crate::config::Config;
 use crate::observe::peers::PeerMetrics;
@@ -21,17 +24,26 @@ pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, S
     Ok(opened.map_err(|error| StartError(error.to_string()))?.map(Arc::new))
 }
 
-/// `member` is the id from an earlier start.
+/// This process as the member of each data directory. It outlives a start, because a member that starts again within
+/// the process, as after a rollback, is not a second process.
+static PROCESSES: Mutex<BTreeMap<PathBuf, Process>> = Mutex::new(BTreeMap::new());
+
 pub(super) fn options(
     config: &Config,
-    member: Option<u64>,
-    objects: Arc<dyn Objects>,
+    store: &ConfirmedStore,
     metrics: &PeerMetrics,
     dialer: Dialer,
 ) -> ClusterOptions {
-    let client = PeerClient::new(config.identity.cluster_id, dialer, Handle::current());
+    let client = PeerClient::new(config.identity.cluster_id, dialer, Handle::current())
+        .of_store(store.known.clone());
+    let joining = Joining {
+        process: PROCESSES.lock().entry(config.data_dir.clone()).or_default().clone(),
+        listing: config.membership.listing,
+        keeps_peer_urls: !config.membership.names_peer_urls || store.has_same_peer_urls(config),
+        retire_after: config.membership.retire_after,
+    };
     let local = LocalMember {
-        member: member.map(MemberId),
+        member: store.member.map(MemberId),
         name: config.name.clone(),
         peer_urls: texts(&config.initial_advertise_peer_urls),
         client_urls: texts(&config.advertise_client_urls),
@@ -42,8 +54,9 @@ pub(super) fn options(
         initial_members.map(|member| (MemberId(member.member_id), texts(&member.peer_urls)));
     ClusterOptions {
         peers: Arc::new(client.counting(metrics.clone()).timed(timing(config))),
-        objects,
+        objects: Arc::clone(&store.objects),
         local,
+        joining,
         digest_every: config.digest_every,
         initial_members: initial_members.collect(),
         election_timeout: config.election_timeout,

@@ -11,6 +11,11 @@ use crate::config::{Config, Identity as Ids, InitialClusterState};
 
 /// The file that stores the member and cluster ids.
 pub(crate) const IDENTITY: &str = "identity";
+/// etcd keeps its data in a folder of this name, and refuses a directory in which it is a file. Without the file it
+/// would serve an empty store.
+const ETCD_GUARD: &str = "member";
+const ETCD_GUARD_TEXT: &str = "This is a data directory of Meridian. This file keeps etcd from starting here with an \
+                               empty store.\n";
 /// The lock file used with a shared journal. A file journal has its own lock.
 const LOCK: &str = "lock";
 /// Prefix of the checksum line. Older releases neither write nor read it.
@@ -28,18 +33,17 @@ pub(super) fn open(config: &Config) -> Result<Ids, StartError> {
         Ok(text) if is_shared(&text) => {
             return Err(journal_mismatch(dir, "belongs to a shared journal"));
         }
-        Ok(text) => return parse_identity(&text).ok_or_else(|| damaged(&file)),
+        Ok(text) => {
+            let ids = parse_identity(&text).ok_or_else(|| damaged(&file))?;
+            check_not_founding(config, has_journal(dir))?;
+            keep_etcd_out(dir);
+            return Ok(ids);
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(failed(&file, &error)),
     }
-    if config.initial_cluster_state == InitialClusterState::Existing {
-        return Err(StartError(format!(
-            "--initial-cluster-state existing, but {} holds no member: to start a new cluster, \
-             use --initial-cluster-state new; to restart a member, set --data-dir to its \
-             directory",
-            dir.display()
-        )));
-    }
+
+    check_not_founding(config, false)?;
     if ["member/snap", "member/wal"].iter().any(|part| dir.join(part).exists()) {
         // This is an etcd directory. Write nothing; opening the journal reports the error.
         return Ok(config.identity);
@@ -47,6 +51,45 @@ pub(super) fn open(config: &Config) -> Result<Ids, StartError> {
     create(dir)?;
     write_identity(&file, config.identity).map_err(|error| failed(&file, &error))?;
     Ok(config.identity)
+}
+
+fn check_not_founding(config: &Config, holds_member: bool) -> Result<(), StartError> {
+    if holds_member || config.initial_cluster_state == InitialClusterState::New {
+        return Ok(());
+    }
+    refuse_etcd(&RealDisk, &config.data_dir).map_err(|error| StartError(error.to_string()))?;
+    Err(StartError(format!(
+        "--initial-cluster-state existing, but {} holds no member: to start a new cluster, use \
+         --initial-cluster-state new; to restart a member, set --data-dir to its directory; to \
+         join a cluster, give its --journal and --initial-cluster-token",
+        config.data_dir.display()
+    )))
+}
+
+fn has_journal(dir: &Path) -> bool {
+    let names = RealDisk.list(dir).unwrap_or_default();
+    names.iter().any(|name| name.ends_with(".journal"))
+}
+
+/// True for a process that has never been a member, and was told that its cluster exists.
+pub(super) fn must_join(config: &Config) -> bool {
+    config.initial_cluster_state == InitialClusterState::Existing
+        && !config.data_dir.join(IDENTITY).exists()
+}
+
+/// Puts a file where etcd wants its folder. A failure is only logged, because a restart must not need a free block.
+fn keep_etcd_out(dir: &Path) {
+    let guard = dir.join(ETCD_GUARD);
+    // This removes only an empty folder. One with etcd's data stays, and opening the journal reports it.
+    drop(fs::remove_dir(&guard));
+    if guard.exists() {
+        return;
+    }
+
+    let written = fs::write(&guard, ETCD_GUARD_TEXT).and_then(|()| File::open(dir)?.sync_all());
+    if let Err(error) = written {
+        tracing::warn!(%error, file = %guard.display(), "cannot write the file that keeps etcd out");
+    }
 }
 
 /// The locked data directory of a member of a shared journal. It holds only checkpoints and ids.
@@ -93,6 +136,8 @@ pub(super) fn open_shared(config: &Config) -> Result<SharedDirectory, StartError
 pub(super) fn save_ids(config: &Config, ids: Ids) -> Result<(), StartError> {
     let file = config.data_dir.join(IDENTITY);
     let text = text(ids, true);
+    keep_etcd_out(&config.data_dir);
+
     // A restart must not need a free block.
     if fs::read_to_string(&file).is_ok_and(|stored| stored == text) {
         return Ok(());
@@ -143,7 +188,7 @@ fn create(dir: &Path) -> Result<(), StartError> {
     restrict(dir).map_err(|error| failed(dir, &error))
 }
 
-fn failed(what: &Path, error: &io::Error) -> StartError {
+pub(super) fn failed(what: &Path, error: &io::Error) -> StartError {
     StartError(format!("cannot use {}: {error}; see --data-dir", what.display()))
 }
 
@@ -154,7 +199,9 @@ fn restrict(dir: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn write_identity(file: &Path, ids: Ids) -> io::Result<()> {
-    write(file, &text(ids, false))
+    write(file, &text(ids, false))?;
+    file.parent().into_iter().for_each(keep_etcd_out);
+    Ok(())
 }
 
 fn text(ids: Ids, shared: bool) -> String {
@@ -174,7 +221,8 @@ fn checksum(ids: Ids, shared: bool) -> u32 {
     crc32c::crc32c_append(both, &[u8::from(shared)])
 }
 
-fn write(file: &Path, text: &str) -> io::Result<()> {
+/// Replaces a file durably.
+pub(super) fn write(file: &Path, text: &str) -> io::Result<()> {
     let unfinished = file.with_extension("unfinished");
     fs::write(&unfinished, text)?;
     fs::File::open(&unfinished)?.sync_all()?;

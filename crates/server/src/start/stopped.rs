@@ -9,6 +9,7 @@ use engine::repair::Repair;
 use engine::timeline::SharedStore;
 
 use super::journal::Context;
+use super::store::check_directory;
 use super::{StartError, backend, directory};
 use crate::config::Config;
 use crate::keys;
@@ -29,6 +30,7 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
     let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
 
     let store = shared_store(config, &keys).await?;
+    check_directory(config, &store).await?;
     let repair = Repair::open(store, &config.data_dir.join("checkpoints")).await;
     Ok((repair.map_err(|why| StartError(why.to_string()))?, lock))
 }

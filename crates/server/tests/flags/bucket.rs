@@ -45,7 +45,6 @@ impl Bucket {
             format!("--name={name}"),
             format!("--listen-peer-urls={url}"),
             format!("--initial-advertise-peer-urls={url}"),
-            format!("--initial-cluster={name}={url}"),
         ]
     }
 }

@@ -36,7 +36,6 @@ impl MemberSpec {
             format!("--journal={}", pair.url()),
             format!("--listen-peer-urls={peers}"),
             format!("--initial-advertise-peer-urls={peers}"),
-            format!("--initial-cluster={name}={peers}"),
         ]
     }
 

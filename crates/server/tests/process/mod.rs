@@ -12,6 +12,7 @@ mod failover;
 mod files;
 mod flags;
 mod frames;
+mod identity;
 mod kms;
 mod kms_plugin;
 mod limits;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, LocalMember};
+use engine::replication::{ClusterOptions, Joining, LocalMember};
 use engine::{Engine, Options, Parts, SystemClock, Threads};
 use futures::FutureExt;
 use journal::{Journal, MemoryJournal, MemoryObjects};
@@ -124,6 +124,7 @@ pub(crate) async fn start_with<J: Journal>(
             objects: Arc::<MemoryObjects>::default(),
             local,
             initial_members,
+            joining: Joining::default(),
             digest_every: Duration::from_secs(1),
             election_timeout: ELECTION_TIMEOUT,
         }),

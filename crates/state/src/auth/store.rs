@@ -194,6 +194,7 @@ impl Auth {
             Command::Claim { .. }
             | Command::MemberPublish { .. }
             | Command::LevelRaise { .. }
+            | Command::Presence(_)
             | Command::LeaseRenew { .. }
             | Command::DigestDue
             | Command::DigestIs { .. } => Ok(()),

@@ -4,6 +4,7 @@ use bytes::BufMut;
 
 use crate::cluster::{Cluster, Member};
 use crate::codec::{DecodeError, Reader, fields, put_string, put_unsigned};
+use crate::command::Presence;
 use crate::ids::MemberId;
 use crate::version::Level;
 
@@ -30,6 +31,30 @@ pub(super) fn encode(out: &mut impl BufMut, cluster: &Cluster) {
     if cluster.level > Level::FIRST {
         put_unsigned(out, u64::from(cluster.level.0));
     }
+    if cluster.level >= Presence::LEVEL {
+        encode_presence(out, cluster);
+    }
+}
+
+fn encode_presence(out: &mut impl BufMut, cluster: &Cluster) {
+    for member in cluster.members.values() {
+        fields::put_start(out, member.start);
+        out.put_u8(u8::from(member.permanent));
+    }
+    put_unsigned(out, cluster.removals.len() as u64);
+    cluster.removals.iter().for_each(|member| put_unsigned(out, member.0));
+}
+
+fn decode_presence(reader: &mut Reader<'_>, cluster: &mut Cluster) -> Result<(), DecodeError> {
+    for member in cluster.members.values_mut() {
+        member.start = fields::start(reader)?;
+        member.permanent = reader.flag()?;
+    }
+    cluster.removals = reader.list(|reader| Ok(MemberId(reader.unsigned()?)))?.into();
+    if !cluster.removals.iter().all(|member| cluster.removed.contains(member)) {
+        return reader.damaged("a removal of a member that is not removed");
+    }
+    Ok(())
 }
 
 /// Reads to the end of the block.
@@ -69,6 +94,9 @@ fn decode_members(reader: &mut Reader<'_>, cluster: &mut Cluster) -> Result<(), 
     cluster.version = fields::optional_version(reader)?;
     if reader.remaining() > 0 {
         cluster.level = fields::level(reader)?;
+    }
+    if cluster.level >= Presence::LEVEL {
+        decode_presence(reader, cluster)?;
     }
     Ok(())
 }

@@ -22,7 +22,9 @@
 //!   u count of client URLs, strings, byte 1 for a learner, and its version as the downgrade, byte
 //!   0 if it has not started; u count of removed members, by id, each u; u member that made the
 //!   newest claim, 0 for none; the cluster's version as the downgrade, byte 0 for none; and the
-//!   cluster's level, u, if it is 2 or more. A member's version holds its level as in command 37
+//!   cluster's level, u, if it is 2 or more. A member's version holds its level as in command 37.
+//!   From level 3 on there follow, for each member: u number of its newest start, u process, byte 1
+//!   if it is permanent; and u count of the removals since that level, oldest first, each u member
 //! * **leases** (any): for each lease, by id: s id, s time to live
 //! * **records** (any): for each retained version of a key, in revision order: a record
 //! * **trailer** (one): u count of records, u count of leases, 4 bytes HashKV, 4 bytes digest of

@@ -3,7 +3,7 @@
 use bytes::BufMut;
 
 use super::{DecodeError, Reader, put_signed, put_string, put_unsigned};
-use crate::command::{AlarmType, Permission, PermissionType, TokenDigest};
+use crate::command::{AlarmType, Permission, PermissionType, Start, TokenDigest};
 use crate::ids::MemberId;
 use crate::range::KeyRange;
 use crate::version::{ClusterVersion, Level};
@@ -101,6 +101,15 @@ pub(crate) fn supported(reader: &mut Reader<'_>) -> Result<(ClusterVersion, Leve
         return reader.damaged("a level out of range");
     };
     Ok((ClusterVersion { minor: version.minor & MINOR, ..version }, Level(level)))
+}
+
+pub(crate) fn put_start(out: &mut impl BufMut, start: Start) {
+    put_unsigned(out, start.number);
+    put_unsigned(out, start.process);
+}
+
+pub(crate) fn start(reader: &mut Reader<'_>) -> Result<Start, DecodeError> {
+    Ok(Start { number: reader.unsigned()?, process: reader.unsigned()? })
 }
 
 /// The cluster's level, which this program must support. It is stored only if it is above the first.

@@ -1,6 +1,6 @@
 //! The level that each command requires.
 
-use super::{AuthChange, Command, Op, Txn};
+use super::{AuthChange, Command, Op, Presence, Txn};
 use crate::version::Level;
 
 /// A new command, or a new field of one, gets its level here;
@@ -26,6 +26,7 @@ pub(super) fn level(command: &Command) -> Level {
         | Command::Downgrade { .. } => Level::FIRST,
         Command::LearnerAdd { .. } => Level(2),
         Command::Timeline(_) => Level(3),
+        Command::Presence(_) => Presence::LEVEL,
         Command::Txn(txn) => txn_level(txn),
         Command::Auth(change) => auth_level(change),
         Command::Authenticated(by) => by.command.level(),

@@ -8,6 +8,7 @@ mod identity;
 mod kv;
 mod level;
 mod permission;
+mod presence;
 mod secret;
 mod size;
 
@@ -20,6 +21,7 @@ pub use auth::AuthChange;
 pub use identity::{Authenticated, Identity};
 pub use kv::{Compare, CompareResult, CompareTarget, DeleteRange, MAX_TXN_DEPTH, Op, Put, Txn};
 pub use permission::{Permission, PermissionType};
+pub use presence::{Presence, Start};
 pub use secret::{PasswordHash, TokenDigest};
 
 /// One request that the journal orders.
@@ -116,6 +118,8 @@ pub enum Command {
         /// The highest level that it supports.
         level: Level,
     },
+    /// Register the process of a member, call it, or retire the member.
+    Presence(Presence),
     /// Reset the remaining time of leases. Only a member without a connection to the leader sends it; otherwise
     /// the leader renews leases without a command.
     LeaseRenew {

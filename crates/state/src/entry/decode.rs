@@ -1,6 +1,6 @@
 //! Decodes commands. Any input gives a command or an error, never a panic.
 
-use super::{auth, compare, tag};
+use super::{auth, compare, presence, tag};
 use crate::codec::{DecodeError, Reader, fields};
 use crate::command::{
     AlarmAction, Authenticated, Command, DeleteRange, MAX_TXN_DEPTH, Op, Origin, Put, Txn,
@@ -91,6 +91,9 @@ fn tagged(reader: &mut Reader<'_>, tag: u8, at: usize) -> Result<Command, Decode
         },
         tag::LEVEL_RAISE => Command::LevelRaise { level: fields::level(reader)? },
         tag::TIMELINE => Command::Timeline(timeline(reader)?),
+        tag::MEMBER_REGISTER..=tag::MEMBER_RETIRE => {
+            Command::Presence(presence::decode(reader, tag)?)
+        }
         found => return Err(unknown(found, at)),
     })
 }

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, BytesMut};
 
-use super::{auth, compare, tag};
+use super::{auth, compare, presence, tag};
 use crate::codec::{fields, put_signed, put_string, put_unsigned};
 use crate::command::{AlarmAction, Command, DeleteRange, Op, Put, Txn};
 use crate::ids::LeaseId;
@@ -55,6 +55,7 @@ pub(super) fn command(out: &mut BytesMut, command: &Command) {
             ids.iter().for_each(|id| put_signed(out, id.0));
         }
         Command::Timeline(timeline) => self::timeline(out, *timeline),
+        Command::Presence(command) => presence::encode(out, *command),
         Command::DigestDue => out.put_u8(tag::DIGEST_COMPUTE),
         Command::DigestIs { position, digest } => {
             out.put_u8(tag::DIGEST_COMPARE);

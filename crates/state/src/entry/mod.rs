@@ -59,6 +59,10 @@
 //!   learners there is no room for it
 //! * `43` **timeline**: s its first revision; byte 0 (no base), 1 (keys and leases from the base) or
 //!   2 (users and alarms too)
+//! * `44` **member register**: u member, u number of the start, u process; byte 1 if the member is
+//!   permanent, else 0
+//! * `45` **member call**: u member
+//! * `46` **member retire**: u member, u number of the start, u process
 //!
 //! A command without 11 or 12 comes from an anonymous client; while authentication is off, every
 //! client is. Neither may precede itself, the other, a 13, or a claim.
@@ -87,6 +91,7 @@ mod auth;
 mod compare;
 mod decode;
 mod encode;
+mod presence;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -130,7 +135,10 @@ mod tag {
     pub(super) const LEVEL_RAISE: u8 = 41;
     pub(super) const LEARNER_ADD: u8 = 42;
     pub(super) const TIMELINE: u8 = 43;
-    pub(super) const GREATEST: u8 = TIMELINE;
+    pub(super) const MEMBER_REGISTER: u8 = 44;
+    pub(super) const MEMBER_CALL: u8 = 45;
+    pub(super) const MEMBER_RETIRE: u8 = 46;
+    pub(super) const GREATEST: u8 = MEMBER_RETIRE;
 
     /// True if this version knows the tag. 14 to 31 are reserved.
     pub(super) fn is_known(tag: u8) -> bool {

@@ -205,6 +205,7 @@ fn touches_keys_or_leases(command: &Command) -> bool {
         | Command::MemberPublish { .. }
         | Command::LevelRaise { .. }
         | Command::MemberUpdate { .. }
+        | Command::Presence(_)
         | Command::LeaseRenew { .. }
         | Command::DigestDue
         | Command::DigestIs { .. }

@@ -27,8 +27,9 @@ pub(super) struct Leader {
     connections: BTreeMap<u64, MemberId>,
     /// Followers that announced their shutdown. They are not detached.
     shut_down: BTreeSet<MemberId>,
-    /// The newest command accepted from each follower.
-    accepted: BTreeMap<MemberId, ForwardedId>,
+    /// The newest command accepted from each process of a follower. Two may forward at the same time, until the older
+    /// learns of the newer.
+    accepted: BTreeMap<(MemberId, u64), ForwardedId>,
     /// The follower that is to lead the next epoch.
     successor: Option<MemberId>,
     /// At the last tick, all members supported a higher level.
@@ -124,10 +125,7 @@ impl Leader {
     fn accept(&mut self, step: &mut Step<'_>, forwarded: Forwarded) {
         let Forwarded { member, session, first, commands, .. } = forwarded;
         let none = ForwardedId { member, session, number: 0 };
-        let newest = self.accepted.entry(member).or_insert(none);
-        if newest.session != session {
-            *newest = none;
-        }
+        let newest = self.accepted.entry((member, session)).or_insert(none);
         for (number, command) in (first..).zip(commands) {
             if number <= newest.number {
                 continue;

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, Hello, LocalMember, PeerConnection, Peers, Role};
+use engine::replication::{
+    ClusterOptions, Hello, Joining, LocalMember, PeerConnection, Peers, Role,
+};
 use engine::{Clock, Engine, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -181,19 +183,27 @@ impl Cluster {
         n: u64,
         options: Options,
     ) -> Result<TestMember, OpenError> {
-        let url = |n: u64| vec![format!("http://member{n}:2380")];
+        let local = LocalMember { version: self.version, ..local_member(n) };
+        self.try_start_as(journal, n, options, local, Joining::default()).await
+    }
+
+    /// Starts a process on machine `n` that says of itself what `local` does.
+    pub(crate) async fn try_start_as(
+        &self,
+        journal: Arc<dyn Journal>,
+        n: u64,
+        options: Options,
+        local: LocalMember,
+        joining: Joining,
+    ) -> Result<TestMember, OpenError> {
+        let url = |n: u64| local_member(n).peer_urls;
         let client = PeerClient { me: MemberId(n), network: Arc::clone(&self.network) };
         let cluster = ClusterOptions {
             peers: Arc::new(client),
             objects: Arc::new(self.objects.clone()),
-            local: LocalMember {
-                member: None,
-                name: format!("member{n}"),
-                peer_urls: url(n),
-                client_urls: vec![format!("http://member{n}:2379")],
-                version: self.version,
-            },
+            local,
             initial_members: (1..=self.initial_members).map(|n| (MemberId(n), url(n))).collect(),
+            joining,
             digest_every: Duration::from_secs(60),
             election_timeout: Duration::from_secs(1),
         };
@@ -224,6 +234,17 @@ impl Cluster {
         all[2].engine.commit(crate::support::put("started", "")).await.unwrap();
         all[1].engine.commit(crate::support::put("started", "")).await.unwrap();
         all
+    }
+}
+
+/// The member on machine `n`, without a data directory.
+pub(crate) fn local_member(n: u64) -> LocalMember {
+    LocalMember {
+        member: None,
+        name: format!("member{n}"),
+        peer_urls: vec![format!("http://member{n}:2380")],
+        client_urls: vec![format!("http://member{n}:2379")],
+        version: ClusterVersion { major: 3, minor: 7 },
     }
 }
 

@@ -9,6 +9,7 @@ use engine::restore::{
     Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
     is_directory_of_ours,
 };
+use journal::file::{RealDisk, refuse_mixed};
 use tokio::runtime::Runtime;
 
 use super::arguments::{Jump, Options};
@@ -61,6 +62,7 @@ impl LocalSource<'_> {
             return Ok((self.load_file(lines)?, None));
         }
         if Member::is_at(path) {
+            refuse_mixed(&RealDisk, path).map_err(|error| StoreError(error.to_string()))?;
             return self.load_etcd_directory(lines);
         }
         if is_directory_of_ours(path) {

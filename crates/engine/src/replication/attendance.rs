@@ -1,0 +1,98 @@
+//! Shows the driver's events to `tenure` and `silence`, and carries out what they decide.
+
+use std::sync::Arc;
+
+use state::{Command, Epoch};
+
+use super::options::ClusterOptions;
+use super::protocol::Event;
+use super::silence::Silence;
+use super::tenure::Tenure;
+use crate::commit::Node;
+use crate::entries::is_void;
+use crate::status::{Role, StopReason};
+
+/// Keeps the list of members true while a member runs: for its own process, and as the leader for the others.
+pub(super) struct Attendance {
+    options: ClusterOptions,
+    tenure: Tenure,
+    silence: Silence,
+    /// The epoch that `silence` belongs to.
+    epoch: Epoch,
+}
+
+impl Attendance {
+    pub(super) fn new(node: &Node, options: ClusterOptions) -> Self {
+        let registration = options.joining.process.registration().expect("the process has joined");
+        let tenure = Tenure::new(registration, options.local.clone(), node.state().cluster());
+        Self { options, tenure, silence: Silence::default(), epoch: node.state().epoch() }
+    }
+
+    /// Call this before the protocol gets the event, so that a displaced process responds to nothing more.
+    pub(super) fn observe(&mut self, node: &mut Node, event: &Event<'_>) {
+        if node.stopped {
+            return;
+        }
+        if self.epoch != node.state().epoch() {
+            self.epoch = node.state().epoch();
+            self.silence = Silence::default();
+        }
+
+        match event {
+            Event::Tick => self.tick(node),
+            Event::JournalRead(Ok(_)) => {
+                self.silence.journal_answered(node.shared.clock.monotonic())
+            }
+            Event::FollowerConnected { connection, member } => {
+                self.silence.connected(*connection, *member)
+            }
+            Event::FollowerDisconnected { connection } => self.silence.disconnected(*connection),
+            Event::Applied { outcomes, .. } if is_void(outcomes) => {}
+            Event::Applied { entry, outcomes, append } => {
+                match append {
+                    Some(_) => self.silence.journal_answered(node.shared.clock.monotonic()),
+                    None if node.role == Role::Leader => self.silence.foreign_entry(entry),
+                    None => {}
+                }
+
+                let end = self.tenure.applied(node.state().cluster(), outcomes, append.is_none());
+                if !stops(node, end) {
+                    commit(node, self.tenure.answer(entry));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn tick(&mut self, node: &mut Node) {
+        // The start applies entries too, after this process has joined and before there are events.
+        let end = self.tenure.ended(node.state().cluster());
+        if stops(node, end) {
+            return;
+        }
+
+        let now = node.shared.clock.monotonic();
+        commit(node, self.tenure.registration_due(node.state().cluster(), now));
+
+        if node.role == Role::Leader {
+            let own = node.shared.options.level;
+            // The backlog drops these if the epoch ends first, and with it the knowledge that they rest on.
+            for command in self.silence.check(node.state().cluster(), &self.options, own, now) {
+                node.backlog.push(node.shared.internal(command), None);
+            }
+        }
+    }
+}
+
+/// Stops the member if there is a reason, and returns true then.
+fn stops(node: &mut Node, end: Option<(StopReason, String)>) -> bool {
+    end.map(|(reason, why)| node.stop(reason, why)).is_some()
+}
+
+/// Commits a command by the way that a client's takes, which works in every role. Its sender repeats it if need be.
+fn commit(node: &Node, command: Option<Command>) {
+    let Some(command) = command else { return };
+    let shared = Arc::clone(&node.shared);
+    let task = async move { drop(shared.commit_internal(command).await) };
+    tokio::spawn(node.shared.options.failure.guard_task("the registration", task));
+}

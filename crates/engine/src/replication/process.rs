@@ -1,0 +1,67 @@
+//! The process that runs a member, as distinct from the member.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use state::{Command, Member, MemberId, Presence, Start};
+
+/// The message with which a process ends that a newer one has replaced.
+pub(super) fn displaced(id: MemberId, member: &Member) -> String {
+    format!(
+        "a newer process has started as member {:x} ({}, at {}), and a member has only one. If both are meant to \
+         run, give each its own --name, peer URL and --data-dir, and empty the directory of the one that you change",
+        id.0,
+        member.name,
+        member.client_urls.join(",")
+    )
+}
+
+/// One process of a member. An engine that is closed and opened again gets a clone, so that it neither counts as a
+/// second process nor takes the member back from a newer one.
+#[derive(Clone, Debug)]
+pub struct Process {
+    id: u64,
+    registration: Arc<Mutex<Option<Registration>>>,
+}
+
+/// The claim of a process to a member. The journal may not have it yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Registration {
+    pub(super) member: MemberId,
+    pub(super) start: Start,
+    pub(super) permanent: bool,
+}
+
+impl Default for Process {
+    /// A process that has not joined yet.
+    fn default() -> Self {
+        Self { id: rand::random_range(1..=u64::MAX), registration: Arc::default() }
+    }
+}
+
+impl Process {
+    pub(super) fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// The registration with which it last joined.
+    pub(super) fn registration(&self) -> Option<Registration> {
+        *self.registration.lock()
+    }
+
+    pub(super) fn joined(&self, registration: Registration) {
+        *self.registration.lock() = Some(registration);
+    }
+}
+
+impl Registration {
+    pub(super) fn command(self) -> Command {
+        let Self { member, start, permanent } = self;
+        Command::Presence(Presence::Register { member, start, permanent })
+    }
+
+    /// True if another process has registered that this one cannot displace.
+    pub(super) fn is_displaced(self, listed: &Member) -> bool {
+        listed.start.process != self.start.process && listed.start.number >= self.start.number
+    }
+}

@@ -1,0 +1,312 @@
+//! Decides which member a starting process is, and what the journal lacks for that. No I/O: `join` carries it out.
+
+use std::collections::BTreeMap;
+
+use state::{Cluster, Command, Level, Member, MemberId, Presence, Start};
+
+use super::options::{ClusterOptions, Listing, LocalMember};
+use super::process::{Registration, displaced};
+use crate::error::OpenError;
+
+/// The `--name` of a member that was given none. Several members may have it, so it identifies none.
+const UNNAMED: &str = "default";
+
+/// The result of calling a member through the journal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answer {
+    Running,
+    /// The process of this start did not answer.
+    Silent(Start),
+}
+
+/// What the process does next.
+pub(super) enum Plan {
+    /// Find out whether these members run, because they are in the way.
+    Call(Vec<MemberId>),
+    /// Commit these commands. If there are none, the cluster lists the member as it is.
+    Commit(Registration, Vec<Command>),
+}
+
+/// A process in search of its place in the cluster.
+pub(super) struct Seat<'a> {
+    options: &'a ClusterOptions,
+    level: Level,
+    /// The id with which it joins if the cluster does not list it.
+    new_id: MemberId,
+    /// Set once it is seen that an operator has listed the member.
+    permanent: bool,
+    /// The members that were called.
+    pub(super) answers: BTreeMap<MemberId, Answer>,
+}
+
+impl<'a> Seat<'a> {
+    pub(super) fn new(options: &'a ClusterOptions, level: Level, random_id: MemberId) -> Self {
+        // A member that was retired comes back with the id that it had.
+        let new_id = options.local.member.unwrap_or(random_id);
+        Self { options, level, new_id, permanent: false, answers: BTreeMap::new() }
+    }
+
+    /// The next step in `cluster`, or the reason why the process must not join it.
+    pub(super) fn plan(&mut self, cluster: &Cluster) -> Result<Plan, OpenError> {
+        let initial = &self.options.initial_members;
+        if cluster.members().is_empty() && !initial.is_empty() {
+            return self.found(cluster);
+        }
+
+        let id = self.identify(cluster)?;
+        let listed = cluster.members().get(&id);
+        self.permanent |=
+            id != self.new_id && listed.is_some_and(|member| member.version.is_none());
+        let registration = self.registration(id, listed)?;
+
+        let moves = listed.is_none_or(|member| self.has_moved(member));
+        let mut holders = if moves { self.holders_of_urls(cluster, id)? } else { Vec::new() };
+        let original = self.possible_original(cluster, id)?;
+        let is_full = listed.is_none() && cluster.members().len() >= Cluster::MAX_MEMBERS;
+        let mut crowd = if is_full { self.crowd(cluster) } else { Vec::new() };
+
+        let in_the_way = holders.iter().chain(&original).chain(&crowd).copied();
+        let uncalled: Vec<_> = in_the_way.filter(|id| !self.answers.contains_key(id)).collect();
+        if !uncalled.is_empty() {
+            return Ok(Plan::Call(uncalled));
+        }
+
+        if is_full {
+            // The last voter cannot be retired, so one of the crowd stays until this member is listed.
+            crowd.truncate(crowd.len().saturating_sub(1).max(1));
+        }
+        let mut commands = self.retirements(&crowd);
+        holders.retain(|id| !crowd.contains(id));
+
+        // For the same reason, a new member is added without its URLs if another still holds them.
+        let peer_urls = self.options.local.peer_urls.clone();
+        if listed.is_none() {
+            let peer_urls = if holders.is_empty() { peer_urls.clone() } else { Vec::new() };
+            commands.push(Command::MemberAdd { member: id, peer_urls, learner: false });
+        }
+        commands.extend(self.retirements(&holders));
+        if (moves && listed.is_some()) || !holders.is_empty() {
+            commands.push(Command::MemberUpdate { member: id, peer_urls });
+        }
+        commands.extend(self.publication(id, listed));
+        Ok(Plan::Commit(registration, commands))
+    }
+
+    /// Lists the first members of a store.
+    fn found(&mut self, cluster: &Cluster) -> Result<Plan, OpenError> {
+        let ClusterOptions { initial_members: initial, local, .. } = self.options;
+        let Some((id, _)) = initial.iter().find(|(_, urls)| shares_url(local, urls)) else {
+            let urls = local.peer_urls.join(",");
+            let why = format!("--initial-cluster names no member with the peer URL {urls}");
+            return Err(OpenError::Entry(why));
+        };
+        self.permanent |= initial.len() > 1;
+
+        let add = |(member, urls): &(MemberId, Vec<String>)| Command::MemberAdd {
+            member: *member,
+            peer_urls: urls.clone(),
+            learner: false,
+        };
+        let commands = initial.iter().map(add).chain(self.publication(*id, None)).collect();
+        Ok(Plan::Commit(self.registration(*id, cluster.members().get(id))?, commands))
+    }
+
+    /// Finds the member by the id in its data directory, else by its peer URLs, else by its name.
+    fn identify(&self, cluster: &Cluster) -> Result<MemberId, OpenError> {
+        let local = &self.options.local;
+        match local.member {
+            Some(id) if cluster.is_removed(id) => {
+                return Err(OpenError::Entry(format!(
+                    "member {:016x} ({}) was removed from the cluster and cannot come back: to add this machine \
+                     again, empty its --data-dir and start it",
+                    id.0, local.name
+                )));
+            }
+            Some(id) if cluster.members().contains_key(&id) => return Ok(id),
+            Some(_) => {}
+            None if self.options.joining.listing == Listing::Binding
+                && is_other_cluster(self.options, cluster) =>
+            {
+                return Err(other_cluster(cluster));
+            }
+            None => {}
+        }
+
+        let mut members = cluster.members().iter();
+        let by_url = members.clone().find(|(_, member)| is_at_own_url(local, member));
+        let by_name =
+            members.find(|(_, member)| member.name == local.name && local.name != UNNAMED);
+        Ok(by_url.or(by_name).map_or(self.new_id, |(id, _)| *id))
+    }
+
+    /// Numbers this start after the newest that the cluster knows.
+    fn registration(
+        &self,
+        id: MemberId,
+        listed: Option<&Member>,
+    ) -> Result<Registration, OpenError> {
+        let process = &self.options.joining.process;
+        let newest = listed.map(|member| member.start).unwrap_or_default();
+        let earlier = process.registration().filter(|_| self.options.local.member.is_some());
+
+        // An engine that opens again may have missed the start of a newer process, which is then in a checkpoint.
+        if let (Some(earlier), Some(member)) = (earlier, listed) {
+            let is_taken = newest != Start::default() && newest.process != process.id();
+            if is_taken && (earlier.member != id || earlier.is_displaced(member)) {
+                return Err(OpenError::Entry(displaced(id, member)));
+            }
+        }
+
+        let start = if newest.process == process.id() {
+            newest
+        } else {
+            Start { number: newest.number + 1, process: process.id() }
+        };
+        let permanent = self.permanent || earlier.is_some_and(|earlier| earlier.permanent);
+        Ok(Registration { member: id, start, permanent })
+    }
+
+    /// True if the member's peer URLs must be replaced by those of this process.
+    fn has_moved(&self, member: &Member) -> bool {
+        let local = &self.options.local;
+        let differ = member.peer_urls.len() != local.peer_urls.len()
+            || member.peer_urls.iter().any(|url| !local.peer_urls.contains(url));
+
+        // `etcdctl member add` and `member update` set URLs too. They stand unless the process is somewhere else.
+        let is_as_added = member.version.is_none() && shares_url(local, &member.peer_urls);
+        let is_as_before = self.options.joining.keeps_peer_urls && local.is_published_as(member);
+        differ && !is_as_added && !is_as_before
+    }
+
+    /// The other members that have one of this process's peer URLs. A pod often gets the address of one that is gone.
+    fn holders_of_urls(&self, cluster: &Cluster, id: MemberId) -> Result<Vec<MemberId>, OpenError> {
+        let local = &self.options.local;
+        let mut holders = Vec::new();
+        for (holder, member) in cluster.members() {
+            if *holder == id || !shares_url(local, &member.peer_urls) {
+                continue;
+            }
+
+            let can_be_called =
+                cluster.level() >= Presence::LEVEL && member.version.is_some() && !member.learner;
+            if !can_be_called || self.is_running(*holder) {
+                return Err(OpenError::Entry(format!(
+                    "--initial-advertise-peer-urls {} belongs to member {} of this cluster, and this one is called \
+                     {}: give each member its own --name and peer URL, or, if that member is gone, run `etcdctl \
+                     member remove {:x}`",
+                    local.peer_urls.join(","),
+                    member.name,
+                    local.name,
+                    holder.0
+                )));
+            }
+            holders.push(*holder);
+        }
+        Ok(holders)
+    }
+
+    /// The member itself, if only the data directory says that this process is that member. The directory may have
+    /// moved to a new pod, or it may be a copy from a member that still runs.
+    fn possible_original(
+        &self,
+        cluster: &Cluster,
+        id: MemberId,
+    ) -> Result<Option<MemberId>, OpenError> {
+        let local = &self.options.local;
+        let Some(member) = cluster.members().get(&id) else { return Ok(None) };
+        let is_recognized = member.name == local.name || shares_url(local, &member.peer_urls);
+        if is_recognized || cluster.level() < Presence::LEVEL {
+            return Ok(None);
+        }
+
+        if self.is_running(id) {
+            return Err(OpenError::Entry(format!(
+                "--data-dir belongs to member {:x} ({}), which is running, and this one is called {}: if the \
+                 directory is a copy, empty it and start again",
+                id.0, member.name, local.name
+            )));
+        }
+        Ok(Some(id))
+    }
+
+    /// The members that may have to make room in a full cluster.
+    fn crowd(&self, cluster: &Cluster) -> Vec<MemberId> {
+        if cluster.level() < Presence::LEVEL || self.options.joining.retire_after.is_none() {
+            return Vec::new();
+        }
+        let members = cluster.members().iter();
+        let members = members
+            .filter(|(id, member)| may_retire(self.options, member) && !self.is_running(**id));
+        members.map(|(id, _)| *id).collect()
+    }
+
+    fn is_running(&self, id: MemberId) -> bool {
+        self.answers.get(&id) == Some(&Answer::Running)
+    }
+
+    fn retirements(&self, members: &[MemberId]) -> Vec<Command> {
+        let retire = |member: &MemberId| match self.answers.get(member)? {
+            Answer::Silent(start) => {
+                Some(Command::Presence(Presence::Retire { member: *member, start: *start }))
+            }
+            Answer::Running => None,
+        };
+        members.iter().filter_map(retire).collect()
+    }
+
+    /// The command that publishes this member's attributes, if they have changed.
+    fn publication(&self, id: MemberId, listed: Option<&Member>) -> Option<Command> {
+        let local = &self.options.local;
+        let is_current = |member: &Member| {
+            local.is_published_as(member)
+                && member.version == Some(local.version)
+                && member.level == self.level
+        };
+        if listed.is_some_and(is_current) {
+            return None;
+        }
+
+        let LocalMember { name, client_urls, version, .. } = local.clone();
+        Some(Command::MemberPublish { member: id, name, client_urls, version, level: self.level })
+    }
+}
+
+/// True if the member has added itself, so that nobody will remove it when it is gone. The others were listed by an
+/// operator: with `etcdctl member add`, or together in `--initial-cluster`.
+pub(super) fn may_retire(options: &ClusterOptions, member: &Member) -> bool {
+    let initial = &options.initial_members;
+    let mut initial_urls = initial.iter().flat_map(|(_, urls)| urls);
+    let is_initial = initial.len() > 1 && initial_urls.any(|url| member.peer_urls.contains(url));
+    member.version.is_some() && !member.learner && !member.permanent && !is_initial
+}
+
+/// True if the cluster has members, and `--initial-cluster` names none of them.
+pub(super) fn is_other_cluster(options: &ClusterOptions, cluster: &Cluster) -> bool {
+    let local = &options.local;
+    let others = options.initial_members.iter().flat_map(|(_, urls)| urls);
+    let others: Vec<_> = others.filter(|url| !local.peer_urls.contains(url)).collect();
+    let is_named = |member: &Member| {
+        is_at_own_url(local, member) || member.peer_urls.iter().any(|url| others.contains(&url))
+    };
+    !cluster.members().is_empty() && !cluster.members().values().any(is_named)
+}
+
+fn other_cluster(cluster: &Cluster) -> OpenError {
+    let describe = |member: &Member| format!("{}={}", member.name, member.peer_urls.join(","));
+    let some: Vec<_> = cluster.members().values().take(3).map(describe).collect();
+    OpenError::Entry(format!(
+        "--journal and --initial-cluster-token select a cluster with the members {}, and --initial-cluster names none \
+         of its members. For a cluster of its own, choose another token (in a bucket, another prefix too). To join \
+         another cluster, give its token. To join this one, leave out --initial-cluster",
+        some.join(", ")
+    ))
+}
+
+/// True if the member has one of this process's peer URLs, and its name or none yet.
+fn is_at_own_url(local: &LocalMember, member: &Member) -> bool {
+    shares_url(local, &member.peer_urls) && (member.name.is_empty() || member.name == local.name)
+}
+
+pub(super) fn shares_url(local: &LocalMember, urls: &[String]) -> bool {
+    urls.iter().any(|url| local.peer_urls.contains(url))
+}

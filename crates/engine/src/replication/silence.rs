@@ -1,0 +1,148 @@
+//! The leader's watch over members that it does not hear from. It retires those that nobody else will remove.
+//!
+//! Silence counts only while this member leads and reaches the journal. So neither an outage of the database nor a
+//! stopped cluster costs a member its place, and a new leader counts from zero.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use state::{Cluster, Command, Entry, Level, Member, MemberId, Presence};
+
+use super::options::ClusterOptions;
+use super::seat::may_retire;
+
+/// The leader reads or appends at least once a second. A longer gap than this is an outage, or a suspended process.
+const OUTAGE: Duration = Duration::from_secs(5);
+/// The time between two looks at the members.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// With more members than this, the list is about to fill up, and ten election time-outs of silence are enough.
+const CROWDED: usize = Cluster::MAX_MEMBERS * 4 / 5;
+const CROWDED_TIMEOUTS: u32 = 10;
+
+/// What the leader of one epoch has heard of the other members.
+#[derive(Default)]
+pub(super) struct Silence {
+    /// The follower on each open connection.
+    connections: BTreeMap<u64, MemberId>,
+    /// Since when each member without a connection has been silent.
+    since: BTreeMap<MemberId, Duration>,
+    /// When the journal last answered.
+    last_contact: Duration,
+    next_check: Duration,
+}
+
+impl Silence {
+    pub(super) fn connected(&mut self, connection: u64, member: MemberId) {
+        self.connections.insert(connection, member);
+        self.since.remove(&member);
+    }
+
+    pub(super) fn disconnected(&mut self, connection: u64) {
+        self.connections.remove(&connection);
+    }
+
+    pub(super) fn journal_answered(&mut self, now: Duration) {
+        if now.saturating_sub(self.last_contact) > OUTAGE {
+            self.since.clear();
+        }
+        self.last_contact = now;
+    }
+
+    /// Takes an entry that another member has appended as a sign of life.
+    pub(super) fn foreign_entry(&mut self, entry: &Entry) {
+        let mut is_anonymous = entry.commands.is_empty();
+        for command in &entry.commands {
+            match command.bare() {
+                Command::MemberPublish { member, .. }
+                | Command::Presence(Presence::Register { member, .. }) => {
+                    self.since.remove(member);
+                }
+                Command::MemberAdd { .. } | Command::MemberUpdate { .. } | Command::Presence(_) => {
+                }
+                _ => is_anonymous = true,
+            }
+        }
+
+        // A detached follower is at work, and its entries do not say which one.
+        if is_anonymous {
+            self.since.clear();
+        }
+    }
+
+    /// The commands that deal with the members that have been silent for too long. `own` is this member's level.
+    pub(super) fn check(
+        &mut self,
+        cluster: &Cluster,
+        options: &ClusterOptions,
+        own: Level,
+        now: Duration,
+    ) -> Vec<Command> {
+        let Some(mut limit) = options.joining.retire_after else { return Vec::new() };
+        if now < self.next_check || now.saturating_sub(self.last_contact) > OUTAGE {
+            return Vec::new();
+        }
+        self.next_check = now + CHECK_INTERVAL;
+
+        self.since.retain(|id, _| cluster.members().contains_key(id));
+        for (id, member) in cluster.members() {
+            let is_heard =
+                cluster.leader() == Some(*id) || self.connections.values().any(|other| other == id);
+            if is_heard || !may_retire(options, member) {
+                self.since.remove(id);
+            } else {
+                self.since.entry(*id).or_insert(now);
+            }
+        }
+
+        if cluster.members().len() > CROWDED {
+            limit = limit.min(options.election_timeout * CROWDED_TIMEOUTS);
+        }
+        // The silence must have lasted until the journal last answered: an outage may have begun since.
+        let overdue = self
+            .since
+            .iter()
+            .filter(|(_, since)| self.last_contact.saturating_sub(**since) >= limit);
+        let mut overdue: Vec<_> = overdue.map(|(id, _)| *id).collect();
+        overdue.sort_by_key(|id| self.since[id]);
+        dismiss(cluster, &overdue, own)
+    }
+}
+
+/// The commands that take the `overdue` members off the list, or lead to that. The longest silence comes first.
+fn dismiss(cluster: &Cluster, overdue: &[MemberId], own: Level) -> Vec<Command> {
+    let members = overdue.iter().map(|id| (*id, &cluster.members()[id]));
+    if cluster.level() >= Presence::LEVEL {
+        return members.map(|(id, member)| retire(id, member)).collect();
+    }
+
+    // Retiring takes a level that silent members may hold back themselves. If no other member does, the leader
+    // publishes it in their place. One that returns with an older program is then refused like any such program.
+    let mut others = cluster.members().iter().filter(|(id, _)| !overdue.contains(id));
+    if others.all(|(_, member)| member.level >= Presence::LEVEL) {
+        let holders = members.filter(|(_, member)| member.level < Presence::LEVEL);
+        return holders.filter_map(|(id, member)| release_level(id, member, own)).collect();
+    }
+
+    // Otherwise there is only the removal for good, which is used when nothing else keeps the list from filling up.
+    let excess = cluster.members().len().saturating_sub(CROWDED);
+    members.take(excess).map(|(id, member)| remove(id, member)).collect()
+}
+
+fn retire(id: MemberId, member: &Member) -> Command {
+    let hex = format_args!("{:x}", id.0);
+    tracing::warn!(member = %hex, name = member.name, "retiring a silent member; it joins again if it starts");
+    Command::Presence(Presence::Retire { member: id, start: member.start })
+}
+
+fn release_level(id: MemberId, member: &Member, level: Level) -> Option<Command> {
+    let hex = format_args!("{:x}", id.0);
+    tracing::warn!(member = %hex, name = member.name, "a silent member no longer holds the level back");
+    let Member { name, client_urls, version, .. } = member.clone();
+    Some(Command::MemberPublish { member: id, name, client_urls, version: version?, level })
+}
+
+fn remove(id: MemberId, member: &Member) -> Command {
+    let hex = format_args!("{:x}", id.0);
+    tracing::warn!(member = %hex, name = member.name, "removing a silent member, because the list is nearly full");
+    Command::MemberRemove { member: id }
+}
