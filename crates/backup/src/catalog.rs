@@ -281,6 +281,12 @@ impl Catalog {
         last.map(|name| name.end.timeline).unwrap_or_default()
     }
 
+    /// The number for a new timeline. The sightings of a deleted one would make its objects look old, so they count too.
+    pub(crate) fn next_id(&self) -> TimelineId {
+        let sighted = self.sightings().map(|sighting| sighting.timeline);
+        TimelineId(sighted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))
+    }
+
     /// The parts of checkpoints whose upload is in progress or was interrupted.
     pub(crate) fn loose_parts(&self) -> Vec<Name> {
         let finished = self.names().filter(|name| matches!(name.kind, Kind::Checkpoint { .. }));

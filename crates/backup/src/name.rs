@@ -44,7 +44,7 @@ pub struct Point {
     pub timeline: TimelineId,
     /// The last entry that the object covers.
     pub link: Link,
-    /// The leader's clock in that entry; for a checkpoint, when it was taken.
+    /// The leader's clock in that entry; for a checkpoint other than the timeline's first, when it was taken.
     pub time: Timestamp,
     /// The revision after that entry. A segment from the middle of a backlog has a lower bound.
     pub revision: Revision,

@@ -1,5 +1,6 @@
 //! An archive that fails on request, and a member that copies to it.
 
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
@@ -175,6 +176,8 @@ pub(super) struct World {
     pub(super) store: Store,
     pub(super) options: Options,
     pub(super) local: MemoryObjects,
+    /// The folder for the member's own checkpoints; most tests need none.
+    pub(super) checkpoints: Option<PathBuf>,
     clock: Arc<SimulatedClock>,
 }
 
@@ -195,6 +198,7 @@ impl World {
             store,
             options,
             local: MemoryObjects::default(),
+            checkpoints: None,
             clock,
         }
     }
@@ -208,7 +212,7 @@ impl World {
         let journal = Arc::new(HeldJournal::new(Arc::new(self.journal.clone())));
         let parts = Parts {
             journal: journal.clone(),
-            checkpoints: None,
+            checkpoints: self.checkpoints.clone(),
             clock: self.options.clock.clone(),
             spawner: Arc::new(Threads),
             member: MemberId(1),

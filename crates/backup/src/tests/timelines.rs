@@ -1,9 +1,11 @@
 //! Histories that fork, and clusters that are not related.
 
+use encryption::Encryption;
+use engine::timeline::Bases;
 use journal::{Append, Journal, MemoryJournal, MemoryObjects, Objects, Slot};
-use state::{Base, Command, Revision, Timeline, Timestamp};
+use state::{Command, Revision, Timeline, Timestamp};
 
-use super::support::{Fault, World, contents, pass, simulate};
+use super::support::{Fault, Member, World, contents, pass, simulate};
 use crate::owner::{self, Owner};
 use crate::{Error, Selection, Target, TimelineId};
 
@@ -121,20 +123,70 @@ fn a_revision_is_found_in_the_timeline_that_has_not_jumped_over_it() {
     });
 }
 
-#[test]
-fn an_entry_with_a_base_ends_the_timeline() {
-    simulate(async |world| {
-        let member = world.start().await;
-        let with_base = |first| Command::Timeline(Timeline { first, base: Some(Base::Keys) });
-        world.fail(Fault::Outage);
-        let before = member.write("a", 3).await;
-        member.engine.commit_internal(with_base(Revision(1_000))).await.ok();
-        pass(1).await;
+/// Rolls the member's store back to a revision of its archive, which stops its engine.
+async fn roll_back(world: &World, member: &Member, to: Revision) {
+    let selection = Selection { target: Target::Revision(to), timeline: None };
+    let earlier = world.select(selection).await.unwrap().state;
+    let bases = Bases::new(world.checkpoints.as_ref().unwrap(), None, &Encryption::default());
+    let engine = member.engine.clone();
 
-        world.fail(Fault::None);
-        member.stop().await.unwrap();
-        assert_eq!(world.catalog().await.highest_revision(), Some(before.0));
-        assert_eq!(world.restore(Target::Latest).await, Ok(before));
-        assert_eq!(world.problems().await, "");
+    world.fail(Fault::Outage);
+    member.write("unarchived", 2).await;
+    let work = move || engine::timeline::roll_back(&engine, &bases, &earlier, || true).map(drop);
+    tokio::task::spawn_blocking(work).await.unwrap().unwrap();
+}
+
+#[test]
+fn a_rollback_ends_the_timeline_with_all_entries_before_it() {
+    for is_flushed in [true, false] {
+        simulate(async |mut world| {
+            let folder = tempfile::tempdir().unwrap();
+            world.checkpoints = Some(folder.path().join("checkpoints"));
+            let member = world.start().await;
+            let (good, bad) = (member.write("good", 1).await, member.write("bad", 1).await);
+            let before = Timestamp(world.now().0 - 1000);
+            let last = Revision(bad.0.0 + 2);
+            roll_back(&world, &member, good.0).await;
+
+            if is_flushed {
+                world.fail(Fault::None);
+                member.stop().await.unwrap();
+                assert_eq!(world.catalog().await.highest_revision(), Some(last));
+                world.fail(Fault::Outage);
+            } else {
+                drop(member);
+            }
+
+            // The new timeline counts as lag until it has its checkpoint, and covers the time since it began.
+            let member = world.start().await;
+            let (rolled_back, after) = (member.contents().await, world.now());
+            pass(60).await;
+            assert!(member.archiver.lag().as_secs() >= 60);
+            world.fail(Fault::None);
+            pass(5).await;
+            assert!(member.archiver.lag().is_zero());
+            let latest = member.write("new", 1).await;
+
+            assert_eq!(world.catalog().await.timelines().count(), 2);
+            assert_eq!(world.restore(Target::Revision(last)).await.unwrap().0, last);
+            assert_eq!(world.restore(Target::Time(before)).await, Ok(bad));
+            assert_eq!(world.restore(Target::Time(after)).await, Ok(rolled_back));
+            assert_eq!(world.restore(Target::Latest).await, Ok(latest));
+            assert_eq!(world.problems().await, "");
+        });
+    }
+}
+
+#[test]
+fn the_number_of_a_deleted_timeline_is_not_used_while_notes_date_it() {
+    simulate(async |mut world| {
+        world.start().await.write("a", 1).await;
+        for name in world.names("").await {
+            world.archive.delete(&name).await.unwrap();
+        }
+
+        world.journal = MemoryJournal::default();
+        let _member = world.start().await;
+        assert_eq!(world.catalog().await.last_id(), TimelineId(2));
     });
 }

@@ -19,7 +19,7 @@ use super::prover::Prover;
 use super::stats::Stats;
 use crate::catalog::Catalog;
 use crate::error::Error;
-use crate::name::{Point, TimelineId};
+use crate::name::Point;
 use crate::owner::Owner;
 use crate::store::Store;
 
@@ -240,7 +240,8 @@ impl Archiver {
 
     async fn start_timeline(&self, catalog: &Catalog, pinned: Pinned) -> Result<(), Error> {
         let context = &*self.context;
-        let timeline = TimelineId(catalog.last_id().0.saturating_add(1));
+        let timeline = catalog.next_id();
+        let pinned = pinned.since_last_entry(context).await?;
         context.open(catalog, timeline, pinned.link(context).await?).await?;
 
         let start = checkpoint::upload(context, catalog, timeline, pinned).await?;

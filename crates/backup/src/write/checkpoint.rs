@@ -2,7 +2,7 @@
 
 use encryption::WriteKey;
 use journal::Slot;
-use state::{Checkpoint, DamagedValue, State, Timestamp};
+use state::{Checkpoint, DamagedValue, Entry, State, Timestamp};
 
 use super::context::Context;
 use super::lineage;
@@ -40,6 +40,15 @@ impl Pinned {
             return Err(Error::Unavailable("another member has become the leader".to_owned()));
         }
         Ok(Self { checkpoint, time: context.now() })
+    }
+
+    /// Dates the state by its last entry, since which it has been current. A timeline that begins with it then covers all
+    /// the time in which clients have seen it, however long the archiver took to get there.
+    pub(super) async fn since_last_entry(self, context: &Context) -> Result<Self, Error> {
+        let record =
+            lineage::record_at(&*context.journal, Slot(self.checkpoint.position().0)).await?;
+        let time = Entry::decode(&record.body).map_or(self.time, |entry| entry.clock);
+        Ok(Self { time, ..self })
     }
 
     /// The last entry in the state.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use encryption::WriteKey;
 use engine::{Clock, Engine, SystemClock};
+use journal::Slot;
 use parking_lot::Mutex;
 use state::{Epoch, Timestamp};
 use tokio::time::Instant;
@@ -179,9 +180,12 @@ impl Context {
         known: Link,
     ) -> Result<(), Error> {
         let status = self.engine.status();
+        let last = catalog.origin(timeline);
+        // The last one may be from a deleted timeline with the same number and higher slots.
+        let slot = Slot(status.applied.0).max(last.map_or(Slot(0), |last| last.since.slot.next()));
         let own = Origin {
             timeline,
-            since: Link { slot: journal::Slot(status.applied.0), ..known },
+            since: Link { slot, ..known },
             cluster_id: self.options.cluster_id,
             member_id: status.member.0,
             retention: self.options.retention,
@@ -189,7 +193,7 @@ impl Context {
         let is_current =
             |noted: &Origin| noted.cluster_id == own.cluster_id && noted.retention == own.retention;
 
-        let noted = catalog.origin(timeline).filter(is_current);
+        let noted = last.filter(is_current);
         if noted.is_none() {
             self.store.write_note(Note::Origin(own)).await?;
         }

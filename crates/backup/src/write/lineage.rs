@@ -1,6 +1,6 @@
 //! Finds out which timeline of the archive a journal continues.
 
-use journal::{Journal, JournalError, Slot};
+use journal::{Journal, JournalError, Record, Slot};
 use state::Revision;
 
 use crate::catalog::{Catalog, Timeline};
@@ -52,8 +52,13 @@ pub(super) async fn has(journal: &dyn Journal, entry: Link) -> Result<bool, Erro
 
 /// The link of an occupied slot.
 pub(super) async fn link_at(journal: &dyn Journal, slot: Slot) -> Result<Link, JournalError> {
+    record_at(journal, slot).await.map(|record| Link::from(&record))
+}
+
+/// The entry in an occupied slot.
+pub(super) async fn record_at(journal: &dyn Journal, slot: Slot) -> Result<Record, JournalError> {
     let records = journal.read(slot, 1).await?;
-    records.first().map(Link::from).ok_or_else(|| not_readable_yet(slot))
+    records.into_iter().next().ok_or_else(|| not_readable_yet(slot))
 }
 
 /// A read may lag behind the journal's tail.

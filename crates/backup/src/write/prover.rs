@@ -52,7 +52,7 @@ struct Expected {
 
 /// The reason why there is no proof.
 enum Failure {
-    /// The member has stopped or no longer writes to the timeline, which says nothing about the archive.
+    /// The member no longer writes to the timeline, or the backup has expired. That says nothing about the archive.
     Interrupted,
     /// The member lacks the memory or the disk space for a second state.
     NoRoom(String),
@@ -74,7 +74,7 @@ impl From<Error> for Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Interrupted => f.write_str("the member no longer writes to the timeline"),
+            Self::Interrupted => f.write_str("the proof was interrupted"),
             Self::NoRoom(text) => write!(
                 f,
                 "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on another machine"
@@ -113,6 +113,7 @@ impl Prover {
                     continue;
                 }
                 Err(Failure::Interrupted) => continue,
+                Err(_) if context.leading_epoch().is_none() => continue,
                 Err(error @ Failure::Disproved(_)) => {
                     tracing::error!(%error, "the newest backup does not restore the store; writing a new checkpoint");
                     context.set_broken(Point::default());
@@ -166,6 +167,10 @@ impl Prover {
 
         let catalog = self.store.catalog().await?;
         let restored = self.restore(&catalog, &expected).await;
+        if restored.is_err() && has_expired(&catalog, &self.store.catalog().await?, &expected) {
+            return Err(Failure::Interrupted);
+        }
+
         // A volume that was replaced meanwhile proves nothing about this archive, for better or worse.
         let context = self.context(expected.timeline)?;
         context.confirm().await.map_err(Failure::Unreadable)?;
@@ -205,9 +210,7 @@ impl Prover {
     /// restore it does not fall back to an older checkpoint, which would hide damage.
     async fn restore(&self, catalog: &Catalog, expected: &Expected) -> Result<Digest, Failure> {
         let timeline = catalog.timeline(expected.timeline).ok_or(Failure::Interrupted)?;
-        let mut checkpoints = timeline.checkpoints().iter();
-        let checkpoint = checkpoints.rfind(|it| it.end.link.slot <= expected.link.slot);
-        let checkpoint = checkpoint.ok_or(Failure::Interrupted)?;
+        let checkpoint = start(catalog, expected).ok_or(Failure::Interrupted)?;
 
         let bytes = bytes_from(timeline, checkpoint, expected.link);
         self.check_disk(bytes)?;
@@ -271,6 +274,18 @@ fn current_timeline(context: &Context) -> Option<TimelineId> {
     let archived = context.stats.lock().archived;
     let is_ready = context.is_open() && !context.is_broken() && archived != Point::default();
     context.leading_epoch().and(is_ready.then_some(archived.timeline))
+}
+
+/// The newest checkpoint that is not after the expected state.
+fn start<'a>(catalog: &'a Catalog, expected: &Expected) -> Option<&'a Checkpoint> {
+    let checkpoints = catalog.timeline(expected.timeline)?.checkpoints();
+    checkpoints.iter().rfind(|checkpoint| checkpoint.end.link.slot <= expected.link.slot)
+}
+
+/// True if a short retention has deleted the backup while it was read, in favour of a newer one.
+fn has_expired(before: &Catalog, after: &Catalog, expected: &Expected) -> bool {
+    let oldest = after.timeline(expected.timeline).map(Timeline::start);
+    start(before, expected).is_some_and(|used| oldest > Some(used.end))
 }
 
 /// The size of the objects that lead to the entry `last`.
