@@ -5,7 +5,7 @@ use std::time::Duration;
 use engine::ValueOptions;
 use journal::Objects;
 
-use super::support::{pass, simulate};
+use super::support::{Fault, pass, simulate};
 use crate::Target;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -95,5 +95,21 @@ fn a_proof_that_would_exceed_the_memory_limit_waits_for_a_higher_one() {
         let member = world.start_with(limited(128)).await;
         pass(20).await;
         assert!(member.archiver.stats().proof.is_some());
+    });
+}
+
+#[test]
+fn a_backup_that_has_gone_cold_is_replaced() {
+    simulate(async |mut world| {
+        world.options.proof_interval = Some(HOUR);
+        let member = world.start().await;
+        let expected = member.write("a", 20).await;
+        let first = member.archiver.stats().proof;
+        world.fail(Fault::ColdStorage);
+        assert!(world.restore(Target::Latest).await.is_err());
+
+        pass(4000).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+        assert!(member.archiver.stats().proof > first);
     });
 }

@@ -31,6 +31,8 @@ const SPARED_DISK: u64 = 128 * MIB;
 const SETTLE_INTERVALS: u32 = 10;
 /// The pause after a failed proof, in copy intervals. It doubles with each further one, up to the interval of proofs.
 const RETRY_INTERVALS: u32 = 60;
+/// After so many failures in a row to load the backup, it is replaced.
+const UNLOADABLE_ATTEMPTS: u32 = 2;
 
 /// Makes the proofs of one member. It blocks its thread for as long as a restore takes, so it needs one of its own.
 pub struct Prover {
@@ -58,6 +60,8 @@ enum Failure {
     NoRoom(String),
     /// The archive or the member's own state could not be read.
     Unreadable(Error),
+    /// The archive answers, but the backup could not be loaded from it.
+    Unloadable(Error),
     /// The archive does not give the member's state.
     Disproved(String),
 }
@@ -79,7 +83,7 @@ impl fmt::Display for Failure {
                 f,
                 "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on another machine"
             ),
-            Self::Unreadable(error) => error.fmt(f),
+            Self::Unreadable(error) | Self::Unloadable(error) => error.fmt(f),
             Self::Disproved(text) => f.write_str(text),
         }
     }
@@ -100,10 +104,14 @@ impl Prover {
     pub async fn run(self) {
         let first_retry = self.interval.min(self.options.interval * RETRY_INTERVALS);
         let mut retry = first_retry;
+        let mut unloadable = 0;
 
         while self.wait_until_due().await {
             let outcome = self.prove().await;
             let Some(context) = self.context.upgrade() else { return };
+            unloadable =
+                if matches!(outcome, Err(Failure::Unloadable(_))) { unloadable + 1 } else { 0 };
+
             match outcome {
                 Ok(proof) => {
                     context.stats.lock().proof = Some(proof);
@@ -116,6 +124,11 @@ impl Prover {
                 Err(_) if context.leading_epoch().is_none() => continue,
                 Err(error @ Failure::Disproved(_)) => {
                     tracing::error!(%error, "the newest backup does not restore the store; writing a new checkpoint");
+                    context.set_broken(Point::default());
+                }
+                // Its objects may be in a cold storage class. If the cause is another, more checkpoints would not help.
+                Err(error) if unloadable == UNLOADABLE_ATTEMPTS => {
+                    tracing::warn!(%error, "the newest backup cannot be loaded; writing a new checkpoint");
                     context.set_broken(Point::default());
                 }
                 Err(error) => {
@@ -176,7 +189,10 @@ impl Prover {
         context.confirm().await.map_err(Failure::Unreadable)?;
 
         let Expected { timeline, link, revision, digest } = expected;
-        let restored = restored?;
+        let restored = restored.map_err(|failure| match failure {
+            Failure::Unreadable(error) => Failure::Unloadable(error),
+            other => other,
+        })?;
         if restored != digest {
             return Err(Failure::Disproved(format!(
                 "at slot {} the store has the digest {digest}, but the backup gives {restored}",

@@ -77,6 +77,7 @@ impl BoundArchive {
         let options = Options {
             retention: settings.retention,
             proof_interval: settings.proof_interval,
+            object_bytes: object_bytes(config),
             ..Options::default()
         };
         let scratch = config.data_dir.clone();
@@ -140,6 +141,13 @@ impl BoundArchive {
         let thread = ArchiverThread::spawn(archiver, scratch, engine.failure());
         thread.map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))
     }
+}
+
+/// Copying, a checkpoint and a proof each hold a few objects in memory, so a small limit needs small objects.
+fn object_bytes(config: &Config) -> usize {
+    let usual = Options::default().object_bytes;
+    let Some(limit) = super::values::options(config).memory_limit else { return usual };
+    usize::try_from(limit / 64).map_or(usual, |share| share.min(usual))
 }
 
 fn failed(settings: &ArchiveSettings, error: &Error) -> StartError {
