@@ -15,7 +15,7 @@ fn main() -> ExitCode {
         Ok(args) => args,
         Err(error) => {
             print_line(&format!(
-                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] [--full-disk] [--memory-cap]"
+                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] [--full-disk] [--memory-cap] [--timelines]"
             ));
             return ExitCode::FAILURE;
         }
@@ -70,6 +70,7 @@ impl Args {
                 "--lies" => args.kind = Some(Kind::Lies),
                 "--full-disk" => args.kind = Some(Kind::FullDisk),
                 "--memory-cap" => args.kind = Some(Kind::MemoryCap),
+                "--timelines" => args.kind = Some(Kind::Timelines),
                 seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
             }
         }
@@ -91,6 +92,7 @@ impl Args {
             Some(Kind::Lies) => " --lies",
             Some(Kind::FullDisk) => " --full-disk",
             Some(Kind::MemoryCap) => " --memory-cap",
+            Some(Kind::Timelines) => " --timelines",
         };
         let seconds = self.seconds;
         format!("just sim --only {seed} --seconds {seconds}{calm}{kind} --trace")

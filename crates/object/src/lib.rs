@@ -14,6 +14,7 @@ mod journal;
 mod objects;
 mod probe;
 mod refusal;
+pub mod service;
 mod stats;
 mod store;
 
@@ -21,6 +22,7 @@ pub use address::Address;
 pub use journal::BucketJournal;
 pub use objects::BucketObjects;
 pub use stats::{Operation, Stats};
+pub use store::{Blob, Condition};
 
 #[cfg(test)]
 #[path = "../../journal/tests/contract/objects.rs"]

@@ -35,7 +35,7 @@ use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
 pub use self::stopped::repair;
 pub(crate) use self::stopped::shared_store;
-use self::store::ConfirmedStore;
+pub use self::store::ConfirmedStore;
 use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
 use crate::dashboard::Dashboard;
 use crate::grpc;
@@ -56,7 +56,7 @@ const MAX_REQUEST_BYTES: u64 = 60 << 20;
 const MAX_SHARED_REQUEST_BYTES: u64 = 56 << 20;
 
 /// At each tick of the commit loop. Only a loss of the entries of this last moment escapes a killed member.
-const RECORD_APPLIED_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
+pub const RECORD_APPLIED_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// A startup error. The message gives the cause and the remedy.
 #[derive(Debug)]

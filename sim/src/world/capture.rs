@@ -24,6 +24,11 @@ pub(crate) fn set_node(node: Node) {
     NODE.set(node);
 }
 
+/// The node that was set last.
+pub(crate) fn node() -> Node {
+    NODE.get()
+}
+
 /// Reports a violation that a task has seen.
 pub(crate) fn fail(finding: String) {
     FAILURES.with_borrow_mut(|failures| failures.push(finding));
@@ -66,7 +71,7 @@ struct CaptureLayer {
 
 impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
-        let ours = ["engine", "meridian", "journal", "state"];
+        let ours = ["backup", "engine", "meridian", "journal", "state"];
         let max_level = if self.verbose { Level::DEBUG } else { Level::ERROR };
         *metadata.level() <= max_level
             && ours.iter().any(|name| metadata.target().starts_with(name))

@@ -9,6 +9,8 @@ use libc::{c_int, c_long, c_uint, c_void, clockid_t, size_t, ssize_t, timespec};
 
 /// The wall clock at the start of every run, in nanoseconds since the Unix epoch.
 const START_TIME: u64 = 1_800_000_000_000_000_000;
+/// The monotonic clock at the start of every run. The machine booted some time before its first process.
+pub(crate) const UPTIME: u64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy)]
 struct Simulated {
@@ -104,8 +106,7 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
     };
     let nanoseconds = match clock {
         libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => wall(simulated.now, simulated.skew),
-        // The machine booted some time before its first process.
-        _ => simulated.now + 1_000_000_000_000,
+        _ => simulated.now + UPTIME,
     };
     let now = timespec {
         tv_sec: (nanoseconds / 1_000_000_000) as i64,

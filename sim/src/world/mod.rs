@@ -33,8 +33,10 @@ mod spawner;
 mod stalled_reader;
 mod stranger;
 mod stream;
+mod timelines;
 mod trace;
 mod truth;
+mod turns;
 mod value_reads;
 mod volume;
 mod watcher;
@@ -144,12 +146,15 @@ pub enum Kind {
     FullDisk,
     /// One server with a memory limit, a larger store and clients that do not read.
     MemoryCap,
+    /// Clusters with an archive, whose operator restores, repairs and rolls back, and makes mistakes.
+    Timelines,
 }
 
 impl Kind {
     fn of(plan: &Plan) -> Self {
-        // Not at random, so that any twenty seeds in a row have every kind. The factor mixes their order.
-        let drawn = match plan.seed % 20 * 7 % 20 {
+        // Not at random, so that any 25 seeds in a row have every kind. The factor mixes their order.
+        let drawn = match (plan.seed - plan.seed / 5) % 20 * 7 % 20 {
+            _ if plan.seed.is_multiple_of(5) => Self::Timelines,
             0..4 => Self::Disk,
             4 => Self::Lies,
             5..10 => Self::Mixed,
@@ -161,7 +166,7 @@ impl Kind {
     }
 
     const fn is_single(self) -> bool {
-        !matches!(self, Self::Cluster | Self::Mixed)
+        !matches!(self, Self::Cluster | Self::Mixed | Self::Timelines)
     }
 
     /// True if a client uses up the disk or the memory.
@@ -206,11 +211,15 @@ pub struct Report {
 #[must_use]
 pub fn run(plan: Plan) -> Report {
     capture::install_panic_hook();
+    timelines::initialize_cryptography();
     let thread = std::thread::Builder::new().name(format!("seed {}", plan.seed));
     let running = thread.spawn(move || {
         entropy::enter(plan.seed);
         let trace = Trace::new(plan.readable);
-        let report = capture::with_trace(&trace, || World::new(plan, trace.clone()).run());
+        let report = capture::with_trace(&trace, || match Kind::of(&plan) {
+            Kind::Timelines => timelines::run(plan, &trace),
+            _ => World::new(plan, trace.clone()).run(),
+        });
         entropy::on_sync(None);
         entropy::on_write(None);
         entropy::leave();

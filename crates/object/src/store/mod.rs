@@ -16,7 +16,7 @@ use crate::error::Error;
 
 /// The condition of a write.
 #[derive(Clone, Debug)]
-pub(crate) enum Condition {
+pub enum Condition {
     /// The key does not exist.
     Absent,
     /// The object still has this version.
@@ -36,10 +36,11 @@ pub(crate) struct Lifecycle {
 
 /// An object as it was read.
 #[derive(Clone, Debug)]
-pub(crate) struct Blob {
-    pub(crate) bytes: Bytes,
+pub struct Blob {
+    /// The content.
+    pub bytes: Bytes,
     /// The entity tag, or Google's generation.
-    pub(crate) version: String,
+    pub version: String,
 }
 
 /// A client of one bucket, with fixed settings. Keys are relative to the bucket.

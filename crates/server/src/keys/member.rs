@@ -9,9 +9,11 @@ use futures::future::BoxFuture;
 use state::Command;
 
 /// A running member and its checkpoints.
-pub(crate) struct EngineStore {
-    pub(crate) engine: Engine,
-    pub(crate) checkpoints: CheckpointKeys,
+pub struct EngineStore {
+    /// The member.
+    pub engine: Engine,
+    /// Its own checkpoints, and the shared ones.
+    pub checkpoints: CheckpointKeys,
 }
 
 impl Store for EngineStore {

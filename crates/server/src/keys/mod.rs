@@ -6,5 +6,5 @@ mod member;
 mod task;
 
 pub use file::load;
-pub(crate) use member::EngineStore;
+pub use member::EngineStore;
 pub use task::RotationTask;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use engine::timeline::SharedStore;
 use engine::{JournalContents, StoreId};
-use journal::Objects;
+use journal::{Journal, Objects};
 
 use super::journal::Opened;
 use super::{StartError, directory, texts};
@@ -58,7 +58,7 @@ impl Remembered {
 }
 
 /// A shared journal that has passed the check, and what the data directory knows of it.
-pub(super) struct ConfirmedStore {
+pub struct ConfirmedStore {
     /// The member id from an earlier start.
     pub(super) member: Option<u64>,
     /// The store's identity, for peer connections.
@@ -77,8 +77,21 @@ impl ConfirmedStore {
         member: Option<u64>,
     ) -> Result<Option<Self>, MemberError> {
         let Some(objects) = opened.objects.clone() else { return Ok(None) };
+        Self::check_shared(config, &*opened.journal, objects, member).await.map(Some)
+    }
+
+    /// The same check of a shared journal that the caller has opened, as the simulation does.
+    ///
+    /// # Errors
+    /// If the journal holds another store, or none although there should be one.
+    pub async fn check_shared(
+        config: &Config,
+        journal: &dyn Journal,
+        objects: Arc<dyn Objects>,
+        member: Option<u64>,
+    ) -> Result<Self, MemberError> {
         let remembered = Remembered::read(&config.data_dir)?;
-        let contents = JournalContents::of(&*opened.journal, &*objects).await?;
+        let contents = JournalContents::of(journal, &*objects).await?;
         check_same(config, remembered.as_ref(), contents)?;
 
         if contents == JournalContents::Empty {
@@ -94,7 +107,7 @@ impl ConfirmedStore {
         if let JournalContents::Store(id) = contents {
             known.set(id);
         }
-        Ok(Some(Self { member, known, objects, remembered, contents }))
+        Ok(Self { member, known, objects, remembered, contents })
     }
 
     /// True if this start names no other peer URLs than the last one.
@@ -106,7 +119,10 @@ impl ConfirmedStore {
     ///
     /// Call this only after the engine has opened. By then it has compared the journal with what this directory had
     /// applied, so a directory of another store cannot pass its identity on to one that has none.
-    pub(super) async fn record(&self, config: &Config) -> Result<(), StartError> {
+    ///
+    /// # Errors
+    /// If the journal has meanwhile got the identity of another store.
+    pub async fn record(&self, config: &Config) -> Result<(), StartError> {
         let store = match self.contents {
             JournalContents::Store(id) => id,
             JournalContents::Empty | JournalContents::Unidentified => {

@@ -1,0 +1,182 @@
+//! A simulated object store. It serves as the archive, and as the database of the journal.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{Database, Incarnation};
+use futures::FutureExt;
+use journal::Object;
+use object_journal::service::{ErrorResponse, Response, Service};
+use object_journal::{Blob, Condition};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::context::Context;
+use super::network::Line;
+
+pub(super) const NO_SUCH_KEY: ErrorResponse = ErrorResponse { status: 404, code: "NoSuchKey" };
+pub(super) const UNAVAILABLE: ErrorResponse = ErrorResponse { status: 503, code: "SlowDown" };
+const CONDITION_FAILED: ErrorResponse = ErrorResponse { status: 412, code: "PreconditionFailed" };
+const TIMED_OUT: ErrorResponse = ErrorResponse { status: 504, code: "GatewayTimeout" };
+
+/// The time after which a request on a cut line fails.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for which a database does not answer when its incarnation changes.
+const DOWNTIME: Duration = Duration::from_millis(500);
+
+/// A handle to a bucket.
+#[derive(Clone, Default)]
+pub(super) struct Bucket(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    objects: BTreeMap<String, Blob>,
+    /// As a database, the bucket tells this like PostgreSQL.
+    incarnation: Incarnation,
+    down_until: Option<Instant>,
+    /// The answer to every write.
+    refusal: Option<ErrorResponse>,
+}
+
+impl Bucket {
+    /// Another bucket with the objects that this one has now.
+    pub(super) fn copy(&self) -> Self {
+        let objects = self.0.lock().objects.clone();
+        Self(Arc::new(Mutex::new(State { objects, ..State::default() })))
+    }
+
+    /// Goes back to the objects of `copy`.
+    pub(super) fn go_back_to(&self, copy: &Self) {
+        let objects = copy.0.lock().objects.clone();
+        self.0.lock().objects = objects;
+    }
+
+    /// Ends all connections, and comes back with a changed incarnation.
+    pub(super) fn restart(&self, change: impl FnOnce(&mut Incarnation)) {
+        let mut state = self.0.lock();
+        state.incarnation.run += 1;
+        change(&mut state.incarnation);
+        state.down_until = Some(Instant::now() + DOWNTIME);
+    }
+
+    pub(super) fn refuse_writes(&self, refusal: Option<ErrorResponse>) {
+        self.0.lock().refusal = refusal;
+    }
+
+    /// A client in the process that has this line.
+    pub(super) fn client(&self, context: &Arc<Context>, line: &Line) -> Arc<Client> {
+        let (context, line) = (Arc::clone(context), line.clone());
+        Arc::new(Client { bucket: self.clone(), context, line, found: Mutex::default() })
+    }
+}
+
+/// The way of one process to a bucket.
+pub(super) struct Client {
+    bucket: Bucket,
+    context: Arc<Context>,
+    line: Line,
+    /// The incarnation that has answered last.
+    found: Mutex<Option<Incarnation>>,
+}
+
+impl Client {
+    /// Carries out a request. One that fails may have had its effect.
+    async fn send<T>(
+        &self,
+        request: impl FnOnce(&mut State) -> Result<T, ErrorResponse>,
+    ) -> Result<T, ErrorResponse> {
+        sleep(self.context.millis(4, 8)).await;
+        self.travel().await?;
+        let response = {
+            let mut state = self.bucket.0.lock();
+            if state.down_until.is_some_and(|until| Instant::now() < until) {
+                return Err(UNAVAILABLE);
+            }
+            *self.found.lock() = Some(state.incarnation);
+            request(&mut state)
+        };
+        self.travel().await?;
+        response
+    }
+
+    /// Decides whether a request or a response arrives.
+    async fn travel(&self) -> Result<(), ErrorResponse> {
+        if !self.line.is_up() {
+            sleep(TIMEOUT).await;
+            return Err(TIMED_OUT);
+        }
+        if self.context.chance(self.context.settings.failing_requests) {
+            return Err(UNAVAILABLE);
+        }
+        Ok(())
+    }
+}
+
+impl Service for Client {
+    fn put(&self, key: String, bytes: Bytes, condition: Condition) -> Response<'_, ()> {
+        let write = self.send(move |state| {
+            if let Some(refusal) = state.refusal {
+                return Err(refusal);
+            }
+            match (condition, state.objects.get(&key)) {
+                (Condition::Absent, Some(_)) => return Err(CONDITION_FAILED),
+                (Condition::Version(_), None) => return Err(NO_SUCH_KEY),
+                (Condition::Version(version), Some(found)) if found.version != version => {
+                    return Err(CONDITION_FAILED);
+                }
+                _ => {}
+            }
+            state.objects.insert(key, Blob { bytes, version: self.context.unique().to_string() });
+            Ok(())
+        });
+
+        // Others can read an object before its writer knows of it. Each timer costs, so reads are answered at once.
+        async move {
+            let response = write.await;
+            sleep(self.context.millis(1, 4)).await;
+            self.travel().await.and(response)
+        }
+        .boxed()
+    }
+
+    fn get(&self, key: String) -> Response<'_, Blob> {
+        self.send(move |state| state.objects.get(&key).cloned().ok_or(NO_SUCH_KEY)).boxed()
+    }
+
+    fn list(&self, prefix: String) -> Response<'_, Vec<Object>> {
+        self.send(move |state| {
+            let from_prefix = state.objects.range(prefix.clone()..);
+            let below = from_prefix.take_while(|(key, _)| key.starts_with(&prefix));
+            let children = below.filter(|(key, _)| !key[prefix.len()..].contains('/'));
+            let object = |(key, blob): (&String, &Blob)| Object {
+                name: key.clone(),
+                size: blob.bytes.len() as u64,
+            };
+            Ok(children.map(object).collect())
+        })
+        .boxed()
+    }
+
+    fn delete(&self, key: String) -> Response<'_, ()> {
+        self.send(move |state| {
+            state.objects.remove(&key);
+            Ok(())
+        })
+        .boxed()
+    }
+}
+
+impl Database for Client {
+    fn incarnation(&self) -> Option<Incarnation> {
+        *self.found.lock()
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a simulated database")
+    }
+}
