@@ -314,16 +314,17 @@ impl Storage {
         }
 
         let archive = self.archive;
+        let rotation = self.encrypted.rotation(config, &engine, metrics, archive.as_ref()).await;
+        if let Some(rotation) = rotation {
+            member.add_task("the key rotation", rotation.run());
+        }
+
         if let Some(archive) = &archive
             && let Some(revision) = archive.lost_revision().await
         {
             timeline::stay_above(&engine, revision);
         }
 
-        let rotation = self.encrypted.rotation(config, &engine, metrics, archive.as_ref()).await;
-        if let Some(rotation) = rotation {
-            member.add_task("the key rotation", rotation.run());
-        }
         let archiver =
             archive.map(|archive| archive.start(&engine, ids.cluster_id, metrics)).transpose()?;
 

@@ -85,8 +85,8 @@ impl BoundArchive {
     }
 
     /// The highest revision in the archive, if the journal continues none of its timelines. A store that recovers to a
-    /// lower one has gone back without a restore. Call it before the engine is opened, whose recovery then finds the key
-    /// to write with.
+    /// lower one has gone back without a restore. The key rotation must exist already: before that, reading an old entry
+    /// changes the write key.
     ///
     /// The first start after a restore gets `None`, because the restore has chosen the revision.
     pub(super) async fn lost_revision(&self) -> Option<Revision> {

@@ -73,8 +73,7 @@ impl Checksum {
         }
         Err(StoreError(format!(
             "{path} is not what was saved: the checksum behind it is {}, its bytes give {}. It was \
-             damaged on its way here: get another copy. If only `etcdutl hashkv` has changed it, which writes to the \
-             file that it reads, say --skip-hash-check",
+             damaged on its way here, or `etcdutl hashkv` has written to it: get another copy",
             hex(&compared.written),
             hex(&compared.computed)
         )))
