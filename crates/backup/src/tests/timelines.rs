@@ -77,7 +77,7 @@ fn only_a_restored_cluster_may_share_the_archive() {
 }
 
 #[test]
-fn a_drill_neither_answers_for_later_times_nor_makes_the_store_look_behind() {
+fn a_drill_does_not_count_once_the_store_has_written_beside_it() {
     simulate(async |mut world| {
         let original = world.start().await;
         original.write("common", 2).await;
@@ -89,9 +89,10 @@ fn a_drill_neither_answers_for_later_times_nor_makes_the_store_look_behind() {
         let drilled = world.start().await.write("drill", 20).await;
         world.journal = journal;
         assert!(drilled.0 > original.contents().await.0);
-        assert_eq!(lost_revision(&world).await, None);
+        assert_eq!(lost_revision(&world).await, Some(drilled.0), "it may be the successor");
 
         let expected = original.write("later", 5).await;
+        assert_eq!(lost_revision(&world).await, None);
         let time = world.now();
         pass(1).await;
         original.write("last", 1).await;
@@ -188,5 +189,23 @@ fn the_number_of_a_deleted_timeline_is_not_used_while_notes_date_it() {
         world.journal = MemoryJournal::default();
         let _member = world.start().await;
         assert_eq!(world.catalog().await.last_id(), TimelineId(2));
+    });
+}
+
+#[test]
+fn a_store_that_went_back_while_the_archive_was_away_jumps_when_it_returns() {
+    simulate(async |world| {
+        let lost = world.start().await.write("lost", 5).await;
+        world.journal.forget(Slot(3));
+        world.fail(Fault::Outage);
+        let member = world.start().await;
+        member.archiver.check_start_later();
+        assert!(member.write("again", 10).await.0 > lost.0);
+
+        world.fail(Fault::None);
+        pass(5).await;
+        let latest = member.write("new", 1).await;
+        assert!(latest.0 > Revision(1_700_000_000_000_000));
+        assert_eq!(world.restore(Target::Latest).await, Ok(latest));
     });
 }

@@ -23,12 +23,17 @@ use crate::name::Point;
 use crate::owner::Owner;
 use crate::store::Store;
 
+/// More revisions than a store can commit between being told to begin a timeline and doing so.
+const WRITES_UNTIL_TIMELINE: i64 = 1_000_000;
+
 /// Copies a member's journal to the archive while the member is the leader. It is outside the commit path. Another member
 /// that copies too does no harm: it writes the same entries, in overlapping segments.
 pub struct Archiver {
     context: Arc<Context>,
     /// The state of a stopping leader, in case that the archive needs a checkpoint after the engine has stopped.
     last_state: Mutex<Option<Pinned>>,
+    /// The revision with which the member has started, until it has been compared with the archive.
+    unchecked_start: Mutex<Option<Revision>>,
 }
 
 impl Archiver {
@@ -42,7 +47,13 @@ impl Archiver {
         options: Options,
     ) -> Self {
         let context = Arc::new(Context::new(engine, journal, store, owner, options));
-        Self { context, last_state: Mutex::default() }
+        Self { context, last_state: Mutex::default(), unchecked_start: Mutex::default() }
+    }
+
+    /// Has [`lost_revision`](super::lost_revision) looked up when this member first opens the archive as the leader, because
+    /// that has failed at its start. A store that had gone back then begins a timeline. Call it before the member serves.
+    pub fn check_start_later(&self) {
+        *self.unchecked_start.lock() = Some(self.applied_revision());
     }
 
     /// The progress so far.
@@ -205,12 +216,27 @@ impl Archiver {
     /// Opens the timeline that the journal continues, or starts a new one if there is none.
     async fn open_timeline(&self) -> Result<(), Error> {
         let catalog = self.list().await?;
+        // Once the store has a timeline of its own, nothing shows any more that it had gone back.
+        self.check_start(&catalog).await?;
         if !self.continue_timeline(&catalog).await? {
             return self.start_timeline(&catalog, Pinned::now(&self.context).await?).await;
         }
 
         let head = self.context.head();
         tracing::info!(timeline = %head.timeline, slot = %head.link.slot, "continuing the archive");
+        Ok(())
+    }
+
+    async fn check_start(&self, catalog: &Catalog) -> Result<(), Error> {
+        let Some(started) = *self.unchecked_start.lock() else { return Ok(()) };
+        let lost = lineage::lost_revision(catalog, &*self.context.journal).await?;
+        *self.unchecked_start.lock() = None;
+
+        if let Some(lost) = lost.filter(|lost| *lost > started) {
+            // The store may have passed that revision since, with other contents. Its clients must list again all the same.
+            let ahead = Revision(self.applied_revision().0 + WRITES_UNTIL_TIMELINE);
+            engine::timeline::stay_above(&self.context.engine, lost.max(ahead));
+        }
         Ok(())
     }
 

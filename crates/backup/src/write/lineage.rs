@@ -6,11 +6,13 @@ use state::Revision;
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
 use crate::name::Link;
+use crate::timestamp;
 
-/// The highest revision in the archive, if `journal` continues none of its timelines. A store below that revision has
-/// gone back without a restore, as after an old copy of its data directory or database was put in place.
+/// The highest revision in the archive, if it has history that `journal` does not continue. A store below that revision
+/// has gone back without a restore, as after an old copy of its data directory or database was put in place.
 ///
-/// A store that continues any timeline gets `None`, however high the others are: they belong to a restore drill.
+/// A later timeline does not count if the store went on writing beside it: that one is a restore drill. If the store was
+/// quiet since, a drill cannot be told from its successor, and is taken for one.
 ///
 /// # Errors
 /// The journal cannot be read.
@@ -18,8 +20,13 @@ pub async fn lost_revision(
     catalog: &Catalog,
     journal: &dyn Journal,
 ) -> Result<Option<Revision>, Error> {
-    if continued(catalog, journal).await?.is_some() {
-        return Ok(None);
+    if let Some(own) = continued(catalog, journal).await? {
+        let succeeds = |other: &Timeline| {
+            other.id() > own.id() && !timestamp::goes_back(own.end().time, other.start().time)
+        };
+        if !catalog.timelines().any(succeeds) {
+            return Ok(None);
+        }
     }
     Ok(catalog.highest_revision())
 }

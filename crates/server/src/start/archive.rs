@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use backup::owner::{self, Owner};
@@ -46,6 +47,8 @@ pub(super) struct BoundArchive {
     scratch: PathBuf,
     /// The store has used this archive before this start.
     was_bound: bool,
+    /// [`BoundArchive::lost_revision`] got no answer, so the archiver has to ask again.
+    has_lookup_failed: AtomicBool,
 }
 
 impl BoundArchive {
@@ -81,10 +84,18 @@ impl BoundArchive {
             ..Options::default()
         };
         let scratch = config.data_dir.clone();
-        Ok(Some(Self { journal: held, store, owner, options, scratch, was_bound }))
+        Ok(Some(Self {
+            journal: held,
+            store,
+            owner,
+            options,
+            scratch,
+            was_bound,
+            has_lookup_failed: AtomicBool::new(false),
+        }))
     }
 
-    /// The highest revision in the archive, if the journal continues none of its timelines. A store that recovers to a
+    /// The highest revision in the archive, if it has history that the journal does not continue. A store that recovers to a
     /// lower one has gone back without a restore. The key rotation must exist already: before that, reading an old entry
     /// changes the write key.
     ///
@@ -111,7 +122,8 @@ impl BoundArchive {
         let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_else(late);
 
         found.unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot tell whether the store is behind its archive; starting with its own revision");
+            tracing::warn!(%error, "cannot tell whether the store is behind its archive; starting with its own revision, and checking when the archive is back");
+            self.has_lookup_failed.store(true, Ordering::Relaxed);
             None
         })
     }
@@ -134,9 +146,12 @@ impl BoundArchive {
         cluster_id: u64,
         metrics: &Metrics,
     ) -> Result<ArchiverThread, StartError> {
-        let Self { journal, store, owner, options, scratch, .. } = self;
+        let Self { journal, store, owner, options, scratch, has_lookup_failed, .. } = self;
         let options = Options { cluster_id, ..options };
         let archiver = Arc::new(Archiver::new(engine.clone(), journal, store, owner, options));
+        if has_lookup_failed.into_inner() {
+            archiver.check_start_later();
+        }
         metrics.archive.register(&archiver);
         let thread = ArchiverThread::spawn(archiver, scratch, engine.failure());
         thread.map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))
