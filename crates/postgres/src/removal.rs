@@ -23,8 +23,11 @@ const VACUUM_DEADLINE: Duration = Duration::from_secs(600);
 
 /// Marks the slots before `first` as trimmed.
 pub(crate) async fn trim(connection: &Connection, first: u64) -> SqlResult<()> {
-    connection.change(sql::TRIM, [connection.database.text(), first.into()]).await?;
-    connection.database.removal.first.fetch_max(first, Ordering::Relaxed);
+    // A repeated request may reach a promoted standby that lacks these slots. No member could start on a log that begins
+    // after its end.
+    if connection.change(sql::TRIM, [connection.database.text(), first.into()]).await? > 0 {
+        connection.database.removal.first.fetch_max(first, Ordering::Relaxed);
+    }
     Ok(())
 }
 

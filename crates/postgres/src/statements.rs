@@ -52,9 +52,10 @@ pub(crate) const READ: (&str, &[Type]) = (
 pub(crate) const TRIMMED: (&str, &[Type]) =
     ("SELECT trim_to FROM meridian_log WHERE log = $1", &[Type::TEXT]);
 
-/// Marks the slots before $2 as trimmed. $1 log.
+/// Marks the slots before $2 as trimmed. Changes no row if the log ends before them. $1 log.
 pub(crate) const TRIM: (&str, &[Type]) = (
-    "UPDATE meridian_log SET trim_to = $2 WHERE log = $1 AND trim_to < $2",
+    "UPDATE meridian_log SET trim_to = GREATEST(trim_to, $2) WHERE log = $1 AND (trim_to >= $2 \
+     OR EXISTS (SELECT 1 FROM meridian_journal WHERE log = $1 AND slot = $2 - 1))",
     &[Type::TEXT, Type::INT8],
 );
 

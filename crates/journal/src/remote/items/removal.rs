@@ -4,6 +4,7 @@
 //! response about a slot only if it has read the mark within five minutes, including suspended time. So no member takes
 //! a deleted slot for a free one, however long a request was delayed. Clocks of different machines are never compared.
 
+use futures::FutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::layout::{Beginning, chunks_end};
@@ -27,9 +28,21 @@ pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
         if before <= beginning.first {
             return Ok(());
         }
-        if replace(log, &Beginning { first: before, ..beginning }, tag).await? {
-            log.beginning(Purpose::Trim).await?;
-            return Ok(());
+
+        // Each attempt looks at the last slot to be trimmed. The service may have gone back since the caller found the
+        // tail, and no member could start on a log that begins after its end.
+        let item = log.beginning_item(&Beginning { first: before, ..beginning }, tag);
+        let attempt = || async {
+            let last = log.layout.slot(before - 1);
+            if log.items.may_lose() && log.items.header(Purpose::Trim, last).await?.is_none() {
+                return Ok(None);
+            }
+            log.items.replace(Purpose::Trim, item.clone()).await.map(Some)
+        };
+        match log.repeat(|| attempt().boxed()).await? {
+            None => return Ok(()),
+            Some(true) => return log.beginning(Purpose::Trim).await.map(drop),
+            Some(false) => {}
         }
     }
 }
