@@ -8,7 +8,7 @@ use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
-use state::{Command, Entry, Epoch, Level, MemberId, Position, State, Superseded};
+use state::{Command, Entry, Epoch, Level, MemberId, Position, Revision, State, Superseded};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_apply;
@@ -98,7 +98,17 @@ pub(crate) async fn recover_member(
         };
     }
 
-    let mut recovered = result?;
+    prepare_to_serve(result?, folder, objects, last_repair, options).await
+}
+
+/// Removes what the recovered state no longer needs, and protects its checkpoint.
+async fn prepare_to_serve(
+    mut recovered: Recovered,
+    folder: Option<&Path>,
+    objects: Option<&dyn Objects>,
+    last_repair: Option<Revision>,
+    options: &Options,
+) -> Result<Recovered, OpenError> {
     if let Some(objects) = objects {
         OpenError::check_decided(&recovered.state)?;
         if checkpoint::has_used_base(objects, recovered.state.revision()).await? {
@@ -106,7 +116,11 @@ pub(crate) async fn recover_member(
             recovered.tail_bytes = u64::MAX;
         }
     }
-    if let Some(folder) = folder {
+
+    // A replay that has stopped at a damaged value may still have the entry of a timeline before it.
+    if let Some(folder) = folder
+        && state::undecided(&recovered.state).is_none()
+    {
         base::clear(folder);
         last_repair.inspect(|first| repaired::enter(folder, *first));
     }

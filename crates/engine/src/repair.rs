@@ -55,7 +55,7 @@ pub enum MemberSide {
         /// Whether the database has that entry; `None` if it was trimmed or its nonce is not known.
         is_in_database: Option<bool>,
     },
-    /// It holds nothing.
+    /// It does not tell.
     Empty,
 }
 
@@ -144,8 +144,10 @@ fn applied_state(
     mark: Option<Mark>,
     encryption: &Encryption,
 ) -> Result<Option<State>, StoreError> {
+    // Without a mark, nothing tells whether the member has applied more after its checkpoint.
+    let own = mark.map(|_| folder.to_owned());
     let mut files = Vec::new();
-    for folder in [folder.to_owned(), folder.join(PRESERVED)] {
+    for folder in own.into_iter().chain([folder.join(PRESERVED)]) {
         let listing = checkpoint::list(&folder).map_err(|error| StoreError::io(&folder, &error))?;
         files.extend(listing.checkpoints);
     }

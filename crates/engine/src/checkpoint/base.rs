@@ -62,7 +62,10 @@ impl Bases {
     pub(crate) async fn discard(&self, first: Revision) {
         match &self.objects {
             Some(objects) => drop(objects.delete(&shared::base_name(first)).await),
-            None => clear(&self.checkpoints),
+            // The folder may also hold the base of a timeline that has begun meanwhile.
+            None => {
+                drop(fs::remove_file(folder(&self.checkpoints).join(shared::name(number(first)))))
+            }
         }
     }
 

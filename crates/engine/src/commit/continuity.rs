@@ -108,7 +108,7 @@ impl Continuity {
         self.accept(present);
     }
 
-    fn accept(&mut self, present: Incarnation) {
+    pub(super) fn accept(&mut self, present: Incarnation) {
         self.settled = Some(present);
         self.witness = Witness::Recent;
     }

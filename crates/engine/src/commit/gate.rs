@@ -13,7 +13,7 @@ use super::backlog::Batch;
 use super::node::Node;
 use super::shared::Shared;
 use crate::incarnation;
-use crate::level::check_command;
+use crate::level::{check_command, next_level};
 use crate::status::Role;
 
 /// How often a member compares the database's incarnation with the recorded one. That needs no request if they agree.
@@ -34,6 +34,10 @@ pub(crate) fn may_order(node: &mut Node, is_followed_by_all: impl FnOnce() -> bo
     let first = state::first_revision(shared.clock.wall(), highest);
     let command = Command::Timeline(Timeline { first: first.revision, base: None });
     if let Err(held_back) = check_command(&command, node.state().cluster(), shared.options.level) {
+        if next_level(node.state().cluster(), shared.options.level).is_some() {
+            // The leader raises the level at its next tick.
+            return false;
+        }
         tracing::error!(
             doubt,
             %held_back,
@@ -96,8 +100,8 @@ async fn update_record(
         tracing::info!(?present, "recorded the database's incarnation");
         shared.continuity.lock().found_record(present);
     } else if is_settled {
-        // Only the leader records a change of the settings. A follower that takes over starts from its own view.
-        shared.continuity.lock().found_record(present);
+        // Only a leader writes the record. This member looks at it again when it leads, because it may not exist.
+        shared.continuity.lock().accept(present);
     } else if incarnation::recorded(objects, present).await?.is_some_and(|it| it.is_same(present)) {
         shared.continuity.lock().found_record(present);
     }

@@ -144,7 +144,7 @@ fn describe(Comparison { database, member }: &Comparison) -> String {
             ]);
         }
         MemberSide::Empty => lines.extend([
-            "member: the data directory holds no state".to_owned(),
+            "member: the data directory does not tell what it had applied".to_owned(),
             format!("{goes_on}, and it is not known whether members had applied more"),
             "--keep=member: not possible with this data directory".to_owned(),
         ]),

@@ -54,13 +54,15 @@ pub(super) async fn rollback(
     let turn =
         turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
     timeline::check_rollback(&server.engine).map_err(status_of)?;
-    wait_for_archive(&archiver, server.engine.linearizable_view().await?.revision()).await?;
+    let archived = server.engine.linearizable_view().await?.revision();
+    wait_for_archive(&archiver, archived).await?;
 
     let (steps, mut responses) = mpsc::channel(QUEUE);
     let job = Job {
         engine: server.engine.clone(),
         bases: rollbacks.bases.clone(),
         store: archiver.store().clone().sparing_memory(),
+        archived,
         runtime: Handle::current(),
         steps,
     };
@@ -112,6 +114,8 @@ struct Job {
     engine: Engine,
     bases: Bases,
     store: Store,
+    /// The store's revision when the call arrived, which the archive has.
+    archived: Revision,
     runtime: Handle,
     steps: mpsc::Sender<Result<Step, Status>>,
 }
@@ -151,8 +155,11 @@ impl Job {
         });
         let mut restored = restored?;
 
-        // The archive has the present state, so a time after its last entry only means that nothing was written since.
-        restored.doubts.retain(|doubt| !matches!(doubt, Doubt::PastEnd { .. }));
+        // A time after the last entry of the present timeline only means that nothing was written since.
+        if restored.state.revision() >= self.archived {
+            restored.doubts.retain(|doubt| !matches!(doubt, Doubt::PastEnd { .. }));
+        }
+
         let present = self.engine.view();
         let Difference { total, by_prefix } = Difference::between(&present, &restored.state.view());
         let preview = pb::Preview {

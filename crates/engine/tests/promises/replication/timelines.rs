@@ -33,6 +33,16 @@ async fn has_object(site: &Site, prefix: &str) -> bool {
     site.cluster.objects.list().await.unwrap().iter().any(|object| object.name.starts_with(prefix))
 }
 
+async fn wait_for_object(site: &Site, prefix: &str, exists: bool) {
+    for _ in 0..12_000 {
+        if has_object(site, prefix).await == exists {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    panic!("{prefix} never had exists = {exists}");
+}
+
 #[tokio::test]
 async fn every_member_obeys_a_rollback_whether_it_runs_or_not() {
     for through in [0, 1] {
@@ -53,9 +63,7 @@ async fn every_member_obeys_a_rollback_whether_it_runs_or_not() {
         let mut all = site.start_all().await;
         all[2].engine.commit(put("after", "")).await.unwrap();
         // The leader shares a checkpoint of the timeline, after which a new member needs no base.
-        while has_object(&site, "store.base.").await {
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
+        wait_for_object(&site, "store.base.", false).await;
         all.push(site.start(4).await);
         assert_agree(&all.iter().collect::<Vec<_>>()).await;
         for one in &all {
@@ -98,9 +106,7 @@ async fn on_database(members: u64) -> (Site, Arc<Changing>, Vec<TestMember>) {
     for n in 0..3 {
         all[0].engine.commit(put(&format!("key{n}"), "")).await.unwrap();
     }
-    while !has_object(&site, "store.database.").await {
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
+    wait_for_object(&site, "store.database.", true).await;
     (site, database, all)
 }
 
@@ -118,9 +124,7 @@ async fn members_without_disks_begin_a_timeline_after_a_promotion_and_only_once(
     assert!(next.0 > 1_000_000, "revisions 3 and 4 were acknowledged, and the next is {next}");
     assert_eq!(only.engine.view().compact_revision().next(), next);
 
-    while !has_object(&site, "store.database.0.1.").await {
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
+    wait_for_object(&site, "store.database.0.1.", true).await;
     only.kill().await;
     std::fs::remove_dir_all(site.dir().join("1")).unwrap_or_default();
     let again = site.start(1).await.engine.commit(put("new", "")).await.unwrap();
@@ -154,4 +158,42 @@ async fn a_store_behind_its_archive_goes_on_above_it() {
     stay_above(&only.engine, Revision(1 << 40));
     let next = only.engine.commit(put("key", "")).await.unwrap();
     assert!(next.revision > Revision(1 << 40));
+}
+
+#[tokio::test]
+async fn a_member_that_started_as_a_follower_records_the_incarnation_when_it_leads() {
+    // The first member stands for a release that keeps no record.
+    let mut site = Site::new(2);
+    let first = site.start(1).await;
+    site.cluster.options.database = Some(Arc::new(Changing::default()));
+    let second = site.start(2).await;
+    // Time for the follower to look at the record, which it must not take for written.
+    tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+
+    first.stop().await;
+    second.engine.commit(put("key", "")).await.unwrap();
+    wait_for_object(&site, "store.database.", true).await;
+}
+
+#[tokio::test]
+async fn a_doubt_outlasts_the_wait_for_the_level() {
+    let site = Site::new(1);
+    // The commit loop has not run yet, so the cluster has the first level.
+    let only = site.start(1).await;
+    stay_above(&only.engine, Revision(1 << 40));
+    until(|| only.engine.status().revision > Revision(1 << 40)).await;
+}
+
+#[tokio::test]
+async fn a_refused_rollback_leaves_the_base_of_another_alone() {
+    let site = Site::new(1);
+    let only = site.start_all().await.remove(0);
+    let other = site.dir().join("single.base/00000000000000000007.checkpoint");
+    std::fs::create_dir(other.parent().unwrap()).unwrap();
+    std::fs::write(&other, "").unwrap();
+
+    let bases = Bases::new(&site.dir().join("single"), None, &Default::default());
+    let rolling = move || roll_back(&only.engine, &bases, &State::new(), || false);
+    assert!(tokio::task::spawn_blocking(rolling).await.unwrap().is_err());
+    assert!(other.exists());
 }
