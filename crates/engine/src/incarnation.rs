@@ -32,6 +32,13 @@ pub trait Database: fmt::Debug + Send + Sync {
     /// The incarnation that the journal's newest connection has found; `None` if the database does not tell. Does not
     /// block.
     fn incarnation(&self) -> Option<Incarnation>;
+
+    /// From now on, appends reach only the place and branch of `incarnation`. While the journal finds another, they stay
+    /// without an outcome. A database that cannot change under a running member need not implement this.
+    ///
+    /// A change is first seen by a new connection. Without this, that connection would carry an entry that was ordered
+    /// before the change was known.
+    fn append_only_to(&self, _incarnation: Incarnation) {}
 }
 
 /// A place that has no branches or runs to tell.

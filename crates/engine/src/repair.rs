@@ -121,10 +121,14 @@ impl Repair {
     /// Begins a timeline with one side. Other members may run. Can be repeated after an interruption.
     ///
     /// # Errors
-    /// [`StoreError`] if the member's state is to be kept but is not whole, or the database does not answer.
+    /// [`StoreError`] if the member's state is to be kept but is not whole, the database's is empty, or the
+    /// database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
         let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
         let content = match keep {
+            Keep::Database if self.comparison.database.position == Position(0) => {
+                return Err(empty());
+            }
             Keep::Database => None,
             Keep::Member => Some(self.member.ok_or_else(not_whole)?),
         };
@@ -163,6 +167,14 @@ fn applied_state(
         }
     }
     Ok(None)
+}
+
+fn empty() -> StoreError {
+    StoreError(
+        "nothing has changed, because the journal is empty. Check --journal and \
+         --initial-cluster-token. If they are right, use --keep=member or `meridian restore`"
+            .to_owned(),
+    )
 }
 
 fn not_whole() -> StoreError {

@@ -58,6 +58,9 @@ impl PostgresBackend {
             Some(link) => link,
             None => self.database.connect().await?,
         };
+        if role == Role::Append {
+            self.database.check_admitted(&link)?;
+        }
         let connection = Arc::new(Connection::new(Arc::clone(&self.database), link, role).await?);
         if role == Role::Read {
             *self.reading.lock() = Arc::downgrade(&connection);

@@ -83,6 +83,8 @@ pub(crate) struct Database {
     guarantee: Mutex<Guarantee>,
     /// As the newest connection has found it.
     pub(crate) lifetime: Mutex<Option<Lifetime>>,
+    /// If set, appends go only to a server with these tables and this timeline.
+    pub(crate) admitted: Mutex<Option<Lifetime>>,
     /// Incremented to invalidate all existing connections.
     generation: AtomicU64,
     /// Set once a check has ruled out a pooler in transaction mode.
@@ -106,6 +108,7 @@ impl Database {
             stats: Arc::default(),
             guarantee: Mutex::default(),
             lifetime: Mutex::default(),
+            admitted: Mutex::default(),
             generation: AtomicU64::new(0),
             direct: AtomicBool::new(false),
             removal: Removal::default(),
@@ -125,23 +128,32 @@ impl Database {
         }
         link.generation = generation;
         // The lifetime goes first, so that a new server's guarantee is never taken for the old one's.
-        self.record_lifetime(&link).await?;
+        link.lifetime = self.record_lifetime(&link).await?;
         self.record_guarantee(&link.host, &link.guarantee);
         Ok(link)
     }
 
     /// Notes the server's lifetime. No entry may go through `link` before.
-    pub(crate) async fn record_lifetime(&self, link: &Link) -> SqlResult<()> {
+    pub(crate) async fn record_lifetime(&self, link: &Link) -> SqlResult<Option<Lifetime>> {
         if link.dialect != Dialect::Postgres {
-            return Ok(());
+            return Ok(None);
         }
         let found = timeout(self.options.deadline, lifetime::of(&link.client())).await;
         let late =
             |_| Failure::new(Kind::Unreachable, "the server does not tell its timeline in time");
-        if let Some(found) = found.map_err(late)?? {
-            *self.lifetime.lock() = Some(found);
+        Ok(found.map_err(late)??.inspect(|found| *self.lifetime.lock() = Some(*found)))
+    }
+
+    /// Fails if appends may not go to the server of `link` yet.
+    pub(crate) fn check_admitted(&self, link: &Link) -> SqlResult<()> {
+        let history = |lifetime: Lifetime| (lifetime.tables, lifetime.timeline);
+        match (*self.admitted.lock(), link.lifetime) {
+            (Some(admitted), Some(found)) if history(admitted) != history(found) => {
+                let why = "the server was promoted or restored; appends wait until the member has checked it";
+                Err(Failure::new(Kind::Unreachable, why))
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     /// Repeats the pooler check on the next connection if this failure suggests a pooler.

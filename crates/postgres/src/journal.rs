@@ -97,6 +97,12 @@ impl PostgresJournal {
         *self.database.lifetime.lock()
     }
 
+    /// From now on, appends go only to a server with the tables and the timeline of `lifetime`. On another they have no
+    /// outcome until this is called again.
+    pub fn append_only_to(&self, lifetime: Lifetime) {
+        *self.database.admitted.lock() = Some(lifetime);
+    }
+
     /// Counts for `/metrics`.
     #[must_use]
     pub fn stats(&self) -> Arc<Stats> {

@@ -22,6 +22,7 @@ use crate::address::{Address, ChannelBinding, SslMode};
 use crate::failure::{Failure, Kind, POOLER, is_durability_warning};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::host::Host;
+use crate::lifetime::Lifetime;
 use crate::password::PasswordEnvironment;
 pub(crate) use crate::query::SqlResult;
 use crate::query::{Value, change};
@@ -64,6 +65,8 @@ pub(crate) struct Link {
     pub(crate) guarantee: Guarantee,
     /// The database's generation when it was made.
     pub(crate) generation: u64,
+    /// Set for a connection of the journal to PostgreSQL itself.
+    pub(crate) lifetime: Option<Lifetime>,
     pub(crate) host: String,
 }
 
@@ -167,6 +170,7 @@ impl Link {
             dialect: Dialect::Portable,
             guarantee: Guarantee::default(),
             generation: 0,
+            lifetime: None,
             host: host.to_string(),
         };
         match purpose {

@@ -80,3 +80,26 @@ async fn clients_detect_entries_lost_in_a_failover() {
         assert_eq!(tail(&restarted).await.is_ok(), same, "slot {slot} by {nonce}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn appends_reach_a_promoted_server_only_once_it_is_admitted() {
+    let Some(pair) = Pair::start() else { return };
+    let journal = open(&pair).await;
+    let before = journal.lifetime().expect("PostgreSQL tells its lifetime");
+    journal.append_only_to(before);
+    assert!(matches!(append(&journal, 1, 1).await, Append::Committed));
+    pair.detach_standby();
+    pair.fail_over();
+
+    assert_eq!(tail(&journal).await, Ok(Slot(2)));
+    let after = journal.lifetime().expect("a lifetime");
+    assert_eq!((after.tables, after.timeline), (before.tables, before.timeline + 1));
+    for _ in 0..2 {
+        let held = journal.append(Slot(2), Nonce(2), Bytes::from_static(b"body")).await;
+        assert!(matches!(held, Append::Unknown(_) | Append::Refused(_)), "{held:?}");
+    }
+    assert_eq!(tail(&journal).await, Ok(Slot(2)));
+
+    journal.append_only_to(after);
+    assert!(matches!(append(&journal, 2, 2).await, Append::Committed));
+}

@@ -17,6 +17,10 @@ pub(crate) struct Continuity {
     settled: Option<Incarnation>,
     /// The incarnation that needs no further look at the record.
     recorded: Option<Incarnation>,
+    /// The incarnation that appends may reach.
+    pub(super) admitted: Option<Incarnation>,
+    /// The newest incarnation that is known to have the member's last entry.
+    pub(super) compared: Option<Incarnation>,
     witness: Witness,
     /// The epoch in which this member has led the settled incarnation.
     led: Option<Epoch>,
@@ -35,6 +39,8 @@ impl Continuity {
             database,
             settled: recorded,
             recorded,
+            admitted: None,
+            compared: None,
             witness,
             led: None,
             archived: Revision::default(),

@@ -12,9 +12,9 @@ use state::{Command, Timeline};
 use super::backlog::Batch;
 use super::node::Node;
 use super::shared::Shared;
-use crate::incarnation;
+use crate::incarnation::{self, Incarnation};
 use crate::level::{check_command, next_level};
-use crate::status::Role;
+use crate::status::{Role, StopReason};
 
 /// How often a member compares the database's incarnation with the recorded one. That needs no request if they agree.
 const RECORD_INTERVAL: Duration = Duration::from_millis(250);
@@ -66,6 +66,37 @@ pub(crate) fn may_append_detached(node: &Node) -> bool {
     node.shared.continuity.lock().is_free_of_doubt(node.state().revision())
 }
 
+/// Lets appends reach the database's present incarnation, unless one in flight could give out a revision that is in doubt.
+/// Such an append cannot be taken back, so the member then stops, and begins a timeline after its next start.
+pub(crate) fn admit_incarnation(node: &mut Node, is_followed_by_all: impl FnOnce() -> bool) {
+    let shared = Arc::clone(&node.shared);
+    let Some(database) = &shared.options.database else { return };
+    let Some(present) = database.incarnation() else { return };
+    let is_present = |known: Option<Incarnation>| known.is_some_and(|it| it.is_same(present));
+    let mut continuity = shared.continuity.lock();
+    if is_present(continuity.admitted) {
+        return;
+    }
+
+    let (epoch, revision) = (node.state().epoch(), node.state().revision());
+    let is_harmless = !node.pipeline.may_change_keys()
+        || continuity.has_settled(present)
+        || (node.role == Role::Leader
+            && continuity.doubt(epoch, revision, is_followed_by_all).is_none());
+    if is_harmless {
+        continuity.admitted = Some(present);
+        return database.append_only_to(present);
+    }
+
+    // A member that finds its own entries lost must end for that reason instead, because it then saves its state.
+    if is_present(continuity.compared) {
+        drop(continuity);
+        let why = "the journal's database has changed while an entry was on its way, and may have lost others";
+        let error = node.stop(StopReason::Overtaken, why.to_owned());
+        node.abort(&error);
+    }
+}
+
 /// Keeps the record of the incarnation current, and lets a follower learn from it. Never ends.
 pub(crate) async fn keep_record(
     shared: Arc<Shared>,
@@ -102,8 +133,12 @@ async fn update_record(
     } else if is_settled {
         // Only a leader writes the record. This member looks at it again when it leads, because it may not exist.
         shared.continuity.lock().accept(present);
-    } else if incarnation::recorded(objects, present).await?.is_some_and(|it| it.is_same(present)) {
-        shared.continuity.lock().found_record(present);
+    } else {
+        journal.tail().await?;
+        shared.continuity.lock().compared = Some(present);
+        if incarnation::recorded(objects, present).await?.is_some_and(|it| it.is_same(present)) {
+            shared.continuity.lock().found_record(present);
+        }
     }
     Ok(())
 }

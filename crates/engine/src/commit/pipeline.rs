@@ -9,7 +9,7 @@ use futures::future::{self, BoxFuture};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
 use journal::{Journal, JournalError, Record, Slot};
-use state::{Entry, Epoch};
+use state::{Command, Entry, Epoch};
 
 use super::backlog::{Batch, is_compaction};
 use super::inbox::{Load, Waiter};
@@ -65,6 +65,12 @@ impl Pipeline {
 
     pub(super) fn len(&self) -> usize {
         self.appends.len()
+    }
+
+    /// True if an entry in flight has more to do than to claim an epoch or to begin a timeline.
+    pub(super) fn may_change_keys(&self) -> bool {
+        let mut commands = self.appends.iter().flat_map(|append| &append.entry.commands);
+        commands.any(|it| !matches!(it.bare(), Command::Claim { .. } | Command::Timeline(_)))
     }
 
     pub(super) fn commands(&self) -> usize {

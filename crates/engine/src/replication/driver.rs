@@ -77,6 +77,7 @@ impl Driver {
         };
         node.role = driver.protocol.role();
         driver.begin_epoch(node);
+        gate::admit_incarnation(node, || false);
         (driver, handle)
     }
 
@@ -182,11 +183,7 @@ impl Driver {
     }
 
     fn append_backlog(&mut self, node: &mut Node) {
-        let others = node.state().cluster().members().len().saturating_sub(1);
-        let is_followed_by_all = || {
-            let followers = self.handle.followers.lock();
-            followers.as_ref().map_or(0, broadcast::Sender::receiver_count) >= others
-        };
+        let is_followed_by_all = is_followed_by_all(&self.handle, node);
         if !gate::may_order(node, is_followed_by_all) || !node.revoke_expired_leases() {
             return;
         }
@@ -313,6 +310,15 @@ impl Driver {
     }
 }
 
+/// Returns a function that tells whether every other member is connected to this one.
+fn is_followed_by_all<'a>(
+    handle: &'a DriverHandle,
+    node: &Node,
+) -> impl FnOnce() -> bool + use<'a> {
+    let others = node.state().cluster().members().len().saturating_sub(1);
+    move || handle.followers.lock().as_ref().map_or(0, broadcast::Sender::receiver_count) >= others
+}
+
 /// The local lease clock's response. It is unknown while the lease's revocation is in flight.
 fn serve_lease(node: &Node, request: LeaseRequest) -> LeaseResponse {
     let (leases, now) = (&node.shared.leases, node.shared.clock.monotonic());
@@ -385,6 +391,11 @@ impl Coordinator for Driver {
     }
 
     fn tick(&mut self, node: &mut Node) {
+        gate::admit_incarnation(node, is_followed_by_all(&self.handle, node));
+        if node.stopped {
+            return;
+        }
+
         let now = node.shared.clock.monotonic();
         let over = self
             .lease_requests

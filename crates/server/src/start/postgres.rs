@@ -52,6 +52,10 @@ impl Database for Postgres {
         let Lifetime { tables, timeline, started } = self.0.lifetime()?;
         Some(Incarnation { place: tables, branch: timeline, run: started, is_replicated })
     }
+
+    fn append_only_to(&self, Incarnation { place, branch, run, .. }: Incarnation) {
+        self.0.append_only_to(Lifetime { tables: place, timeline: branch, started: run });
+    }
 }
 
 impl SharedJournal for Postgres {

@@ -188,6 +188,10 @@ async fn a_member_that_stopped_before_the_loss_cannot_be_kept() {
     let refused = repair.keep(Keep::Member).await.err().expect("refused");
     assert!(refused.0.contains("--keep=database"), "{refused}");
 
+    let mistyped = Site::new(1);
+    let refused = mistyped.repair(1).await.keep(Keep::Database).await.err().expect("refused");
+    assert!(refused.0.contains("the journal is empty"), "{refused}");
+
     site.repair(1).await.keep(Keep::Database).await.expect("the remedy works");
     assert_eq!(site.start(1).await.engine.view().len(), 3);
 }

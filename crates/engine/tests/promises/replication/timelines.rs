@@ -1,6 +1,7 @@
 //! Timelines that members begin: a rollback, and the jump after a database may have forgotten entries.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use engine::timeline::{Bases, RollbackError, RolledBack, check_rollback, roll_back, stay_above};
 use engine::{Database, Incarnation, StopReason};
@@ -10,7 +11,7 @@ use state::{Entry, Epoch, Level, Position, Revision, State, Timestamp};
 
 use super::cluster::{TestMember, assert_agree};
 use super::repair::{Site, until, value};
-use crate::support::put;
+use crate::support::{TestJournal, put};
 
 async fn roll_back_to_one_key(
     site: &Site,
@@ -90,11 +91,18 @@ async fn an_interrupted_or_held_back_rollback_changes_nothing() {
 
 /// A database whose incarnation a test changes.
 #[derive(Debug, Default)]
-struct Changing(Mutex<Incarnation>);
+struct Changing {
+    present: Mutex<Incarnation>,
+    admitted: Mutex<Incarnation>,
+}
 
 impl Database for Changing {
     fn incarnation(&self) -> Option<Incarnation> {
-        Some(*self.0.lock())
+        Some(*self.present.lock())
+    }
+
+    fn append_only_to(&self, incarnation: Incarnation) {
+        *self.admitted.lock() = incarnation;
     }
 }
 
@@ -117,7 +125,7 @@ async fn members_without_disks_begin_a_timeline_after_a_promotion_and_only_once(
     site.forget_last(&only, 2);
     only.kill().await;
     std::fs::remove_dir_all(site.dir().join("1")).unwrap_or_default();
-    database.0.lock().branch += 1;
+    database.present.lock().branch += 1;
 
     let only = site.start(1).await;
     let next = only.engine.commit(put("new", "")).await.unwrap().revision;
@@ -136,13 +144,13 @@ async fn a_leader_vouches_for_a_promotion_only_while_all_members_follow_it() {
     let (_site, database, mut all) = on_database(2).await;
     // This write passes through the follower's connection.
     all[1].engine.commit(put("key", "")).await.unwrap();
-    database.0.lock().branch += 1;
+    database.present.lock().branch += 1;
     assert_eq!(all[0].engine.commit(put("key", "")).await.unwrap().revision, Revision(6));
 
     // The missing member may have led in a history that the promoted database never saw.
     all.pop().unwrap().kill().await;
     for _ in 0..1_000 {
-        database.0.lock().branch += 1;
+        database.present.lock().branch += 1;
         if all[0].engine.commit(put("key", "")).await.unwrap().revision.0 > 1_000_000 {
             return;
         }
@@ -196,4 +204,25 @@ async fn a_refused_rollback_leaves_the_base_of_another_alone() {
     let rolling = move || roll_back(&only.engine, &bases, &State::new(), || false);
     assert!(tokio::task::spawn_blocking(rolling).await.unwrap().is_err());
     assert!(other.exists());
+}
+
+#[tokio::test]
+async fn an_entry_in_flight_is_not_admitted_to_a_database_in_doubt() {
+    let (site, database, mut all) = on_database(2).await;
+    all.pop().unwrap().kill().await;
+    all.pop().unwrap().stop().await;
+    let journal = Arc::new(TestJournal::over(Arc::new(site.journal.clone())));
+    let leader = site.cluster.try_start_on(journal.clone(), 1).await.unwrap();
+    leader.engine.commit(put("key", "")).await.unwrap();
+
+    journal.unwritten.store(true, Ordering::SeqCst);
+    journal.stuck.send_replace(true);
+    let engine = leader.engine.clone();
+    let in_flight = tokio::spawn(async move { engine.commit(put("key", "in flight")).await });
+    until(|| journal.in_flight.load(Ordering::SeqCst) > 0).await;
+    database.present.lock().branch += 1;
+
+    until(|| leader.engine.status().stop_reason == Some(StopReason::Overtaken)).await;
+    assert!(in_flight.await.unwrap().is_err());
+    assert_eq!(database.admitted.lock().branch, 0);
 }
