@@ -66,6 +66,8 @@ pub struct Comparison {
     pub database: Side,
     /// The member's.
     pub member: MemberSide,
+    /// The store was repaired after the member's state was saved. The member only needs to be started.
+    pub is_repaired: bool,
 }
 
 /// A finished repair.
@@ -92,6 +94,10 @@ impl Repair {
     pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
         let mark = checkpoint::read_applied(folder);
         let member = applied_state(folder, mark, &store.encryption.for_other_store())?;
+        let last_repair = repaired::last(&*store.objects).await;
+        let last_repair = last_repair.map_err(|error| StoreError(error.to_string()))?;
+        let is_repaired = member.as_ref().is_some_and(|state| Some(state.revision()) < last_repair);
+
         let journal = store.journal.clone();
         let database = OpenStore::open(store, &folder.join(SCRATCH)).await?;
 
@@ -108,7 +114,8 @@ impl Repair {
             },
             (None, None) => MemberSide::Empty,
         };
-        let comparison = Comparison { database: side(database.state()), member: member_side };
+        let comparison =
+            Comparison { database: side(database.state()), member: member_side, is_repaired };
         Ok(Self { database, member, comparison })
     }
 
@@ -121,8 +128,8 @@ impl Repair {
     /// Begins a timeline with one side. Other members may run. Can be repeated after an interruption.
     ///
     /// # Errors
-    /// [`StoreError`] if the member's state is to be kept but is not whole, the database's is empty, or the
-    /// database does not answer.
+    /// [`StoreError`] if the member's state is to be kept but is not whole or is from before another repair, if
+    /// the database's is empty, or if the database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
         let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
         let content = match keep {
@@ -130,6 +137,7 @@ impl Repair {
                 return Err(empty());
             }
             Keep::Database => None,
+            Keep::Member if self.comparison.is_repaired => return Err(already_repaired()),
             Keep::Member => Some(self.member.ok_or_else(not_whole)?),
         };
 
@@ -167,6 +175,15 @@ fn applied_state(
         }
     }
     Ok(None)
+}
+
+fn already_repaired() -> StoreError {
+    StoreError(
+        "nothing has changed, because the cluster has been repaired already: just start this member. \
+         To give up all that was written since and go back to this member's state, run `meridian \
+         restore --replace` on the file in checkpoints/lost of its data directory"
+            .to_owned(),
+    )
 }
 
 fn empty() -> StoreError {

@@ -33,6 +33,11 @@ pub(crate) async fn announce(objects: &dyn Objects, first: Revision) -> Result<(
     Ok(())
 }
 
+/// The first revision of the last repair.
+pub(crate) async fn last(objects: &dyn Objects) -> Result<Option<Revision>, JournalError> {
+    Ok(notices(objects).await?.into_iter().max())
+}
+
 /// Removes the member's state from `folder` if it is from before the last repair. Returns that repair's revision.
 ///
 /// The copy that a member has kept of a lost history stays.
@@ -40,7 +45,7 @@ pub(crate) async fn obey(
     folder: &Path,
     objects: &dyn Objects,
 ) -> Result<Option<Revision>, OpenError> {
-    let Some(first) = notices(objects).await?.into_iter().max() else { return Ok(None) };
+    let Some(first) = last(objects).await? else { return Ok(None) };
     if entered(folder) >= first || !folder.exists() {
         return Ok(Some(first));
     }

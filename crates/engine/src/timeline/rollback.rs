@@ -44,7 +44,7 @@ pub enum RollbackError {
 impl fmt::Display for RollbackError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Refused(why) => write!(f, "nothing was rolled back: {why}"),
+            Self::Refused(why) => write!(f, "nothing was rolled back by this command: {why}"),
             Self::Unknown { first, cause } => write!(
                 f,
                 "it is not known whether the rollback took effect: {cause}. It did if `etcdctl endpoint \
@@ -123,6 +123,11 @@ pub fn roll_back(
         Err(cause @ (EngineError::Timeout | EngineError::Unavailable(_))) => {
             Err(RollbackError::Unknown { first, cause })
         }
+        Err(EngineError::Stopped) => refuse(
+            "the member is stopping, perhaps because another rollback has come first; look at the store \
+             again with --dry-run"
+                .to_owned(),
+        ),
         Err(error) => refuse(error.to_string()),
     }
 }

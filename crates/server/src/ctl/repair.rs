@@ -84,6 +84,7 @@ pub fn arguments(all: &[OsString]) -> Result<Option<Arguments>, String> {
 pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
+    drop(writeln!(std::io::stderr(), "reading the database and the data directory"));
     runtime.block_on(async {
         let (repair, _lock) = start::repair(&options.config).await.map_err(|why| why.to_string())?;
         let mut say = |text: String| drop(writeln!(out, "{text}"));
@@ -106,7 +107,7 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
     })
 }
 
-fn describe(Comparison { database, member }: &Comparison) -> String {
+fn describe(Comparison { database, member, is_repaired }: &Comparison) -> String {
     let mut lines = vec![describe_side("database", *database)];
     let goes_on = format!("--keep=database: goes on from revision {}", database.revision);
 
@@ -148,6 +149,11 @@ fn describe(Comparison { database, member }: &Comparison) -> String {
             format!("{goes_on}, and it is not known whether members had applied more"),
             "--keep=member: not possible with this data directory".to_owned(),
         ]),
+    }
+    if *is_repaired {
+        lines.push(
+            "The cluster has been repaired since. This member only needs to be started.".to_owned(),
+        );
     }
     lines.join("\n")
 }

@@ -287,9 +287,11 @@ impl Protocol {
             return;
         }
         match self.logged_level.insert(current) {
-            (level, Some(by)) => tracing::info!(%level, %by, "the cluster's level is held back"),
+            (level, Some(by)) => {
+                tracing::info!(cluster_level = %level, %by, "the cluster's level is held back")
+            }
             (level, None) => {
-                tracing::info!(%level, "the cluster's level: no program of a lower one can join")
+                tracing::info!(cluster_level = %level, "the cluster's level: no program of a lower one can join")
             }
         }
     }

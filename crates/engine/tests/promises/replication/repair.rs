@@ -154,6 +154,9 @@ async fn a_running_member_obeys_a_repair_that_keeps_another_state() {
     assert!(third.engine.linearizable_view().await.is_err());
     assert_eq!(third.engine.status().stop_reason, Some(StopReason::Overtaken));
     third.stop().await;
+
+    let again = site.repair(2).await.keep(Keep::Member).await.err().expect("refused");
+    assert!(again.0.contains("just start this member"), "{again}");
     site.assert_all_have(KEYS, OF_MEMBER, done.begun.revision).await;
 }
 
