@@ -364,7 +364,6 @@ async fn try_to_enter(parts: &Parts) -> Result<Entered, OpenError> {
     };
     let witness = match folder.and_then(checkpoint::read_applied) {
         None => Witness::Ignorant,
-        Some(_) if state.cluster().leader() == Some(member) => Witness::Recent,
         Some(_) => Witness::Earlier,
     };
     let present = options.database.as_ref().and_then(|database| database.incarnation());

@@ -53,9 +53,9 @@ impl Database for Incarnation {
 pub(crate) enum Witness {
     /// It has started with an empty data directory.
     Ignorant,
-    /// It remembers an entry, which may be old.
+    /// It has started since, and remembers an entry. Even a killed leader has acknowledged more than it has recorded.
     Earlier,
-    /// It was running, or was the last leader. It can have missed only the last moments.
+    /// It was running. It can have missed only the last moments.
     Recent,
     /// It has led throughout, and every other member is connected to it, so nobody else has appended.
     Complete,

@@ -226,3 +226,22 @@ async fn an_entry_in_flight_is_not_admitted_to_a_database_in_doubt() {
     assert!(in_flight.await.unwrap().is_err());
     assert_eq!(database.admitted.lock().branch, 0);
 }
+
+#[tokio::test]
+async fn a_stopped_member_vouches_for_a_restart_but_not_for_a_promotion() {
+    let (site, database, mut all) = on_database(1).await;
+    database.present.lock().is_replicated = true;
+    wait_for_object(&site, "store.database.0.0.0.1", true).await;
+    all.remove(0).stop().await;
+
+    database.present.lock().run += 1;
+    let only = site.start(1).await;
+    assert_eq!(only.engine.commit(put("key", "")).await.unwrap().revision, Revision(5));
+    wait_for_object(&site, "store.database.0.0.0.", false).await;
+    only.stop().await;
+
+    // The promoted standby may not be the one that has confirmed the last commits.
+    database.present.lock().branch += 1;
+    let next = site.start(1).await.engine.commit(put("key", "")).await.unwrap();
+    assert!(next.revision.0 > 1_000_000);
+}
