@@ -4,7 +4,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use sim::world::{Kind, Plan, Report, run};
+use sim::world::{Counts, Kind, Plan, Report, run};
 
 fn plan(seed: u64) -> Plan {
     Plan { length: Duration::from_secs(15), ..Plan::of(seed) }
@@ -47,6 +47,16 @@ fn run_twice(kind: Kind, seed: u64) -> Report {
     let other = run(plan);
     assert_eq!((one.digest, one.counts), (other.digest, other.counts), "{kind:?}, seed {seed}");
     one
+}
+
+/// These runs have real threads.
+#[test]
+fn a_run_with_timelines_is_deterministic_and_begins_some() {
+    let mut counts = Counts::default();
+    for seed in 1..=4 {
+        counts.add(&run_twice(Kind::Timelines, seed).counts);
+    }
+    assert!(counts.failovers > 0 && counts.relists > 0, "{counts:?}");
 }
 
 #[test]

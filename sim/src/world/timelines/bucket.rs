@@ -69,7 +69,13 @@ impl Bucket {
     /// A client in the process that has this line.
     pub(super) fn client(&self, context: &Arc<Context>, line: &Line) -> Arc<Client> {
         let (context, line) = (Arc::clone(context), line.clone());
-        Arc::new(Client { bucket: self.clone(), context, line, found: Mutex::default() })
+        Arc::new(Client {
+            bucket: self.clone(),
+            context,
+            line,
+            found: Mutex::default(),
+            admitted: Mutex::default(),
+        })
     }
 }
 
@@ -80,6 +86,8 @@ pub(super) struct Client {
     line: Line,
     /// The incarnation that has answered last.
     found: Mutex<Option<Incarnation>>,
+    /// The incarnation whose place and branch appends may reach.
+    admitted: Mutex<Option<Incarnation>>,
 }
 
 impl Client {
@@ -102,6 +110,11 @@ impl Client {
         response
     }
 
+    fn may_append_to(&self, present: Incarnation) -> bool {
+        let admitted = self.admitted.lock();
+        admitted.is_none_or(|it| it.place == present.place && it.branch == present.branch)
+    }
+
     /// Decides whether a request or a response arrives.
     async fn travel(&self) -> Result<(), ErrorResponse> {
         if !self.line.is_up() {
@@ -115,12 +128,22 @@ impl Client {
     }
 }
 
+/// True for the object of a journal's slot, whose name is a number of twenty digits.
+fn is_slot(key: &str) -> bool {
+    let name = key.rsplit('/').next().unwrap_or_default();
+    name.len() == 20 && name.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 impl Service for Client {
     fn put(&self, key: String, bytes: Bytes, condition: Condition) -> Response<'_, ()> {
         let write = self.send(move |state| {
             if let Some(refusal) = state.refusal {
                 return Err(refusal);
             }
+            if is_slot(&key) && !self.may_append_to(state.incarnation) {
+                return Err(UNAVAILABLE);
+            }
+
             match (condition, state.objects.get(&key)) {
                 (Condition::Absent, Some(_)) => return Err(CONDITION_FAILED),
                 (Condition::Version(_), None) => return Err(NO_SUCH_KEY),
@@ -172,6 +195,10 @@ impl Service for Client {
 impl Database for Client {
     fn incarnation(&self) -> Option<Incarnation> {
         *self.found.lock()
+    }
+
+    fn append_only_to(&self, incarnation: Incarnation) {
+        *self.admitted.lock() = Some(incarnation);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use backup::owner::Owner;
 use backup::{Restored, Selection, Store, Target};
@@ -60,8 +61,17 @@ impl Terminal {
 
         let keep = if whole.is_some() { wanted } else { Keep::Database };
         context.say(format_args!("repair on {}: {keep:?}, member at {whole:?}", spec.label()));
+        if keep == Keep::Member && repair.comparison().is_repaired {
+            // The refusal says to just start the member.
+            if repair.keep(keep).await.is_ok() {
+                capture::fail(format!("a second repair on {} undoes the first", spec.label()));
+            }
+            return Ok(());
+        }
+
         let repaired = repair.keep(keep).await.map_err(text)?;
         context.say(format_args!("repaired at revision {}", repaired.begun.revision));
+        context.ordered.fetch_max(repaired.begun.revision.0, Relaxed);
 
         let before = &repaired.begun.before;
         context.ledger.note_view(before, "the database before a repair");
@@ -136,6 +146,7 @@ impl Terminal {
         let begun = store.begin_timeline(Some(state), highest_revision).await.map_err(text)?;
         self.context.say(format_args!("replaced the store at revision {}", begun.revision));
         self.context.counts().replacements += 1;
+        self.context.ordered.fetch_max(begun.revision.0, Relaxed);
         self.context.ledger.note_view(&begun.before, "the database before a restore");
         self.context.ledger.note_content(begun.revision, &content, "the promise of a restore");
         Ok(())
@@ -165,6 +176,7 @@ impl Terminal {
 
         self.context.say(format_args!("{done:?}"));
         self.context.counts().rollbacks += 1;
+        self.context.ordered.fetch_max(done.first.0, Relaxed);
         self.context.ledger.note_content(done.first, &content, "the promise of a rollback");
         Ok(done)
     }

@@ -31,6 +31,8 @@ pub(super) struct Context {
     pub(super) production: AtomicU64,
     /// The highest revision that an informer has reached.
     pub(super) informed: AtomicI64,
+    /// The first revision of a timeline that a command has begun, until all members have obeyed it.
+    pub(super) ordered: AtomicI64,
     rng: Mutex<Rng>,
     counts: Mutex<Counts>,
     findings: Mutex<Vec<String>>,
@@ -77,6 +79,7 @@ impl Context {
             keys: Mutex::default(),
             production: AtomicU64::default(),
             informed: AtomicI64::default(),
+            ordered: AtomicI64::default(),
             rng: Mutex::new(rng),
             counts: Mutex::default(),
             findings: Mutex::default(),

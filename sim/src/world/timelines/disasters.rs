@@ -59,9 +59,16 @@ pub(super) async fn fail_over_to_leader(context: &Context, site: &mut Site) {
     let standby = site.database.copy();
     sleep(context.millis(1_000, 5_000)).await;
 
-    // The leader dies too. An append that it still had under way would land before it learns of the new incarnation.
-    site.kill_all().await;
+    for machine in &mut site.machines {
+        if machine.line().is_some_and(Line::is_up) {
+            machine.kill().await;
+        }
+    }
     go_back(context, site, &standby);
+
+    // The leader may have an append under way, for a slot that is free again.
+    site.machines.iter().flat_map(Machine::line).for_each(Line::mend);
+    sleep(context.millis(0, 6_000)).await;
 }
 
 fn go_back(context: &Context, site: &Site, copy: &Bucket) {

@@ -200,8 +200,8 @@ impl Start<'_> {
         store.record(&start.config).await?;
         fs::write(member_file, engine.status().member.0.to_string()).map_err(refused)?;
 
-        let archiver = start.archiver(&engine).await;
         let rotation = start.rotation(&engine, opened).await;
+        let archiver = start.archiver(&engine).await;
         let (listening, open) = watch::channel(());
         let endpoint = Arc::new(Endpoint {
             label: spec.label(),

@@ -11,6 +11,7 @@ use super::machine::Site;
 use super::routines::{check_agreement, check_archive, settle};
 use super::{disasters, mishaps, rollbacks};
 use crate::world::Plan;
+use crate::world::rng::Rng;
 
 #[derive(Clone, Copy, Debug)]
 enum Incident {
@@ -38,10 +39,10 @@ const INCIDENTS: [(Incident, u64); 15] = [
     (Incident::WrongToken, 1),
     (Incident::WrongClock, 1),
     (Incident::NewKey, 2),
-    (Incident::RefusingArchive, 1),
+    (Incident::RefusingArchive, 2),
     (Incident::DatabaseRestart, 1),
     (Incident::Failover, 5),
-    (Incident::SplitSite, 1),
+    (Incident::SplitSite, 2),
     (Incident::NeedlessRepair, 3),
     (Incident::Rollback, 4),
     (Incident::Replacement, 2),
@@ -67,12 +68,14 @@ impl Operator {
         let context = Arc::clone(&self.context);
         // Incidents follow each other closely, so a shorter run finds as much for its cost.
         let end = Instant::now() + plan.length / 2;
+        // With a generator of their own, a seed keeps its incidents when the store sends one request more or less.
+        let mut incidents = Rng::new(plan.seed, 8);
         settle(&context, &mut self.production).await;
 
         while Instant::now() < end {
             sleep(context.millis(100, 1_500)).await;
             if plan.faults {
-                self.go_through(context.weighted(&INCIDENTS)).await;
+                self.go_through(incidents.weighted(&INCIDENTS)).await;
                 settle(&context, &mut self.production).await;
             }
             if context.chance(300) {

@@ -73,10 +73,19 @@ pub(super) async fn settle(context: &Arc<Context>, site: &mut Site) {
             let writes = endpoints.iter().map(|endpoint| clients::write(context, endpoint));
             let revisions: Option<Vec<Revision>> = join_all(writes).await.into_iter().collect();
             if let Some(lowest) = revisions.and_then(|all| all.into_iter().min()) {
+                check_obeyed(context, lowest);
                 return check_not_behind(context, site, lowest, informed);
             }
         }
         patience.wait(|| format!("not all members of site {} serve{last_exit}", site.id)).await;
+    }
+}
+
+/// Once a command has reported its timeline, no member may acknowledge a write in the one before.
+fn check_obeyed(context: &Context, written: Revision) {
+    let first = Revision(context.ordered.swap(0, Relaxed));
+    if written < first {
+        capture::fail(format!("a write got revision {written} after a timeline began at {first}"));
     }
 }
 
