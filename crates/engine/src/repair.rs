@@ -189,7 +189,8 @@ fn already_repaired() -> StoreError {
 fn empty() -> StoreError {
     StoreError(
         "nothing has changed, because the journal is empty. Check --journal and \
-         --initial-cluster-token. If they are right, use --keep=member or `meridian restore`"
+         --initial-cluster-token. If they are right, use --keep=member or `meridian restore`, or \
+         start a new store with empty data directories"
             .to_owned(),
     )
 }

@@ -104,7 +104,8 @@ pub fn roll_back(
     };
 
     if let Err(error) = bases.store(first, &earlier.checkpoint()) {
-        return refuse(format!("the earlier state cannot be stored: {error}"));
+        // A base of this name may belong to a rollback that another member has begun in the same millisecond.
+        return Err(RollbackError::Refused(format!("the earlier state cannot be stored: {error}")));
     }
     if !is_wanted() {
         return refuse("the command was interrupted".to_owned());

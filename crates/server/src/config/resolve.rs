@@ -84,11 +84,7 @@ fn build(
         listen_dashboard_urls: listen_addresses(dashboard::urls(flags)?)?,
         advertise_client_urls: flags.urls("advertise-client-urls"),
         journal: JournalPlace::File,
-        archive: ArchiveSettings::parse(
-            &flags.text("archive"),
-            &flags.text("archive-retention"),
-            &flags.text("archive-proof-interval"),
-        )?,
+        archive: archive(flags)?,
         listen_peer_urls: listen_addresses(flags.urls("listen-peer-urls"))?,
         peer_tls: None,
         initial_advertise_peer_urls: member.peer_urls,
@@ -137,6 +133,14 @@ fn build(
         audit_policy: flags.path("audit-policy"),
         tls: None,
     })
+}
+
+fn archive(flags: &Flags) -> Result<Option<ArchiveSettings>, String> {
+    ArchiveSettings::parse(
+        &flags.text("archive"),
+        &flags.text("archive-retention"),
+        &flags.text("archive-proof-interval"),
+    )
 }
 
 /// Resolves the client-facing listeners and their TLS settings.

@@ -214,7 +214,7 @@ async fn a_directory_is_refused_by_an_empty_journal_and_by_another_store() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_store_that_is_repaired_into_an_empty_journal_keeps_its_identity() {
+async fn a_repair_founds_no_store_in_an_empty_journal() {
     let site = Site::new().await;
     stop(site.found(&[]).await);
     let identity = || fs::read_to_string(site.dir("a").join("store")).unwrap()[..38].to_owned();
@@ -222,8 +222,8 @@ async fn a_store_that_is_repaired_into_an_empty_journal_keeps_its_identity() {
 
     let emptied = site.journal("emptied");
     site.member("a").with(&[&emptied]).end().said(DIVERGED.into(), &["meridian repair"]);
-    site.member("a").with(&[&emptied]).repair("--keep=database").said(0, &[]);
-    let _member = site.member("a").with(&[&emptied]).serve();
+    site.member("a").with(&[&emptied]).repair("--keep=database").said(1, &["Check --journal"]);
+    let _member = site.member("a").serve();
     assert_eq!(identity(), before);
 }
 

@@ -104,11 +104,13 @@ async fn diverged(level: Level) -> (Site, TestMember) {
     site.cluster.options.level = level;
     let mut all = site.start_all().await;
     all.pop().unwrap().stop().await;
+    let mut ends = Vec::new();
     for n in 0..10 {
         all[0].engine.commit(put(&format!("key{n}"), "old")).await.expect("committed");
+        ends.push(Slot(all[0].engine.status().applied.0).next());
     }
     all[1].engine.linearizable_view().await.expect("a view");
-    site.forget_last(&all[0], 4);
+    site.journal.forget(ends[5]);
     for one in all {
         assert!(one.engine.linearizable_view().await.is_err());
         one.stop().await;
@@ -174,15 +176,17 @@ async fn members_of_a_lower_level_start_after_a_repair() {
 async fn a_member_that_stopped_before_the_loss_cannot_be_kept() {
     let site = Site::new(1);
     let only = site.start_all().await.remove(0);
+    let mut ends = Vec::new();
     for n in 0..5 {
         only.engine.commit(put(&format!("key{n}"), "")).await.expect("committed");
+        ends.push(Slot(only.engine.status().applied.0).next());
     }
     let applied = only.engine.status().applied;
     only.stop().await;
 
     let whole = MemberSide::Mark { applied, is_in_database: Some(true) };
     assert_eq!(site.repair(1).await.comparison().member, whole);
-    site.journal.forget(Slot(applied.0 - 1));
+    site.journal.forget(ends[2]);
     let repair = site.repair(1).await;
     assert_eq!(
         repair.comparison().member,

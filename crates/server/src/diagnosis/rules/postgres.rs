@@ -40,7 +40,7 @@ fn check_access(found: &Inspection, out: &mut Findings) {
             "lost-entries",
             "The database lacks entries that this member has applied, as after a failover to an \
              asynchronous standby or a restore.",
-            "Stop all members and run `meridian repair` with this member's flags.",
+            "Run `meridian repair` with this member's flags; the other members may keep running.",
         );
     }
     if found.unverified_tls {
