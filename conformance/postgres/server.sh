@@ -65,7 +65,7 @@ start)
   certificates
   # Two roles must authenticate, and one may not use TLS; all other local connections are trusted.
   { printf '%s\n' 'host all meridian_secret all scram-sha-256' 'hostssl all meridian_cert all cert' \
-      'hostnossl all meridian_cert all reject' 'hostssl all meridian_plain all reject'; as cat "$dir/data/pg_hba.conf"; } | as tee "$dir/hba" >/dev/null
+      'hostnossl all meridian_cert all reject' 'hostssl all meridian_notls all reject'; as cat "$dir/data/pg_hba.conf"; } | as tee "$dir/hba" >/dev/null
   as mv "$dir/hba" "$dir/data/pg_hba.conf"
   {
     printf '%s\n' "port = $port" "listen_addresses = '127.0.0.1'" "unix_socket_directories = '$dir'" \

@@ -299,16 +299,16 @@ fn client_certificate_authenticates() {
 #[test]
 fn sslmode_prefer_tries_again_without_tls() {
     let Some(certs) = certificates() else { return };
-    run("DO $$ BEGIN CREATE ROLE meridian_plain LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
+    run("DO $$ BEGIN CREATE ROLE meridian_notls LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
          THEN NULL; END $$");
     let with = |role: &str, mode: &str| {
         other("sslmode=disable", mode).replacen("postgres@", &format!("{role}@"), 1)
     };
 
     // pg_hba.conf rejects this role over TLS.
-    drop(open(&with("meridian_plain", "sslmode=prefer"), options()).expect("without TLS"));
+    drop(open(&with("meridian_notls", "sslmode=prefer"), options()).expect("without TLS"));
     for mode in ["sslmode=require", "sslmode=prefer&channel_binding=require"] {
-        let (refused, text) = kind(&with("meridian_plain", mode), options());
+        let (refused, text) = kind(&with("meridian_notls", mode), options());
         assert!(refused == Kind::Rights && !text.contains("without TLS"), "{mode}: {text}");
     }
 
