@@ -145,3 +145,31 @@ async fn a_restore_replaces_the_keys_of_a_running_cluster() {
     let found = member.client().await.range(everything()).await.unwrap();
     assert_eq!((found.count, &found.kvs[0].key[..]), (1, &b"restored"[..]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saved_state_can_be_restored_after_a_repair_has_given_it_up() {
+    let Some(pair) = Pair::start() else { return };
+    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
+    let member = start();
+    let mut client = member.client().await;
+    client.put("kept", "1").await;
+    pair.detach_standby();
+    client.put("lost", "1").await;
+    pair.fail_over();
+    blocking(move || member.ended()).await.said(DIVERGED.into(), &["lost entries"]);
+
+    spec.repair(&pair, dir.path(), Some("--keep=database"));
+    assert!(spec.repair(&pair, dir.path(), None).contains("has been repaired since"));
+
+    let lost = std::fs::read_dir(dir.path().join(&spec.name).join("checkpoints/lost")).unwrap();
+    let mut files = lost.map(|file| file.unwrap().path());
+    let saved = files.find(|path| path.extension().unwrap() == "checkpoint").unwrap();
+    let mut restore = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    restore.current_dir(&dir).arg("restore").arg(saved);
+    let restored = restore.args(["--replace", "--journal", &pair.url()]).output().unwrap();
+    assert!(restored.status.success(), "{restored:?}");
+
+    let member = start();
+    assert_eq!(member.client().await.range(everything()).await.unwrap().count, 2);
+}
