@@ -104,7 +104,10 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
     }
     if checks.kind == "readyz" && !checks.single {
         // No check fails for this: the deletes that end it need a member that is ready, and not restarted.
-        if let Some(refused) = WritesRefused::of(&services.engine.status()) {
+        // The alarm exists in etcd too, whose page does not mention it.
+        if let Some(refused) = WritesRefused::of(&services.engine.status())
+            && refused != WritesRefused::Quota
+        {
             report.push_str(&format!("[i]{}\n", refused.describe()));
         }
         report.push_str(&cluster_info(services));
