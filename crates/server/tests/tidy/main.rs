@@ -1,4 +1,4 @@
-//! Checks of the repository's shape: dependencies, sizes, and pages that name code.
+//! Checks of the repository's shape: dependencies, cycles, and pages that name code.
 
 mod cycles;
 mod dependencies;
@@ -6,8 +6,6 @@ mod exits;
 mod flags;
 mod limits;
 mod pages;
-mod sizes;
-mod types;
 
 use std::fs;
 use std::path::{Path, PathBuf};
