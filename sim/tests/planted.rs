@@ -1,4 +1,5 @@
-//! The planted mistakes are mistakes in this tree: each patch still fits. `sim/planted/run.sh` has them caught.
+//! The planted mistakes are mistakes in this tree: each patch still fits. `sim/planted/run.sh` has
+//! them caught.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,5 +1,5 @@
-//! Writes 1 GB of values in revision order, durably in batches of 12 MB, then reads them at random and in order.
-//! Prints the CPU time per value, background threads included, and the bytes written.
+//! Writes 1 GB of values in revision order, durably in batches of 12 MB, then reads them at random
+//! and in order. Prints the CPU time per value, background threads included, and the bytes written.
 
 use std::error::Error;
 use std::fs::{self, File};

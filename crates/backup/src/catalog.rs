@@ -33,7 +33,8 @@ impl Checkpoint {
     }
 }
 
-/// Consecutive archived entries. Segments can overlap: after a leader change, a repeated upload or a merge.
+/// Consecutive archived entries. Segments can overlap: after a leader change, a repeated upload or
+/// a merge.
 #[derive(Clone, Copy, Debug)]
 pub struct Segment {
     /// The entry before its first.
@@ -105,8 +106,9 @@ impl Timeline {
         self.checkpoints.last().expect("a timeline has a checkpoint")
     }
 
-    /// The segments that lead from the state at `from` to the entry `to`, in order. The search goes backwards, so that it
-    /// skips segments that a copy of the cluster wrote before it moved to a timeline of its own.
+    /// The segments that lead from the state at `from` to the entry `to`, in order. The search goes
+    /// backwards, so that it skips segments that a copy of the cluster wrote before it moved to a
+    /// timeline of its own.
     pub(crate) fn chain(&self, from: Slot, to: Link) -> Result<Vec<Step>, Error> {
         let (mut steps, mut until) = (Vec::new(), to);
         while until.slot > from {
@@ -139,7 +141,8 @@ impl Timeline {
         reached
     }
 
-    /// Describes the first gap on the way from the state at `from` to the entry `last`, which no segment has.
+    /// Describes the first gap on the way from the state at `from` to the entry `last`, which no
+    /// segment has.
     fn gap(&self, from: Slot, last: Slot) -> Error {
         let mut starts = self.checkpoints.iter().map(|checkpoint| checkpoint.end);
         let start = starts.rfind(|end| end.link.slot <= from).unwrap_or_else(|| self.start());
@@ -234,7 +237,8 @@ impl Catalog {
         self.names().map(|name| name.end.revision).max()
     }
 
-    /// The cluster that has last written a timeline; `None` if that was a version that did not note it.
+    /// The cluster that has last written a timeline; `None` if that was a version that did not note
+    /// it.
     #[must_use]
     pub fn origin(&self, timeline: TimelineId) -> Option<Origin> {
         self.notes.iter().rev().find_map(|note| match note {
@@ -243,7 +247,8 @@ impl Catalog {
         })
     }
 
-    /// The newest proof. One that claims to be later than `now` had a wrong clock, and does not count.
+    /// The newest proof. One that claims to be later than `now` had a wrong clock, and does not
+    /// count.
     #[must_use]
     pub fn proof(&self, now: Timestamp) -> Option<Proof> {
         self.proofs().filter(|proof| !timestamp::goes_back(proof.time, now)).last()
@@ -275,13 +280,15 @@ impl Catalog {
         self.sizes.keys().copied()
     }
 
-    /// The highest timeline number in use, even if that timeline has lost its checkpoints; 0 if there is none.
+    /// The highest timeline number in use, even if that timeline has lost its checkpoints; 0 if
+    /// there is none.
     pub(crate) fn last_id(&self) -> TimelineId {
         let last = self.names().rfind(|name| !matches!(name.kind, Kind::Part(_)));
         last.map(|name| name.end.timeline).unwrap_or_default()
     }
 
-    /// The number for a new timeline. The sightings of a deleted one would make its objects look old, so they count too.
+    /// The number for a new timeline. The sightings of a deleted one would make its objects look
+    /// old, so they count too.
     pub(crate) fn next_id(&self) -> TimelineId {
         let sighted = self.sightings().map(|sighting| sighting.timeline);
         TimelineId(sighted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))

@@ -1,6 +1,7 @@
 //! The frame around the payload of every object: magic and version, the payload, a checksum.
 //!
-//! The checksum and the encryption both cover the object's name, so an object under another name is damaged.
+//! The checksum and the encryption both cover the object's name, so an object under another name is
+//! damaged.
 
 use bytes::Bytes;
 use encryption::{Encryption, WriteKey};

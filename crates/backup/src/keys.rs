@@ -1,4 +1,5 @@
-//! Reports the encryption keys that an archive depends on, so that none of them is destroyed too early.
+//! Reports the encryption keys that an archive depends on, so that none of them is destroyed too
+//! early.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -55,8 +56,8 @@ async fn list(store: &Store, retention: Retention) -> Result<Keys, Error> {
     Ok(keys)
 }
 
-/// The objects of a key expire when the first checkpoint after them reaches the retention age, or later by the time in
-/// which no leader has run.
+/// The objects of a key expire when the first checkpoint after them reaches the retention age, or
+/// later by the time in which no leader has run.
 fn expiry(catalog: &Catalog, last: Name, retention: Retention) -> Option<SystemTime> {
     let Retention::Age(age) = retention else { return None };
     let mut checkpoints = catalog.timelines().flat_map(|timeline| timeline.checkpoints());

@@ -1,8 +1,9 @@
 //! Continuous backup to an archive, and point-in-time restore from it.
 //!
-//! An archive holds *timelines*. A timeline is one history of a cluster: checkpoints, and *segments* with the journal's
-//! entries between and after them. A restore, repair or rollback starts the next timeline. Objects are immutable and their names
-//! describe them, so a listing is the whole [`Catalog`] and there is no index to keep consistent.
+//! An archive holds *timelines*. A timeline is one history of a cluster: checkpoints, and
+//! *segments* with the journal's entries between and after them. A restore, repair or rollback
+//! starts the next timeline. Objects are immutable and their names describe them, so a listing is
+//! the whole [`Catalog`] and there is no index to keep consistent.
 //!
 //! `write` runs on the leader; `read` is behind `meridian restore` and `meridian backup`.
 

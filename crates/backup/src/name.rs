@@ -16,7 +16,8 @@ impl fmt::Display for TimelineId {
     }
 }
 
-/// Identifies an entry and the history up to it: two journals with the same nonce in a slot agree on all earlier slots.
+/// Identifies an entry and the history up to it: two journals with the same nonce in a slot agree
+/// on all earlier slots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Link {
     /// The entry's slot.
@@ -44,7 +45,8 @@ pub struct Point {
     pub timeline: TimelineId,
     /// The last entry that the object covers.
     pub link: Link,
-    /// The leader's clock in that entry; for a checkpoint other than the timeline's first, when it was taken.
+    /// The leader's clock in that entry; for a checkpoint other than the timeline's first, when it
+    /// was taken.
     pub time: Timestamp,
     /// The revision after that entry. A segment from the middle of a backlog has a lower bound.
     pub revision: Revision,

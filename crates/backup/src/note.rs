@@ -1,5 +1,5 @@
-//! Notes: objects that hold no history, but a fact about the archive. The fact is in the name, so a listing has them all,
-//! and earlier versions pass over them. `docs/format.md` describes the names.
+//! Notes: objects that hold no history, but a fact about the archive. The fact is in the name, so a
+//! listing has them all, and earlier versions pass over them. `docs/format.md` describes the names.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,7 +14,8 @@ use crate::retention::Retention;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
     pub(crate) timeline: TimelineId,
-    /// Orders the origins of a timeline. Its random tag makes the name one that no other archive has.
+    /// Orders the origins of a timeline. Its random tag makes the name one that no other archive
+    /// has.
     pub(crate) since: Link,
     /// The cluster id in responses.
     pub cluster_id: u64,
@@ -26,8 +27,8 @@ pub struct Origin {
 
 /// Records that a timeline had reached a point when the archive had run for a certain time.
 ///
-/// An archive's *running time* is counted by its leaders, one after the other, on their monotonic clocks. Retention goes
-/// by it, so no setting of a wall clock can make history expire.
+/// An archive's *running time* is counted by its leaders, one after the other, on their monotonic
+/// clocks. Retention goes by it, so no setting of a wall clock can make history expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sighting {
     pub(crate) running: Duration,
@@ -48,7 +49,8 @@ impl Sighting {
     }
 }
 
-/// Records that a leader has restored the newest backup, and that the result was equal to its own state.
+/// Records that a leader has restored the newest backup, and that the result was equal to its own
+/// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Proof {
     /// When the comparison ended.

@@ -1,8 +1,9 @@
 //! Binds an archive to one cluster.
 //!
-//! The cluster id cannot do that: a server that starts on an empty disk has the same one as before, and its retention
-//! would delete the backups of the lost disk. So a random id is stored both in the archive and in `local`, the objects
-//! that are kept with the journal. A restore from the archive copies it to the new journal.
+//! The cluster id cannot do that: a server that starts on an empty disk has the same one as before,
+//! and its retention would delete the backups of the lost disk. So a random id is stored both in
+//! the archive and in `local`, the objects that are kept with the journal. A restore from the
+//! archive copies it to the new journal.
 
 use bytes::Bytes;
 use journal::{INLINE_PREFIX, Object, Objects};
@@ -16,7 +17,8 @@ const OWNER: &str = "owner";
 /// The beginning of the name of a second object, which has the id in its name.
 const LISTED: &str = "owner-";
 
-/// The random id that a cluster shares with its archive and with the clusters that are restored from it.
+/// The random id that a cluster shares with its archive and with the clusters that are restored
+/// from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner(Bytes);
 
@@ -31,7 +33,8 @@ impl Owner {
             found => return Ok(found?.map(Self)),
         };
 
-        // The object is never written again, so a lifecycle rule moves it to a cold storage class sooner or later.
+        // The object is never written again, so a lifecycle rule moves it to a cold storage class
+        // sooner or later.
         let unreadable = Error::Unavailable(unreadable.to_string());
         let Ok(objects) = store.list().await else { return Err(unreadable) };
         let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
@@ -73,8 +76,9 @@ impl Owner {
 
     /// Checks that the archive has this owner, and takes it if it has none.
     ///
-    /// Without conditional writes, two clusters can both succeed here. The later write wins then, and the other cluster
-    /// notices before its next object, because it asks [`Owner::is_in`] each time.
+    /// Without conditional writes, two clusters can both succeed here. The later write wins then,
+    /// and the other cluster notices before its next object, because it asks [`Owner::is_in`] each
+    /// time.
     pub(crate) async fn claim(&self, store: &Store) -> Result<(), Error> {
         if self.is_in(store).await? {
             return Ok(());
@@ -94,8 +98,8 @@ impl Owner {
     }
 }
 
-/// Returns the cluster's id. The first time that the cluster uses `url`, also tests and claims the archive. Later calls
-/// make no request to the archive, so that members can start during an outage.
+/// Returns the cluster's id. The first time that the cluster uses `url`, also tests and claims the
+/// archive. Later calls make no request to the archive, so that members can start during an outage.
 ///
 /// # Errors
 /// The archive is unusable or belongs to another cluster.

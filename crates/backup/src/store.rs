@@ -1,4 +1,5 @@
-//! Access to the objects of an archive, with checksums, encryption, time limits and a download cache.
+//! Access to the objects of an archive, with checksums, encryption, time limits and a download
+//! cache.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -20,12 +21,13 @@ use crate::note::Note;
 
 /// The limit for a listing or a deletion.
 const TIMEOUT: Duration = Duration::from_secs(300);
-/// The limit for the transfer of one object. The largest takes nine minutes at 1 Mbit/s if it has the link to itself. A
-/// bucket's client gives up much sooner on a transfer that stalls.
+/// The limit for the transfer of one object. The largest takes nine minutes at 1 Mbit/s if it has
+/// the link to itself. A bucket's client gives up much sooner on a transfer that stalls.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 const CONCURRENT_READS: usize = 8;
-/// Downloads run side by side as far as the link has been seen to carry them in this time. On a slow link each would
-/// otherwise take eight times as long, and an interruption would lose them all.
+/// Downloads run side by side as far as the link has been seen to carry them in this time. On a
+/// slow link each would otherwise take eight times as long, and an interruption would lose them
+/// all.
 const READ_AHEAD: Duration = Duration::from_secs(4);
 /// The bytes that may be on their way before anything is known of the link.
 const MIN_READ_AHEAD: u64 = 256 << 10;
@@ -41,8 +43,8 @@ pub(crate) struct Wanted {
     pub(crate) bytes: u64,
 }
 
-/// A handle to the archive of one cluster. A folder is accessed on the thread that polls, so a server uses the handle
-/// only on a thread that may block.
+/// A handle to the archive of one cluster. A folder is accessed on the thread that polls, so a
+/// server uses the handle only on a thread that may block.
 #[derive(Clone)]
 pub struct Store {
     objects: Arc<dyn Objects>,
@@ -59,7 +61,8 @@ impl Store {
         Self { objects, encryption, cache: None, max_read_ahead: u64::MAX }
     }
 
-    /// Keeps each downloaded object in `cache`, as it is stored, and does not download those that are intact there.
+    /// Keeps each downloaded object in `cache`, as it is stored, and does not download those that
+    /// are intact there.
     #[must_use]
     pub fn with_cache(self, cache: Arc<dyn Objects>) -> Self {
         Self { cache: Some(cache), ..self }
@@ -83,7 +86,8 @@ impl Store {
         Ok(limited(TIMEOUT, self.objects.list()).await?)
     }
 
-    /// Tests that objects can be written, read and listed. An archive that refuses deletes is of use, so that only warns.
+    /// Tests that objects can be written, read and listed. An archive that refuses deletes is of
+    /// use, so that only warns.
     ///
     /// # Errors
     /// The first request that fails.

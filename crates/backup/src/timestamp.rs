@@ -6,7 +6,8 @@ use time::format_description::well_known::Rfc3339;
 
 const NANOS_PER_MILLI: i128 = 1_000_000;
 
-/// The clocks of two members may differ by so many milliseconds without one of them counting as wrong.
+/// The clocks of two members may differ by so many milliseconds without one of them counting as
+/// wrong.
 const CLOCK_TOLERANCE: u64 = 5_000;
 
 /// Formats a timestamp in UTC, in a form that [`parse`] accepts.
@@ -17,7 +18,8 @@ pub fn format(time: Timestamp) -> String {
     text.unwrap_or_else(|| format!("{} ms after 1970", time.0))
 }
 
-/// Parses a time with a zone, such as `2026-03-01T14:30:00+01:00`. `None` if it is invalid or before 1970.
+/// Parses a time with a zone, such as `2026-03-01T14:30:00+01:00`. `None` if it is invalid or
+/// before 1970.
 #[must_use]
 pub fn parse(text: &str) -> Option<Timestamp> {
     let date = OffsetDateTime::parse(text.trim(), &Rfc3339).ok()?;

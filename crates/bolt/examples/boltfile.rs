@@ -1,5 +1,5 @@
-//! `boltfile write FILE RECORDS BYTES` writes a database like etcd's, `boltfile read FILE` reads one.
-//! For the tests in Go, and to measure the speed.
+//! `boltfile write FILE RECORDS BYTES` writes a database like etcd's, `boltfile read FILE` reads
+//! one. For the tests in Go, and to measure the speed.
 
 use std::env;
 use std::error::Error;

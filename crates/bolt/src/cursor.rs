@@ -1,5 +1,5 @@
-//! Iterates over the keys of a bucket in their order. Keys are also checked across pages: each must be in the range that
-//! the branches above give its page.
+//! Iterates over the keys of a bucket in their order. Keys are also checked across pages: each must
+//! be in the range that the branches above give its page.
 
 use crate::error::Error;
 use crate::layout::MAX_DEPTH;
@@ -27,7 +27,8 @@ pub struct Cursor<'a> {
     leaf: Page,
     /// The index of the next element of the leaf.
     next: usize,
-    /// The number of pages read since the last seek. If it exceeds the number of pages, they form a cycle.
+    /// The number of pages read since the last seek. If it exceeds the number of pages, they form a
+    /// cycle.
     visited: u64,
     state: State,
 }
@@ -81,8 +82,8 @@ impl<'a> Cursor<'a> {
         Ok(Some(Entry { key, value, is_bucket: self.leaf.is_bucket(nth) }))
     }
 
-    /// The key before the cursor, if it is on the same page. After a seek for a key greater than all others this is the
-    /// last key.
+    /// The key before the cursor, if it is on the same page. After a seek for a key greater than
+    /// all others this is the last key.
     #[must_use]
     pub fn before(&self) -> Option<Entry<'_>> {
         let nth = self.next.checked_sub(1).filter(|_| self.state == State::Active)?;
@@ -143,7 +144,8 @@ impl<'a> Cursor<'a> {
         self.enter(page, key)
     }
 
-    /// Follows the current element of the lowest branch down to the leaf with its first key, or with `key`.
+    /// Follows the current element of the lowest branch down to the leaf with its first key, or
+    /// with `key`.
     fn descend(&mut self, key: Option<&[u8]>) -> Result<(), Error> {
         let Some((branch, taken)) = self.branches.last() else { return Ok(()) };
         let (child, from) = (branch.child(*taken), branch.id);

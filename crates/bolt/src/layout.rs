@@ -1,5 +1,5 @@
-//! The constants of the format, from `internal/common` of bbolt 1.5. bbolt uses the byte order of the machine; only
-//! little-endian files are supported here.
+//! The constants of the format, from `internal/common` of bbolt 1.5. bbolt uses the byte order of
+//! the machine; only little-endian files are supported here.
 
 /// The magic number of a meta page.
 pub(crate) const MAGIC: u32 = 0xED0C_DAED;
@@ -14,8 +14,8 @@ pub(crate) const LEAF_ELEMENT: usize = 16;
 pub(crate) const BRANCH_ELEMENT: usize = 16;
 /// The value of a bucket's element: root u64, sequence u64; if root is 0, a page follows.
 pub(crate) const BUCKET_HEADER: usize = 16;
-/// A meta page's content: magic, version, page size, flags (u32 each); root bucket (root, sequence),
-/// freelist, high water mark, transaction, checksum (u64 each).
+/// A meta page's content: magic, version, page size, flags (u32 each); root bucket (root,
+/// sequence), freelist, high water mark, transaction, checksum (u64 each).
 pub(crate) const META: usize = 64;
 /// The part of it that the checksum covers.
 pub(crate) const META_SUMMED: usize = 56;

@@ -1,4 +1,5 @@
-//! The meta pages, the first two of a file. They are written alternately, so that one of them is always complete.
+//! The meta pages, the first two of a file. They are written alternately, so that one of them is
+//! always complete.
 
 use crate::layout::{
     MAGIC, META, META_PAGE, META_SUMMED, PAGE_HEADER, PAGE_SIZES, VERSION, fnv, u16_at, u32_at,

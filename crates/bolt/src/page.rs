@@ -74,8 +74,8 @@ impl Page {
         Self { id: 0, kind: Kind::Leaf, count: 0, bytes }
     }
 
-    /// Checks the element table, which `bytes` must contain. Returns the number of bytes that the page uses, which may
-    /// exceed the length of `bytes`.
+    /// Checks the element table, which `bytes` must contain. Returns the number of bytes that the
+    /// page uses, which may exceed the length of `bytes`.
     pub(crate) fn measure(id: u64, kind: Kind, count: usize, bytes: &[u8]) -> Result<u64, Error> {
         let mut end = (PAGE_HEADER + count * LEAF_ELEMENT) as u64;
         for nth in 0..count {

@@ -20,7 +20,8 @@ pub(crate) struct Pages {
 #[derive(Clone, Debug)]
 pub(crate) enum Root {
     Page(u64),
-    /// A small bucket is stored in the leaf that refers to it: the number of that leaf, and the bucket's page.
+    /// A small bucket is stored in the leaf that refers to it: the number of that leaf, and the
+    /// bucket's page.
     Inline(u64, Vec<u8>),
 }
 

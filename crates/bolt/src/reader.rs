@@ -62,7 +62,8 @@ impl Reader {
         self.pages.meta().transaction
     }
 
-    /// The fault of the meta page that is not used: its last write was interrupted, or it is damaged.
+    /// The fault of the meta page that is not used: its last write was interrupted, or it is
+    /// damaged.
     #[must_use]
     pub const fn other_meta(&self) -> Option<&'static str> {
         self.other_meta

@@ -1,16 +1,18 @@
-//! Assigns the elements of a bucket, which arrive in order, to pages. This uses only their sizes, so the two passes of the
-//! writer arrive at the same pages.
+//! Assigns the elements of a bucket, which arrive in order, to pages. This uses only their sizes,
+//! so the two passes of the writer arrive at the same pages.
 
 use std::io;
 
 use crate::layout::{LEAF_ELEMENT, PAGE_HEADER};
 
-/// The least number of elements in a branch, whatever their size. With one element, long keys would never form a tree.
+/// The least number of elements in a branch, whatever their size. With one element, long keys would
+/// never form a tree.
 const MIN_BRANCH: usize = 2;
 
 /// The actions when a page is full.
 pub(crate) trait Steps {
-    /// Ends the page of a level, where 0 are the leaves. It becomes page `id` and has `pages` pages with its overflow.
+    /// Ends the page of a level, where 0 are the leaves. It becomes page `id` and has `pages` pages
+    /// with its overflow.
     fn close(&mut self, level: usize, id: u64, pages: u64) -> io::Result<()>;
 
     /// Adds the page that was closed last below `level` as an element there.
@@ -41,8 +43,9 @@ impl Level {
         Self { count: 0, used: PAGE_HEADER, first_key: 0, closed_key: 0 }
     }
 
-    /// True if an element of `size` begins a new page: if it does not fit and at most a quarter of the page stays empty. So
-    /// values of half a page share two or three pages, and only a larger one needs more than four.
+    /// True if an element of `size` begins a new page: if it does not fit and at most a quarter of
+    /// the page stays empty. So values of half a page share two or three pages, and only a larger
+    /// one needs more than four.
     const fn is_full(&self, page: usize, level: usize, size: usize) -> bool {
         let room = self.used.div_ceil(page) * page;
         let least = if level == 0 { 1 } else { MIN_BRANCH };

@@ -1,5 +1,6 @@
-//! Writes a database sequentially, with one page of each level in memory. The meta pages come first but refer to the
-//! root, which comes last. So there are two passes: a [`Planner`] receives the sizes, then a [`Writer`] the bytes.
+//! Writes a database sequentially, with one page of each level in memory. The meta pages come first
+//! but refer to the root, which comes last. So there are two passes: a [`Planner`] receives the
+//! sizes, then a [`Writer`] the bytes.
 
 use std::io::{self, Write};
 
@@ -14,7 +15,8 @@ use crate::shape::{Shape, Steps};
 pub const PAGE_SIZE: usize = 4096;
 /// The greatest length of a key in bbolt.
 pub const MAX_KEY: usize = 32768;
-/// The greatest length of a value, so that a page with its overflow stays below bbolt's limit of 2 GiB.
+/// The greatest length of a value, so that a page with its overflow stays below bbolt's limit of 2
+/// GiB.
 pub const MAX_VALUE: usize = 1 << 30;
 
 /// The page of the freelist, which is empty. Buckets begin after it.
@@ -36,7 +38,8 @@ impl Plan {
     }
 }
 
-/// The first pass. Buckets must be added in the order of their names, entries in that of their keys.
+/// The first pass. Buckets must be added in the order of their names, entries in that of their
+/// keys.
 #[derive(Debug)]
 pub struct Planner(Buckets<()>);
 

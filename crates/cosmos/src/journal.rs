@@ -19,8 +19,9 @@ use crate::throughput::Throughput;
 /// The longest body of an item: base64 of it, and the rest, stay below the service's 2 MB.
 const INLINE: usize = 1_400_000;
 
-/// Bytes of a chunk: in base64 an item of it stays below 512 KB, beyond which the service charges half as much again for
-/// each byte, see <https://learn.microsoft.com/azure/cosmos-db/understand-request-unit-consumption>.
+/// Bytes of a chunk: in base64 an item of it stays below 512 KB, beyond which the service charges
+/// half as much again for each byte, see
+/// <https://learn.microsoft.com/azure/cosmos-db/understand-request-unit-consumption>.
 const CHUNK: usize = 360 << 10;
 
 /// The settings of the journal besides its address.

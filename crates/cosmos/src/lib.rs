@@ -1,7 +1,7 @@
 //! The journal in a container of Azure Cosmos DB (its API for NoSQL): one item is one slot.
 //!
-//! The shared client in `journal::remote` does everything that is not particular to the service. `wire` implements its
-//! primitives, and is the only module that knows Microsoft's crates.
+//! The shared client in `journal::remote` does everything that is not particular to the service.
+//! `wire` implements its primitives, and is the only module that knows Microsoft's crates.
 
 mod account;
 mod address;

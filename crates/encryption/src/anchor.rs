@@ -4,10 +4,11 @@
 //! Such an envelope is stored in an entry now and then, the *anchor*. The entries after it are
 //! *references*: they name the anchor's slot, where a reader finds the envelope.
 //!
-//! A trim must therefore keep the anchor of every entry that stays, also of the entries that another
-//! member is about to append. One rule lets it find them: an entry refers to an anchor only if one
-//! of the [`ANCHOR_REACH`] slots before it is known to hold that anchor or a reference to it. Every
-//! anchor that is still needed beyond a slot then shows in the few slots before that slot.
+//! A trim must therefore keep the anchor of every entry that stays, also of the entries that
+//! another member is about to append. One rule lets it find them: an entry refers to an anchor only
+//! if one of the [`ANCHOR_REACH`] slots before it is known to hold that anchor or a reference to
+//! it. Every anchor that is still needed beyond a slot then shows in the few slots before that
+//! slot.
 
 use journal::{Journal, JournalError, Record, Slot};
 

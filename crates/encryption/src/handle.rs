@@ -97,7 +97,8 @@ impl Encryption {
         open_object(&*self.keys.keyring.data_key(envelope)?, context, rest)
     }
 
-    /// The key name and cipher of a value file with this header. Blocks on the KMS once per data key.
+    /// The key name and cipher of a value file with this header. Blocks on the KMS once per data
+    /// key.
     ///
     /// # Errors
     /// If the key is not available, or the header is damaged.

@@ -1,10 +1,10 @@
 //! Encryption at rest. `docs/encryption.md` is the manual; `docs/format.md` has the bytes.
 //!
 //! A [`Provider`] (a key from the configuration file, or a KMS) wraps a random *data key*. Entries,
-//! checkpoints, value files and archive objects are encrypted with AES-256-GCM under keys derived from it, and
-//! each carries the wrapped data key, its *envelope*. So each can be read with the provider alone,
-//! and the provider is called once per data key, never for a request. Only entries share an envelope,
-//! if it is large (`anchor.rs`).
+//! checkpoints, value files and archive objects are encrypted with AES-256-GCM under keys derived
+//! from it, and each carries the wrapped data key, its *envelope*. So each can be read with the
+//! provider alone, and the provider is called once per data key, never for a request. Only entries
+//! share an envelope, if it is large (`anchor.rs`).
 
 mod anchor;
 mod blocking;

@@ -1,8 +1,8 @@
 //! Decides when a changed key id of a KMS starts a rotation.
 //!
-//! A rotation rewrites the whole store. Kubernetes requires a plugin's key id to be stable and never
-//! to be used again, but a plugin in front of several replicas can alternate between two. So only the
-//! first change is followed at once. Each further one must last, for longer each time.
+//! A rotation rewrites the whole store. Kubernetes requires a plugin's key id to be stable and
+//! never to be used again, but a plugin in front of several replicas can alternate between two. So
+//! only the first change is followed at once. Each further one must last, for longer each time.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -38,8 +38,9 @@ pub(crate) fn random_nonce() -> Nonce {
     Nonce(rand::rng().random())
 }
 
-/// Appends `body` until the slot is seen occupied, always with the same nonce. A free slot proves nothing, because an
-/// append that timed out can still arrive. Another member's entry is decoded if its level is at most `own`.
+/// Appends `body` until the slot is seen occupied, always with the same nonce. A free slot proves
+/// nothing, because an append that timed out can still arrive. Another member's entry is decoded if
+/// its level is at most `own`.
 pub(crate) fn append_until_known(
     journal: Arc<dyn Journal>,
     (slot, nonce): (Slot, Nonce),
@@ -77,7 +78,8 @@ pub(crate) fn append_until_known(
         }
     };
     Box::pin(appending.inspect(move |outcome| {
-        // The caller puts the commands of a lost append into another slot, where they would take effect again.
+        // The caller puts the commands of a lost append into another slot, where they would take
+        // effect again.
         if let AppendOutcome::Lost(_, winner) = outcome {
             assert!(winner.nonce != nonce, "a batch that has lost its slot is not in that slot");
         }
@@ -97,8 +99,8 @@ async fn read_winner(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOut
     }
 }
 
-/// Appends to the next slot and applies its entry, for a member whose commit loop does not run yet. Returns the
-/// outcomes of the commands, or `None` if another member took the slot.
+/// Appends to the next slot and applies its entry, for a member whose commit loop does not run yet.
+/// Returns the outcomes of the commands, or `None` if another member took the slot.
 pub(crate) async fn append_and_apply(
     state: &mut State,
     journal: &Arc<dyn Journal>,

@@ -10,10 +10,12 @@ use crate::values::ValueFolder;
 
 /// The continuous backup of this store. The crate `backup` implements it.
 pub trait Archive: fmt::Debug + Send + Sync {
-    /// Rebuilds the newest archived state of this store's history. Blocks, and reads a whole checkpoint.
+    /// Rebuilds the newest archived state of this store's history. Blocks, and reads a whole
+    /// checkpoint.
     ///
-    /// An archive can hold several histories that give one revision different contents. The right one ends with an
-    /// entry that the journal has too, which `entry_at` reads. Values that do not fit into memory go to `values`.
+    /// An archive can hold several histories that give one revision different contents. The right
+    /// one ends with an entry that the journal has too, which `entry_at` reads. Values that do not
+    /// fit into memory go to `values`.
     ///
     /// # Errors
     /// If the archive cannot be read or has no checkpoint of this history.

@@ -25,8 +25,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Samples the revision ten times a period and compacts to the sample taken one retention ago: for the
-/// first time after one whole retention, then once a period, after a failure at the next sample.
+/// Samples the revision ten times a period and compacts to the sample taken one retention ago: for
+/// the first time after one whole retention, then once a period, after a failure at the next
+/// sample.
 async fn periodic(shared: &Shared, retention: Duration) {
     let period = retention.min(LONGEST_PERIOD);
     let interval = (period / SAMPLES).max(Duration::from_millis(1));

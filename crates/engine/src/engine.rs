@@ -28,7 +28,8 @@ use crate::values::Mover;
 use crate::watch::{Hub, Stream};
 use crate::{compactor, recover};
 
-/// The dependencies of an engine. Storage, time, threads and network are passed in, so that tests can replace them.
+/// The dependencies of an engine. Storage, time, threads and network are passed in, so that tests
+/// can replace them.
 pub struct Parts {
     /// Makes entries durable.
     pub journal: Arc<dyn Journal>,
@@ -50,7 +51,8 @@ pub struct Parts {
 
 /// The futures that the caller must run for an engine to work.
 pub struct Tasks {
-    /// Ends after [`Engine::stop`], or when the member stops by itself. Best run on a thread of its own.
+    /// Ends after [`Engine::stop`], or when the member stops by itself. Best run on a thread of its
+    /// own.
     pub commit_loop: BoxFuture<'static, ()>,
     /// Delivers events to watchers.
     pub watches: BoxFuture<'static, ()>,
@@ -58,8 +60,8 @@ pub struct Tasks {
     pub compactor: BoxFuture<'static, ()>,
 }
 
-/// The handle through which requests read, write and watch one member's store. Clones are cheap, and a process may run
-/// any number of engines.
+/// The handle through which requests read, write and watch one member's store. Clones are cheap,
+/// and a process may run any number of engines.
 #[derive(Clone)]
 pub struct Engine {
     pub(crate) shared: Arc<Shared>,
@@ -69,7 +71,8 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Recovers the state and joins the cluster, if there is one. Claims an epoch unless another member leads.
+    /// Recovers the state and joins the cluster, if there is one. Claims an epoch unless another
+    /// member leads.
     ///
     /// # Errors
     /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
@@ -77,7 +80,8 @@ impl Engine {
         let failure = parts.options.failure.clone();
         parts.spawner = Arc::new(Guarded { spawner: parts.spawner, failure: failure.clone() });
 
-        // After a disk failure the outcome of the claim stays unknown, and the recovery would repeat it for ever.
+        // After a disk failure the outcome of the claim stays unknown, and the recovery would
+        // repeat it for ever.
         let mut opened = None;
         let recovery = async { opened = Some(assemble(parts).await) };
         tokio::select! {
@@ -107,11 +111,12 @@ impl Engine {
         self.shared.check_not_diverged().map(|()| self.view())
     }
 
-    /// A view with every write that was acknowledged before this call. In a cluster that takes one round trip to the
-    /// journal, which concurrent reads share.
+    /// A view with every write that was acknowledged before this call. In a cluster that takes one
+    /// round trip to the journal, which concurrent reads share.
     ///
     /// # Errors
-    /// [`EngineError::Timeout`] if the member cannot catch up in time; otherwise as [`Engine::serializable_view`].
+    /// [`EngineError::Timeout`] if the member cannot catch up in time; otherwise as
+    /// [`Engine::serializable_view`].
     pub async fn linearizable_view(&self) -> Result<Arc<View>, EngineError> {
         self.shared.check_not_halted()?;
         if let Some(driver) = &self.driver {
@@ -145,8 +150,8 @@ impl Engine {
         self.shared.auth.subscribe()
     }
 
-    /// Makes a command durable, applies it and returns its outcome. Dropping the future cancels the command unless it
-    /// has been appended or forwarded.
+    /// Makes a command durable, applies it and returns its outcome. Dropping the future cancels the
+    /// command unless it has been appended or forwarded.
     ///
     /// # Errors
     /// Each [`EngineError`] says whether the command may still take effect.
@@ -176,7 +181,8 @@ impl Engine {
         self.shared.commit_internal(command).await
     }
 
-    /// As [`Engine::commit_for_response`], with the times of the command's stages if this member appended it.
+    /// As [`Engine::commit_for_response`], with the times of the command's stages if this member
+    /// appended it.
     pub async fn commit_timed(
         &self,
         command: Command,
@@ -194,8 +200,8 @@ impl Engine {
         commit::check_quota(&self.shared, bytes).await
     }
 
-    /// Runs `query` on the state machine between two entries. It delays all writes, so long work should only pin a
-    /// view or a checkpoint here.
+    /// Runs `query` on the state machine between two entries. It delays all writes, so long work
+    /// should only pin a view or a checkpoint here.
     ///
     /// # Errors
     /// If the engine is stopping or overloaded.

@@ -9,7 +9,8 @@ use state::{DecodeError, Entry, Level, Outcome, Position, Reply, State};
 use crate::error::{NEWER, OpenError, REPLACE};
 use crate::level::check_stored;
 
-/// The attempts of a read and the pause between them, which doubles up to the maximum: about six seconds in all.
+/// The attempts of a read and the pause between them, which doubles up to the maximum: about six
+/// seconds in all.
 const TRIES: u32 = 12;
 const MIN_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
@@ -51,10 +52,11 @@ pub(crate) fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, Open
     Ok(entry)
 }
 
-/// Fails if `entry` is the first of a restored store's journal, and `state` is not the restored one.
+/// Fails if `entry` is the first of a restored store's journal, and `state` is not the restored
+/// one.
 ///
-/// Such a journal begins at slot 1 like that of a new store, but in the epoch of its source. Applied to the empty state,
-/// all its entries would be void, and the result an empty store.
+/// Such a journal begins at slot 1 like that of a new store, but in the epoch of its source.
+/// Applied to the empty state, all its entries would be void, and the result an empty store.
 pub(crate) fn check_origin(state: &State, entry: &Entry) -> Result<(), OpenError> {
     if state.position() > Position(0) || entry.epoch <= state.epoch() {
         return Ok(());
@@ -80,7 +82,8 @@ pub(crate) async fn read_entry(
     Ok((decode(record.slot, &record.body, own)?, record))
 }
 
-/// Reads from `slot`, which is known to be occupied. Retries while the backend lags or is unavailable.
+/// Reads from `slot`, which is known to be occupied. Retries while the backend lags or is
+/// unavailable.
 pub(crate) async fn read(
     journal: &dyn Journal,
     slot: Slot,

@@ -69,7 +69,8 @@ pub enum OpenError {
     Newer(String),
     /// An entry of the journal cannot be understood or does not follow.
     Entry(String),
-    /// The entry at this slot has begun a timeline with a base, which only a member's recovery loads.
+    /// The entry at this slot has begun a timeline with a base, which only a member's recovery
+    /// loads.
     Superseded(state::Position),
     /// A file could not be read or written.
     Io(String),
@@ -78,7 +79,8 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Fails if `state` has stopped at a command that needs a damaged value, or at the entry of a timeline with a base.
+    /// Fails if `state` has stopped at a command that needs a damaged value, or at the entry of a
+    /// timeline with a base.
     pub(crate) fn check_decided(state: &state::State) -> Result<(), Self> {
         if state::superseded(state).is_some() {
             return Err(Self::Superseded(state.position()));

@@ -1,9 +1,10 @@
 //! Bounds what slow readers keep from being freed.
 //!
-//! A response is made from a view while its client reads it. Meanwhile values move to disk and history is compacted, and
-//! the view alone keeps the old records. A client that stops reading would keep them for ever. So a response does not
-//! own its view: it has a [`HeldView`], which the commit loop may exchange for the newest one. That shows the same
-//! records until they are compacted. Only then can a reader lose its view.
+//! A response is made from a view while its client reads it. Meanwhile values move to disk and
+//! history is compacted, and the view alone keeps the old records. A client that stops reading
+//! would keep them for ever. So a response does not own its view: it has a [`HeldView`], which the
+//! commit loop may exchange for the newest one. That shows the same records until they are
+//! compacted. Only then can a reader lose its view.
 
 use std::fmt;
 use std::sync::atomic::AtomicBool;
@@ -33,7 +34,8 @@ struct Slot {
 }
 
 impl HeldView {
-    /// The view for the reader's next turn; `None` if it was taken away. Do not keep it while waiting for a client.
+    /// The view for the reader's next turn; `None` if it was taken away. Do not keep it while
+    /// waiting for a client.
     #[must_use]
     pub fn get(&self) -> Option<Arc<View>> {
         self.0.used.store(true, Relaxed);
@@ -86,7 +88,8 @@ impl HeldViews {
         self.add(view, Some(oldest), None)
     }
 
-    /// Accounts for a reader that keeps `view` by itself and cannot change to another. `on_release` must make it give up.
+    /// Accounts for a reader that keeps `view` by itself and cannot change to another. `on_release`
+    /// must make it give up.
     #[must_use]
     pub fn hold_fixed(
         &self,
@@ -125,7 +128,8 @@ impl HeldViews {
 
         readers.retain(|reader| !reader.move_to(newest));
 
-        // The oldest go first: what they retain beside the next one is all that taking their view frees.
+        // The oldest go first: what they retain beside the next one is all that taking their view
+        // frees.
         let shares = retained(&readers, newest);
         let mut left = sum(&shares);
         for (reader, share) in readers.iter().zip(shares) {
@@ -159,7 +163,8 @@ impl HeldViews {
 impl Reader {
     /// Gives the reader the newest view if that has all that it needs.
     fn move_to(&self, newest: &Arc<View>) -> bool {
-        // The reader's own view may be compacted just as far and still have the records, because they are removed later.
+        // The reader's own view may be compacted just as far and still have the records, because
+        // they are removed later.
         let moves = self.slot.oldest.is_some_and(|oldest| newest.compact_revision() <= oldest);
         if moves {
             *self.slot.view.lock() = Some(Arc::clone(newest));
@@ -182,7 +187,8 @@ impl Reader {
     }
 }
 
-/// What each reader retains beside the next one. A segment exists for one stretch of time, so this counts it once.
+/// What each reader retains beside the next one. A segment exists for one stretch of time, so this
+/// counts it once.
 fn retained(readers: &[Reader], newest: &Arc<View>) -> Vec<Retained> {
     let newer = readers.iter().skip(1).map(|reader| &reader.view).chain([newest]);
     let beside = |(reader, newer): (&Reader, &Arc<View>)| {

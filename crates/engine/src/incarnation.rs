@@ -1,8 +1,10 @@
-//! Tells when a shared journal's database may have forgotten entries although no member can show it.
+//! Tells when a shared journal's database may have forgotten entries although no member can show
+//! it.
 //!
-//! A member that remembers a lost entry stops, and the operator repairs. But the members that knew may be dead, or have
-//! had no disks. What remains is the database's own account of what has happened to it: its *incarnation*. The last one
-//! that the store has accounted for is kept beside the journal, so it goes back in time together with the entries.
+//! A member that remembers a lost entry stops, and the operator repairs. But the members that knew
+//! may be dead, or have had no disks. What remains is the database's own account of what has
+//! happened to it: its *incarnation*. The last one that the store has accounted for is kept beside
+//! the journal, so it goes back in time together with the entries.
 
 use std::fmt;
 
@@ -11,7 +13,8 @@ use journal::{JournalError, Objects};
 
 use crate::entries::object_names;
 
-/// The beginning of the name of the object that records an incarnation. The name is all that it holds.
+/// The beginning of the name of the object that records an incarnation. The name is all that it
+/// holds.
 const PREFIX: &str = "store.database.";
 
 /// One life of the database that keeps a journal.
@@ -29,15 +32,16 @@ pub struct Incarnation {
 
 /// The source of a database's present incarnation.
 pub trait Database: fmt::Debug + Send + Sync {
-    /// The incarnation that the journal's newest connection has found; `None` if the database does not tell. Does not
-    /// block.
+    /// The incarnation that the journal's newest connection has found; `None` if the database does
+    /// not tell. Does not block.
     fn incarnation(&self) -> Option<Incarnation>;
 
-    /// From now on, appends reach only the place and branch of `incarnation`. While the journal finds another, they stay
-    /// without an outcome. A database that cannot change under a running member need not implement this.
+    /// From now on, appends reach only the place and branch of `incarnation`. While the journal
+    /// finds another, they stay without an outcome. A database that cannot change under a running
+    /// member need not implement this.
     ///
-    /// A change is first seen by a new connection. Without this, that connection would carry an entry that was ordered
-    /// before the change was known.
+    /// A change is first seen by a new connection. Without this, that connection would carry an
+    /// entry that was ordered before the change was known.
     fn append_only_to(&self, _incarnation: Incarnation) {}
 }
 
@@ -48,16 +52,19 @@ impl Database for Incarnation {
     }
 }
 
-/// How much a member can say about the end of the history, given that the journal has all that it remembers.
+/// How much a member can say about the end of the history, given that the journal has all that it
+/// remembers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Witness {
     /// It has started with an empty data directory.
     Ignorant,
-    /// It has started since, and remembers an entry. Even a killed leader has acknowledged more than it has recorded.
+    /// It has started since, and remembers an entry. Even a killed leader has acknowledged more
+    /// than it has recorded.
     Earlier,
     /// It was running. It can have missed only the last moments.
     Recent,
-    /// It has led throughout, and every other member is connected to it, so nobody else has appended.
+    /// It has led throughout, and every other member is connected to it, so nobody else has
+    /// appended.
     Complete,
 }
 
@@ -67,12 +74,14 @@ impl Incarnation {
         (self.place, self.branch, self.run) == (other.place, other.branch, other.run)
     }
 
-    /// What has happened to the database since `self`, if that may have lost entries that `witness` would not miss.
+    /// What has happened to the database since `self`, if that may have lost entries that `witness`
+    /// would not miss.
     pub(crate) fn doubt(self, present: Self, witness: Witness) -> Option<&'static str> {
         let (event, needed) = if self.place != present.place {
             ("was copied or restored", Witness::Complete)
         } else if self.branch != present.branch {
-            // A recovery to a point in time looks like a promotion, but loses more than the last moments.
+            // A recovery to a point in time looks like a promotion, but loses more than the last
+            // moments.
             let needed = if self.is_replicated { Witness::Recent } else { Witness::Complete };
             ("was promoted or recovered from a backup", needed)
         } else if self.run != present.run {
@@ -95,7 +104,8 @@ impl Incarnation {
     }
 }
 
-/// The incarnation that the store has accounted for. An interrupted [`record`] leaves two; then it is the `present` one.
+/// The incarnation that the store has accounted for. An interrupted [`record`] leaves two; then it
+/// is the `present` one.
 pub(crate) async fn recorded(
     objects: &dyn Objects,
     present: Incarnation,
@@ -105,7 +115,8 @@ pub(crate) async fn recorded(
     Ok(found.max_by_key(|found| (found.is_same(present), !found.is_replicated)))
 }
 
-/// Records that the store has accounted for `present`: nothing was lost, or a timeline has begun since.
+/// Records that the store has accounted for `present`: nothing was lost, or a timeline has begun
+/// since.
 pub(crate) async fn record(
     objects: &dyn Objects,
     present: Incarnation,

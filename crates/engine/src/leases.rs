@@ -1,4 +1,5 @@
-//! Keep-alive and time-to-live: the lease operations that need no journal entry. Grants and revocations are commands.
+//! Keep-alive and time-to-live: the lease operations that need no journal entry. Grants and
+//! revocations are commands.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use crate::commit::{Renewal, Shared};
 use crate::error::EngineError;
 use crate::replication::{DriverHandle, LeaseRequest, LeaseResponse};
 
-/// The commit loop copies the keys of a lease up to this size, in which each counts a little more than its bytes.
+/// The commit loop copies the keys of a lease up to this size, in which each counts a little more
+/// than its bytes.
 const MAX_COPIED_KEYS: usize = 256 << 10;
 
 /// The keys that are attached to a lease.
@@ -47,8 +49,8 @@ pub struct LeaseStatus {
     pub keys: LeaseKeys,
 }
 
-/// Access to the deadlines of leases, from [`Engine::leases`](crate::Engine::leases). A standalone member uses its lease
-/// clock directly; in a cluster the requests go to the leader's.
+/// Access to the deadlines of leases, from [`Engine::leases`](crate::Engine::leases). A standalone
+/// member uses its lease clock directly; in a cluster the requests go to the leader's.
 #[derive(Clone, Copy)]
 pub struct Leases<'a> {
     pub(crate) shared: &'a Shared,
@@ -85,8 +87,8 @@ impl Leases<'_> {
             .map_err(|_| EngineError::Timeout)
     }
 
-    /// Lets no lease expire on this member any more, because it is about to stop and takes no renewals.
-    /// Whoever leads next gives every lease its full time.
+    /// Lets no lease expire on this member any more, because it is about to stop and takes no
+    /// renewals. Whoever leads next gives every lease its full time.
     pub fn stop_expiry(self) {
         self.shared.leases.stop();
     }

@@ -1,4 +1,5 @@
-//! Checks of levels: a command is ordered only if every member can apply it. `docs/replication.md` has the rule.
+//! Checks of levels: a command is ordered only if every member can apply it. `docs/replication.md`
+//! has the rule.
 
 use state::{Cluster, Command, Entry, Level, Member, MemberId};
 

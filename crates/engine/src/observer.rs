@@ -30,7 +30,8 @@ pub struct Checkpointed {
     pub sync: Duration,
 }
 
-/// Receives measurements on the commit loop's thread, so its methods must be quick and must not block.
+/// Receives measurements on the commit loop's thread, so its methods must be quick and must not
+/// block.
 pub trait Observer: Send + Sync + 'static {
     /// An entry was applied.
     fn applied(&self, _: &Applied<'_>) {}

@@ -31,13 +31,14 @@ pub struct Options {
     pub request_timeout: Duration,
     /// The mode of automatic compaction.
     pub auto_compaction: AutoCompaction,
-    /// Journal bytes after which a checkpoint is due. As many bytes as the last checkpoint has are waited
-    /// for as well, so that writing checkpoints never costs more than writing the journal.
+    /// Journal bytes after which a checkpoint is due. As many bytes as the last checkpoint has are
+    /// waited for as well, so that writing checkpoints never costs more than writing the journal.
     pub checkpoint_after: u64,
-    /// The highest level that this member declares. A lower one than the newest holds the cluster back, so that it can
-    /// return to programs of that level.
+    /// The highest level that this member declares. A lower one than the newest holds the cluster
+    /// back, so that it can return to programs of that level.
     pub level: Level,
-    /// The disk space that is held back for deletes. The caller gives the same one to a file journal.
+    /// The disk space that is held back for deletes. The caller gives the same one to a file
+    /// journal.
     pub reserve: Reserve,
     /// The placement of values.
     pub values: ValueOptions,
@@ -45,14 +46,15 @@ pub struct Options {
     pub archive: Option<Arc<dyn Archive>>,
     /// The database below a shared journal, if it tells its incarnation.
     pub database: Option<Arc<dyn Database>>,
-    /// How often a member of a shared journal records its last applied entry. A killed member can prove no later loss.
+    /// How often a member of a shared journal records its last applied entry. A killed member can
+    /// prove no later loss.
     pub record_applied_every: Duration,
     /// The limits of watches.
     pub watch: crate::watch::Options,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
     pub encryption: Encryption,
-    /// Stops the engine when any part of the store fails. The caller opens the journal with the same value, and makes
-    /// a new one for each start.
+    /// Stops the engine when any part of the store fails. The caller opens the journal with the
+    /// same value, and makes a new one for each start.
     pub failure: FailureSignal,
 }
 

@@ -37,10 +37,12 @@ pub(crate) struct Recovered {
     pub(crate) tail_bytes: u64,
 }
 
-/// Recovers a member that is to serve. Damaged files are replaced from a shared journal or from `copies`.
+/// Recovers a member that is to serve. Damaged files are replaced from a shared journal or from
+/// `copies`.
 ///
-/// Without a copy, a member whose keys are all known starts with damaged values. If the replay needs one of them, a
-/// standalone member gets the [undecided](state::undecided) state before that command.
+/// Without a copy, a member whose keys are all known starts with damaged values. If the replay
+/// needs one of them, a standalone member gets the [undecided](state::undecided) state before that
+/// command.
 pub(crate) async fn recover_member(
     journal: &dyn Journal,
     folder: Option<&Path>,
@@ -117,7 +119,8 @@ async fn prepare_to_serve(
         }
     }
 
-    // A replay that has stopped at a damaged value may still have the entry of a timeline before it.
+    // A replay that has stopped at a damaged value may still have the entry of a timeline before
+    // it.
     if let Some(folder) = folder
         && state::undecided(&recovered.state).is_none()
     {
@@ -151,8 +154,9 @@ fn damage_of(
     can_fetch().then_some(broken)
 }
 
-/// True unless the disk is known to be too small for a second copy of the files in `folder`. A member that can start
-/// with damaged values must not give up its files for a download that then does not fit.
+/// True unless the disk is known to be too small for a second copy of the files in `folder`. A
+/// member that can start with damaged values must not give up its files for a download that then
+/// does not fit.
 fn has_room_for_copy(folder: &Path) -> bool {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let bytes: u64 = entries.flat_map(|entry| entry.metadata()).map(|file| file.len()).sum();
@@ -181,7 +185,8 @@ async fn replace_checkpoint(
     result
 }
 
-/// Removes the member's damaged files if the cluster has everything that they hold. Returns true if so.
+/// Removes the member's damaged files if the cluster has everything that they hold. Returns true if
+/// so.
 async fn discard(
     journal: &dyn Journal,
     folder: Option<&Path>,
@@ -271,8 +276,9 @@ fn newest_position(folder: Option<&Path>) -> Position {
     newest.and_then(|path| checkpoint::position_of(&path)).unwrap_or_default()
 }
 
-/// Applies all entries after a checkpoint. `applied` is called with each and the state after it. Ends early
-/// at a command that is [undecided](state::undecided). Fails at the entry of a timeline with a base.
+/// Applies all entries after a checkpoint. `applied` is called with each and the state after it.
+/// Ends early at a command that is [undecided](state::undecided). Fails at the entry of a timeline
+/// with a base.
 pub(crate) async fn replay(
     journal: &dyn Journal,
     state: State,
@@ -338,7 +344,8 @@ async fn replay_timeline(
     Ok(Recovered { state, values, checkpoint, tail_bytes })
 }
 
-/// The state of the newest checkpoint, and what is known of its file. `loaded` receives the bytes done and the total.
+/// The state of the newest checkpoint, and what is known of its file. `loaded` receives the bytes
+/// done and the total.
 pub(crate) fn from_checkpoint(
     folder: Option<&Path>,
     encryption: &Encryption,

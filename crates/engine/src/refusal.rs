@@ -1,4 +1,5 @@
-//! Why a member refuses writes that add data. Health pages, metrics and the doctor all report this one answer.
+//! Why a member refuses writes that add data. Health pages, metrics and the doctor all report this
+//! one answer.
 
 use journal::file::Shortage;
 use state::AlarmType;
@@ -13,7 +14,8 @@ pub enum WritesRefused {
     Disk,
     /// No file descriptor is left.
     Descriptors,
-    /// The database or bucket of a shared journal has no room. That stops deletes and compaction too.
+    /// The database or bucket of a shared journal has no room. That stops deletes and compaction
+    /// too.
     Journal,
     /// The memory limit is reached, and moving values to disk does not help.
     Memory,

@@ -1,5 +1,6 @@
-//! Repairs a shared journal whose database has lost entries. The database's state is compared with that of a stopped
-//! member, and the operator chooses the one with which a new [timeline](crate::timeline) begins.
+//! Repairs a shared journal whose database has lost entries. The database's state is compared with
+//! that of a stopped member, and the operator chooses the one with which a new
+//! [timeline](crate::timeline) begins.
 
 use std::path::Path;
 
@@ -47,8 +48,8 @@ pub enum MemberSide {
         /// What keeping the member's state does to the database's keys.
         difference: Difference,
     },
-    /// It holds only the slot of the last one. A member saves its state when it notices a loss, so this one has stopped
-    /// before.
+    /// It holds only the slot of the last one. A member saves its state when it notices a loss, so
+    /// this one has stopped before.
     Mark {
         /// That slot.
         applied: Position,
@@ -66,7 +67,8 @@ pub struct Comparison {
     pub database: Side,
     /// The member's.
     pub member: MemberSide,
-    /// The store was repaired after the member's state was saved. The member only needs to be started.
+    /// The store was repaired after the member's state was saved. The member only needs to be
+    /// started.
     pub is_repaired: bool,
 }
 
@@ -74,7 +76,8 @@ pub struct Comparison {
 pub struct Repaired {
     /// The new timeline.
     pub begun: Begun,
-    /// What the repair has done to the database's keys, including those that running members wrote after the comparison.
+    /// What the repair has done to the database's keys, including those that running members wrote
+    /// after the comparison.
     pub difference: Difference,
 }
 
@@ -87,7 +90,8 @@ pub struct Repair {
 }
 
 impl Repair {
-    /// Reads and compares both sides. `folder` is where the member has its checkpoints; that member is stopped.
+    /// Reads and compares both sides. `folder` is where the member has its checkpoints; that member
+    /// is stopped.
     ///
     /// # Errors
     /// [`StoreError`] if one of the two cannot be read.
@@ -125,11 +129,12 @@ impl Repair {
         &self.comparison
     }
 
-    /// Begins a timeline with one side. Other members may run. Can be repeated after an interruption.
+    /// Begins a timeline with one side. Other members may run. Can be repeated after an
+    /// interruption.
     ///
     /// # Errors
-    /// [`StoreError`] if the member's state is to be kept but is not whole or is from before another repair, if
-    /// the database's is empty, or if the database does not answer.
+    /// [`StoreError`] if the member's state is to be kept but is not whole or is from before
+    /// another repair, if the database's is empty, or if the database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
         let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
         let content = match keep {
@@ -150,7 +155,8 @@ impl Repair {
 
 /// The state after the last entry that the member has applied, if a file has it.
 ///
-/// That is the copy which the member kept when it noticed the loss, or a checkpoint after which it applied nothing.
+/// That is the copy which the member kept when it noticed the loss, or a checkpoint after which it
+/// applied nothing.
 fn applied_state(
     folder: &Path,
     mark: Option<Mark>,
@@ -169,7 +175,8 @@ fn applied_state(
 
     for path in files.iter().rev() {
         let state = checkpoint::read(path, encryption)?;
-        // A copy from an earlier loss can have a later slot, because the journal has gone back since.
+        // A copy from an earlier loss can have a later slot, because the journal has gone back
+        // since.
         if state.revision() >= repaired::entered(folder) {
             return Ok(Some(state));
         }
@@ -222,8 +229,8 @@ async fn holds(journal: &dyn Journal, mark: Mark) -> Result<Option<bool>, StoreE
 
 /// The newest revision up to which both have the same events.
 ///
-/// What a compaction has removed cannot be compared, and the histories may part there. So after a compaction, the answer
-/// needs at least one revision that both have.
+/// What a compaction has removed cannot be compared, and the histories may part there. So after a
+/// compaction, the answer needs at least one revision that both have.
 fn common(one: &View, other: &View) -> Option<Revision> {
     let compacted = one.compact_revision().max(other.compact_revision()).max(Revision::FIRST);
     let mut ours = one.events(compacted.next()).ok()?;

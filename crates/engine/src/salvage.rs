@@ -1,8 +1,9 @@
 //! Gives up the damaged values of a stopped member with a file journal.
 //!
-//! A revision never gets a second content. A key whose current value is lost is deleted at a new revision, and history
-//! is compacted just far enough that no request can ask for a lost value. Both are ordinary entries of the journal, so
-//! watchers, caches and the archive learn of them as of any other change.
+//! A revision never gets a second content. A key whose current value is lost is deleted at a new
+//! revision, and history is compacted just far enough that no request can ask for a lost value.
+//! Both are ordinary entries of the journal, so watchers, caches and the archive learn of them as
+//! of any other change.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,7 +39,8 @@ pub struct Loss {
     pub current: Vec<DamagedValue>,
     /// The damaged values that have been replaced or deleted since. Their keys stay as they are.
     pub old: Vec<DamagedValue>,
-    /// The keys that were written again with `ignore_value` after their value was damaged. They are deleted too.
+    /// The keys that were written again with `ignore_value` after their value was damaged. They are
+    /// deleted too.
     pub rewritten: Vec<Bytes>,
     /// The first command that cannot be replayed. Without an assumption, the lists end there.
     pub undecided: Option<Undecided>,
@@ -46,7 +48,8 @@ pub struct Loss {
     pub compact: Option<Revision>,
 }
 
-/// A locked data directory whose values have all been read. Nothing is given up until [`Salvage::give_up`].
+/// A locked data directory whose values have all been read. Nothing is given up until
+/// [`Salvage::give_up`].
 pub struct Salvage {
     journal: Arc<dyn Journal>,
     /// The same journal without encryption.
@@ -55,13 +58,15 @@ pub struct Salvage {
     encryption: Encryption,
     state: State,
     failed_reads: FailedReads,
-    /// A revision above all that the store can have given out, whatever the outcome of the replayed commands was.
+    /// A revision above all that the store can have given out, whatever the outcome of the replayed
+    /// commands was.
     unused: Revision,
     loss: Loss,
 }
 
 impl Salvage {
-    /// Recovers the state as a start would. If a command cannot be replayed, `comparisons_hold` decides it.
+    /// Recovers the state as a start would. If a command cannot be replayed, `comparisons_hold`
+    /// decides it.
     ///
     /// # Errors
     /// The directory is in use, or has damage to something other than values.
@@ -163,7 +168,8 @@ impl Salvage {
         &self.loss
     }
 
-    /// True if the replay has stopped at a command for which [`Salvage::open`] was given no assumption.
+    /// True if the replay has stopped at a command for which [`Salvage::open`] was given no
+    /// assumption.
     #[must_use]
     pub fn needs_assumption(&self) -> bool {
         state::undecided(&self.state).is_some()
@@ -172,7 +178,8 @@ impl Salvage {
     /// Carries out [`Salvage::loss`] durably. Can be repeated after an interruption.
     ///
     /// # Errors
-    /// If the directory cannot be written, an alarm forbids the changes, or an assumption is needed.
+    /// If the directory cannot be written, an alarm forbids the changes, or an assumption is
+    /// needed.
     pub async fn give_up(mut self) -> Result<(), StoreError> {
         if let Some(undecided) = state::undecided(&self.state) {
             return Err(StoreError(undecided.to_string()));
@@ -192,11 +199,11 @@ impl Salvage {
         Ok(())
     }
 
-    /// Stores the assumed state as a checkpoint at `revision`, which no client has seen and before which all is
-    /// compacted, because the revisions up to it may have had other contents.
+    /// Stores the assumed state as a checkpoint at `revision`, which no client has seen and before
+    /// which all is compacted, because the revisions up to it may have had other contents.
     async fn replace_history(&mut self, revision: Revision) -> Result<(), StoreError> {
-        // The deletions follow from the assumption, so they go into the checkpoint only. An empty entry takes their
-        // slot, in a segment of its own so that all before it can be trimmed.
+        // The deletions follow from the assumption, so they go into the checkpoint only. An empty
+        // entry takes their slot, in a segment of its own so that all before it can be trimmed.
         let position = Position(self.state.position().0 + 1);
         let mut entry = Entry {
             epoch: self.state.epoch(),
@@ -252,8 +259,8 @@ impl Salvage {
     }
 }
 
-/// Completes a [`Salvage::give_up`] that was interrupted after it had decided on a new history, if there was one in
-/// `dir`. The store does not open before.
+/// Completes a [`Salvage::give_up`] that was interrupted after it had decided on a new history, if
+/// there was one in `dir`. The store does not open before.
 ///
 /// # Errors
 /// If the directory cannot be written.

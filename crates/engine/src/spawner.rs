@@ -6,7 +6,8 @@ use std::thread;
 
 use journal::FailureSignal;
 
-/// Starts blocking work in the background. The simulation implements it to decide when that work runs.
+/// Starts blocking work in the background. The simulation implements it to decide when that work
+/// runs.
 pub trait Spawner: Send + Sync + 'static {
     /// Runs `work` at most once, without blocking the caller.
     ///

@@ -18,7 +18,8 @@ pub enum Role {
     Follower,
     /// A follower that reaches the journal but not the leader. It appends in the leader's epoch.
     Detached,
-    /// A follower that claims the next epoch. [`Status`] also reports a leader so while it is cut off from the journal.
+    /// A follower that claims the next epoch. [`Status`] also reports a leader so while it is cut
+    /// off from the journal.
     Candidate,
 }
 
@@ -27,10 +28,11 @@ pub enum Role {
 pub enum StopReason {
     /// The member was removed from the cluster.
     Removed,
-    /// The journal was trimmed past the applied entries, or the next entry needs a value that is damaged here. A new
-    /// start gets what is missing from a shared checkpoint or another copy.
+    /// The journal was trimmed past the applied entries, or the next entry needs a value that is
+    /// damaged here. A new start gets what is missing from a shared checkpoint or another copy.
     Overtaken,
-    /// The journal has lost entries that were applied here. The operator must run `meridian repair`.
+    /// The journal has lost entries that were applied here. The operator must run `meridian
+    /// repair`.
     Diverged,
     /// A newer process has started as this member.
     Displaced,
@@ -38,8 +40,8 @@ pub enum StopReason {
     Failed,
 }
 
-/// The figures behind the Status RPC, health checks and metrics. The commit loop updates them with every entry and
-/// tick.
+/// The figures behind the Status RPC, health checks and metrics. The commit loop updates them with
+/// every entry and tick.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     /// This member.

@@ -1,7 +1,7 @@
 //! The random identity of a store with a shared journal.
 //!
-//! `--journal` and the token only select a journal. The identity, which is kept beside that journal and in the data
-//! directory of each member, confirms that it is the right one.
+//! `--journal` and the token only select a journal. The identity, which is kept beside that journal
+//! and in the data directory of each member, confirms that it is the right one.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,14 +13,16 @@ use journal::{Journal, JournalError, Objects, Slot};
 use crate::entries::tail;
 use crate::error::OpenError;
 
-/// The object that holds the identity. Its prefix keeps it in the database when checkpoints go to a folder.
+/// The object that holds the identity. Its prefix keeps it in the database when checkpoints go to a
+/// folder.
 const OBJECT: &str = "store.id";
-/// The attempts to read or write the object while the backend is unavailable, and the pause between them.
+/// The attempts to read or write the object while the backend is unavailable, and the pause between
+/// them.
 const ATTEMPTS: u32 = 12;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The identity of a store. It stays the same through repairs and rollbacks; a restore into an empty journal makes a
-/// store with a new one.
+/// The identity of a store. It stays the same through repairs and rollbacks; a restore into an
+/// empty journal makes a store with a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreId(pub u128);
 
@@ -29,7 +31,8 @@ pub struct StoreId(pub u128);
 pub enum JournalContents {
     /// No entry was ever appended.
     Empty,
-    /// A store that has no identity yet: it was created a moment ago, or by a version that had none.
+    /// A store that has no identity yet: it was created a moment ago, or by a version that had
+    /// none.
     Unidentified,
     /// The store with this identity.
     Store(StoreId),
@@ -64,8 +67,8 @@ impl StoreId {
         u128::from_str_radix(text, 16).ok().map(Self)
     }
 
-    /// Gives this identity to a store that has none. Returns the identity that the store has afterwards, which is
-    /// another if a second member was faster.
+    /// Gives this identity to a store that has none. Returns the identity that the store has
+    /// afterwards, which is another if a second member was faster.
     ///
     /// # Errors
     /// If the objects cannot be written or read.
@@ -83,7 +86,8 @@ impl StoreId {
         .await
     }
 
-    /// Gives a new identity to the store that a restore creates, in place of that of an interrupted attempt.
+    /// Gives a new identity to the store that a restore creates, in place of that of an interrupted
+    /// attempt.
     pub(crate) async fn renew(objects: &dyn Objects) -> Result<Self, JournalError> {
         objects.delete(OBJECT).await?;
         Self::random().assign(objects).await

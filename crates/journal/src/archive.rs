@@ -1,5 +1,6 @@
-//! Shared checkpoints that are listed in the journal's database while their contents may be in a folder. The list is as
-//! durable and as current as the journal, so a member with another folder than the others notices missing objects.
+//! Shared checkpoints that are listed in the journal's database while their contents may be in a
+//! folder. The list is as durable and as current as the journal, so a member with another folder
+//! than the others notices missing objects.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -64,7 +65,8 @@ impl Archive {
         self.pointers().await.map(drop)
     }
 
-    /// All pointers. Fails if the target of one is missing, unless the folder is known to replace a lost one.
+    /// All pointers. Fails if the target of one is missing, unless the folder is known to replace a
+    /// lost one.
     async fn pointers(&self) -> Result<Vec<Pointer>, JournalError> {
         let held = match &self.place {
             Some(place) => place.objects.list().await?,
@@ -126,7 +128,8 @@ impl Archive {
         if taken {
             return Err(JournalError::Occupied(format!("object {name:?} already exists")));
         }
-        // Fails for a wrong folder: the journal would be trimmed behind a checkpoint that other members cannot read.
+        // Fails for a wrong folder: the journal would be trimmed behind a checkpoint that other
+        // members cannot read.
         let pointers = self.pointers().await?;
         self.sweep(place, &pointers).await?;
         let random: u64 = rand::rng().random();
@@ -147,7 +150,8 @@ impl Archive {
         listed
     }
 
-    /// Removes interrupted uploads, but only those with a marker: other clusters may use the folder.
+    /// Removes interrupted uploads, but only those with a marker: other clusters may use the
+    /// folder.
     async fn sweep(&self, place: &External, pointers: &[Pointer]) -> Result<(), JournalError> {
         let oldest = now().saturating_sub(ABANDONED_AFTER);
         for object in self.list.list().await?.iter().filter(|object| is_pending(object)) {

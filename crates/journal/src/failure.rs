@@ -1,8 +1,9 @@
-//! The failure of a store as a value, and the way from the thread that meets it to the store's owner.
+//! The failure of a store as a value, and the way from the thread that meets it to the store's
+//! owner.
 //!
-//! A process may run many stores, so no part of one ends the process. A part that cannot go on reports to the store's
-//! [`FailureSignal`] instead, and the commit loop then stops. The types stand in this crate because it is the lowest
-//! that starts threads and tasks.
+//! A process may run many stores, so no part of one ends the process. A part that cannot go on
+//! reports to the store's [`FailureSignal`] instead, and the commit loop then stops. The types
+//! stand in this crate because it is the lowest that starts threads and tasks.
 
 use std::any::Any;
 use std::fmt;
@@ -50,15 +51,17 @@ impl std::error::Error for StoreFailure {}
 /// Holds the first failure of one start of a store. Clones share it, and it is never reset.
 ///
 /// Every thread and task that a store cannot do without runs inside [`guard`](Self::guard) or
-/// [`guard_task`](Self::guard_task). Otherwise a panic would end that part alone, and the store would go on without
-/// it. Work for a single request or connection needs no guard, because its client sees the failure.
+/// [`guard_task`](Self::guard_task). Otherwise a panic would end that part alone, and the store
+/// would go on without it. Work for a single request or connection needs no guard, because its
+/// client sees the failure.
 #[derive(Clone, Debug, Default)]
 pub struct FailureSignal {
     first: watch::Sender<Option<StoreFailure>>,
 }
 
 impl FailureSignal {
-    /// Records `failure`, unless there is one already: later failures are usually consequences of the first.
+    /// Records `failure`, unless there is one already: later failures are usually consequences of
+    /// the first.
     pub fn report(&self, failure: StoreFailure) {
         self.first.send_if_modified(|first| {
             let is_first = first.is_none();

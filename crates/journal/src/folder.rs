@@ -1,5 +1,5 @@
-//! Objects as files of one folder, which may be mounted by many machines at once. Each file ends with its
-//! length and checksum, and gets its name when it is whole and synced.
+//! Objects as files of one folder, which may be mounted by many machines at once. Each file ends
+//! with its length and checksum, and gets its name when it is whole and synced.
 //!
 //! All file operations block the thread that polls.
 
@@ -40,8 +40,8 @@ pub struct FolderObjects {
 }
 
 impl FolderObjects {
-    /// Opens or creates the folder `name` in `mounted`, which must exist: a missing mount is an error, not an empty
-    /// folder on the local disk.
+    /// Opens or creates the folder `name` in `mounted`, which must exist: a missing mount is an
+    /// error, not an empty folder on the local disk.
     ///
     /// # Errors
     /// The folder cannot be created or listed.

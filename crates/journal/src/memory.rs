@@ -14,7 +14,8 @@ use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor}
 /// The limit on appends that wait for an earlier slot.
 const MAX_WAITING: usize = 8192;
 
-/// One client of a log in memory. A clone is another client of the same log, as another member would be.
+/// One client of a log in memory. A clone is another client of the same log, as another member
+/// would be.
 #[derive(Default)]
 pub struct MemoryJournal {
     log: Arc<Mutex<Log>>,
@@ -115,7 +116,8 @@ impl Log {
 }
 
 impl MemoryJournal {
-    /// Loses the entries from `from` on, as a database does after a failover to a standby that lacked them.
+    /// Loses the entries from `from` on, as a database does after a failover to a standby that
+    /// lacked them.
     pub fn forget(&self, from: Slot) {
         let mut log = self.log.lock();
         let kept = from.0.saturating_sub(log.trimmed + 1);

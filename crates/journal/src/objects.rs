@@ -1,5 +1,5 @@
-//! Immutable named objects: shared checkpoints and backups. They are streamed in both directions, so an object may be
-//! larger than memory.
+//! Immutable named objects: shared checkpoints and backups. They are streamed in both directions,
+//! so an object may be larger than memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +28,9 @@ pub struct Object {
 ///
 /// All methods may be called from any thread, and by many members at once.
 pub trait Objects: Send + Sync + 'static {
-    /// Creates an object. It becomes visible atomically and is durable on return; after an error it is complete or absent.
-    /// An object is never replaced: an existing name is [`JournalError::Occupied`].
+    /// Creates an object. It becomes visible atomically and is durable on return; after an error it
+    /// is complete or absent. An object is never replaced: an existing name is
+    /// [`JournalError::Occupied`].
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>>;
 
     /// The object's bytes; `None` if there is none of this name. The stream ends with an error when

@@ -1,5 +1,5 @@
-//! Parses `s3://`, `az://` and `gs://` URLs. A URL appears in logs and process lists, so secrets in it are rejected, and
-//! errors never repeat a parameter's value.
+//! Parses `s3://`, `az://` and `gs://` URLs. A URL appears in logs and process lists, so secrets in
+//! it are rejected, and errors never repeat a parameter's value.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,8 @@ use percent_encoding::percent_decode_str;
 
 use crate::format::escape;
 
-/// Keys have at most 1,024 bytes on all three services; the rest is left for names below the prefix.
+/// Keys have at most 1,024 bytes on all three services; the rest is left for names below the
+/// prefix.
 const MAX_PREFIX: usize = 512;
 
 /// Endings of the parameter names whose value would be a secret.
@@ -27,7 +28,8 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// The parameters that this crate interprets. All others are configuration keys of `object_store`.
+    /// The parameters that this crate interprets. All others are configuration keys of
+    /// `object_store`.
     const fn parameters(self) -> &'static [&'static str] {
         match self {
             Self::S3 => &["endpoint", "region", "profile", "auth", "ca_file"],

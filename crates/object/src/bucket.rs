@@ -1,5 +1,5 @@
-//! Requests to one prefix of a bucket. They run on this crate's own runtime, so callers may use any executor, and a
-//! request or a name lookup that hangs never delays the end of the process.
+//! Requests to one prefix of a bucket. They run on this crate's own runtime, so callers may use any
+//! executor, and a request or a name lookup that hangs never delays the end of the process.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -22,7 +22,8 @@ use crate::store::{Blob, Condition, Store};
 /// The least time between two reloads of the credentials.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time after which [`Bucket::with_retries`] starts no further attempt, and the pauses between attempts.
+/// The time after which [`Bucket::with_retries`] starts no further attempt, and the pauses between
+/// attempts.
 const RETRY_FOR: Duration = Duration::from_secs(10);
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -34,7 +35,8 @@ static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
 /// Builds a client from the current credentials.
 pub(crate) type Connect = Box<dyn Fn() -> Result<Arc<dyn Store>, String> + Send + Sync>;
 
-/// A prefix of a bucket; keys are relative to it. Clones share the client. Dropping a future cancels its request.
+/// A prefix of a bucket; keys are relative to it. Clones share the client. Dropping a future
+/// cancels its request.
 #[derive(Clone)]
 pub(crate) struct Bucket {
     shared: Arc<Shared>,
@@ -84,7 +86,8 @@ impl Bucket {
         Ok(Self { shared: Arc::new(shared), retry_for: Duration::ZERO })
     }
 
-    /// A handle that repeats requests after transient failures. A repeated write may fail its own condition.
+    /// A handle that repeats requests after transient failures. A repeated write may fail its own
+    /// condition.
     pub(crate) fn with_retries(&self) -> Self {
         Self { retry_for: RETRY_FOR, ..self.clone() }
     }
@@ -134,8 +137,8 @@ impl Bucket {
 
     /// Creates an object; false if it exists.
     ///
-    /// Callers take an existing object for a stored one, so that is confirmed by a read. A proxy or a policy can answer
-    /// 412 too.
+    /// Callers take an existing object for a stored one, so that is confirmed by a read. A proxy or
+    /// a policy can answer 412 too.
     pub(crate) async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, Error> {
         let refusal = match self.put(key, bytes, Condition::Absent).await {
             Ok(true) => return Ok(true),
@@ -185,14 +188,16 @@ impl Bucket {
         .await
     }
 
-    /// The objects directly in `folder`, which is empty or ends with a slash, by their names within it.
+    /// The objects directly in `folder`, which is empty or ends with a slash, by their names within
+    /// it.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
         let request = |store: Arc<dyn Store>, prefix: String| async move {
             let relative = |Object { name, size }| {
                 Some(Object { name: name.strip_prefix(&prefix)?.to_owned(), size })
             };
             let listed = store.list(&prefix).await.map_err(|error| match error.kind {
-                // A prefix without objects has an empty listing. Taking this for one would hide every backup.
+                // A prefix without objects has an empty listing. Taking this for one would hide
+                // every backup.
                 Kind::NoKey => misplaced(&error),
                 _ => error,
             })?;
@@ -207,7 +212,8 @@ impl Bucket {
         self.send(Operation::Delete, key, request).await.map(drop)
     }
 
-    /// Runs `request` with the full key. `None` if the key does not exist, or the condition of a write fails.
+    /// Runs `request` with the full key. `None` if the key does not exist, or the condition of a
+    /// write fails.
     async fn send<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send>(
         &self,
         operation: Operation,
@@ -269,8 +275,8 @@ impl Bucket {
 
     /// Rebuilds the client, so that a replaced credentials file takes effect without a restart.
     ///
-    /// The old client stays unless the new one has credentials: one request may lack a permission while the old
-    /// credentials are valid for all others.
+    /// The old client stays unless the new one has credentials: one request may lack a permission
+    /// while the old credentials are valid for all others.
     async fn reload_credentials(&self) -> Result<(), String> {
         let mut last = self.shared.reload.lock().await;
         if last.at.elapsed() >= RELOAD_INTERVAL {

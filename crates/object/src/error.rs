@@ -48,7 +48,8 @@ impl Error {
         Self { kind, message: message.into() }
     }
 
-    /// Finds the classified response among the causes of a library's error. Without one the outcome is unknown.
+    /// Finds the classified response among the causes of a library's error. Without one the outcome
+    /// is unknown.
     pub(crate) fn from_causes(error: &(dyn std::error::Error + 'static)) -> Self {
         let mut cause = error;
         loop {
@@ -65,7 +66,8 @@ impl Error {
         Self::new(Kind::Unknown, message)
     }
 
-    /// Adds the reason why the credentials were not replaced, unless the message already is that reason.
+    /// Adds the reason why the credentials were not replaced, unless the message already is that
+    /// reason.
     pub(crate) fn because(self, reload: &str) -> Self {
         if self.message == reload {
             return self;
@@ -77,7 +79,8 @@ impl Error {
         matches!(self.kind, Kind::Throttled | Kind::Unknown)
     }
 
-    /// The error of opening a bucket, where [`JournalError::Occupied`] tells that waiting does not help.
+    /// The error of opening a bucket, where [`JournalError::Occupied`] tells that waiting does not
+    /// help.
     pub(crate) fn at_open(self) -> JournalError {
         if self.is_transient() || self.kind == Kind::Full {
             return self.into();

@@ -1,4 +1,5 @@
-//! The stored formats: escaped names, journal items, and the manifests of large objects. Integers are little-endian.
+//! The stored formats: escaped names, journal items, and the manifests of large objects. Integers
+//! are little-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use journal::Nonce;
@@ -7,14 +8,15 @@ use percent_encoding::percent_decode_str;
 
 const ITEM_MAGIC: &[u8; 4] = b"MRDI";
 
-/// Magic, kind (u32), slot (u64), nonce (u128), CRC-32C of the body, CRC-32C of the preceding bytes.
+/// Magic, kind (u32), slot (u64), nonce (u128), CRC-32C of the body, CRC-32C of the preceding
+/// bytes.
 pub(crate) const ITEM_HEADER: usize = 40;
 
 /// The first bytes of a [`Manifest`].
 pub(crate) const MANIFEST_MAGIC: &[u8; 8] = b"MRDPARTS";
 
-/// Turns any text into one segment of a key: other bytes than letters, digits and `-_.` become `~xx`. So does a final
-/// dot, which Azure drops. The result never contains `~~`.
+/// Turns any text into one segment of a key: other bytes than letters, digits and `-_.` become
+/// `~xx`. So does a final dot, which Azure drops. The result never contains `~~`.
 pub(crate) fn escape(name: &str) -> String {
     let mut escaped = String::from(if name.is_empty() { "~-" } else { "" });
     for (index, byte) in name.bytes().enumerate() {

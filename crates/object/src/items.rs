@@ -70,7 +70,8 @@ impl BucketItems {
         Ok(items)
     }
 
-    /// Reads consecutive slots by name, in growing windows. A listing would cost as much as a dozen reads.
+    /// Reads consecutive slots by name, in growing windows. A listing would cost as much as a dozen
+    /// reads.
     async fn read_slots(&self, range: Range) -> Result<Vec<Item>, Failure> {
         let mut slots = (range.from..range.to).take(range.most);
         let (began, mut items, mut bytes, mut window) = (Instant::now(), Vec::new(), 0, 4);

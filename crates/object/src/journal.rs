@@ -1,4 +1,5 @@
-//! Opens the journal in a bucket: the checks at the start, then the shared client over [`BucketItems`].
+//! Opens the journal in a bucket: the checks at the start, then the shared client over
+//! [`BucketItems`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +16,15 @@ use crate::items::{BucketItems, key};
 use crate::probe;
 use crate::stats::Stats;
 
-/// The folder of the journal. It does not depend on the cluster, so a second cluster on the same prefix is refused.
+/// The folder of the journal. It does not depend on the cluster, so a second cluster on the same
+/// prefix is refused.
 const LOG: &str = "journal";
 
 /// The most bytes of an entry or a checkpoint in one object.
 pub(crate) const OBJECT_SIZE: usize = 4 << 20;
 
-/// The time that the start waits for a store that does not answer, the limit of each attempt, and the pause after it.
+/// The time that the start waits for a store that does not answer, the limit of each attempt, and
+/// the pause after it.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const START_PAUSE: Duration = Duration::from_secs(1);
@@ -43,11 +46,12 @@ pub(crate) fn options(cluster: &str) -> ItemOptions {
 }
 
 impl BucketJournal {
-    /// Opens the journal of `cluster`, or creates it. Waits up to a minute for a store that does not answer.
+    /// Opens the journal of `cluster`, or creates it. Waits up to a minute for a store that does
+    /// not answer.
     ///
     /// # Errors
-    /// If the bucket is unreachable, missing, full or not permitted, ignores conditions, or holds a damaged journal or
-    /// that of another cluster. The journal is unchanged then.
+    /// If the bucket is unreachable, missing, full or not permitted, ignores conditions, or holds a
+    /// damaged journal or that of another cluster. The journal is unchanged then.
     pub async fn open(address: &Address, cluster: &str) -> Result<Self, JournalError> {
         Self::open_for(address, cluster, FailureSignal::default()).await
     }
@@ -65,7 +69,8 @@ impl BucketJournal {
         Self::open_in(bucket, options(cluster), failure).await
     }
 
-    /// True if a journal was ever opened at this address. Unlike opening, it does not reserve the prefix for a cluster.
+    /// True if a journal was ever opened at this address. Unlike opening, it does not reserve the
+    /// prefix for a cluster.
     ///
     /// # Errors
     /// As [`BucketJournal::open_for`].
@@ -139,8 +144,8 @@ async fn check_owner(items: &BucketItems, layout: &Layout, cluster: &str) -> Res
     Beginning::read(&mark, cluster).map(drop)
 }
 
-/// Refuses a journal with entries after its first free slot. A lifecycle rule or an incomplete copy leaves such a gap,
-/// and a new member would take it for the end of the journal.
+/// Refuses a journal with entries after its first free slot. A lifecycle rule or an incomplete copy
+/// leaves such a gap, and a new member would take it for the end of the journal.
 async fn check_no_gap(items: &BucketItems, layout: &Layout, tail: u64) -> Result<(), Failure> {
     for segment in [tail, tail + Layout::SEGMENT_SLOTS] {
         let last = items.names(&layout.slot(segment).partition).await?.pop();

@@ -1,8 +1,9 @@
-//! The journal and the archive in an object store: S3 and compatible stores, Azure Blob Storage and Google Cloud
-//! Storage.
+//! The journal and the archive in an object store: S3 and compatible stores, Azure Blob Storage and
+//! Google Cloud Storage.
 //!
-//! [`Address`] parses the URL, `config` finds the endpoint and the credentials, `store` sends single requests, and
-//! `bucket` adds the prefix, retries and counters. [`BucketJournal`] and [`BucketObjects`] are built on `bucket`.
+//! [`Address`] parses the URL, `config` finds the endpoint and the credentials, `store` sends
+//! single requests, and `bucket` adds the prefix, retries and counters. [`BucketJournal`] and
+//! [`BucketObjects`] are built on `bucket`.
 
 mod address;
 mod bucket;

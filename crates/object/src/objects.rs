@@ -1,7 +1,8 @@
 //! Named objects directly below a prefix, for the archive.
 //!
-//! A small object is stored as it is. A large one is stored as parts, and becomes visible when its [`Manifest`] is
-//! created. Multipart uploads are not used, because `object_store` cannot complete one conditionally.
+//! A small object is stored as it is. A large one is stored as parts, and becomes visible when its
+//! [`Manifest`] is created. Multipart uploads are not used, because `object_store` cannot complete
+//! one conditionally.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,8 +29,8 @@ const CONCURRENCY: usize = 3;
 /// Seconds that an upload may take. Parts without a manifest are deleted after twice that time.
 const MAX_UPLOAD_SECONDS: u64 = 24 * 3600;
 
-/// [`Objects`] in a bucket, usable from any thread and executor. Requests are retried for about ten seconds. A
-/// transfer may take any time while it makes progress, so callers need no time limit.
+/// [`Objects`] in a bucket, usable from any thread and executor. Requests are retried for about ten
+/// seconds. A transfer may take any time while it makes progress, so callers need no time limit.
 ///
 /// On a store without conditional writes, two concurrent puts of one name can both succeed.
 #[derive(Clone)]
@@ -105,7 +106,8 @@ impl BucketObjects {
         Ok(())
     }
 
-    /// Creates a key. If an attempt failed, a key with the same content counts as created by that attempt.
+    /// Creates a key. If an attempt failed, a key with the same content counts as created by that
+    /// attempt.
     async fn create(&self, key: &str, bytes: Bytes) -> Result<(), JournalError> {
         let failures = self.bucket.stats().failures();
         let mut created = self.create_if_absent(key, bytes.clone()).await?;
@@ -120,8 +122,9 @@ impl BucketObjects {
         created.then_some(()).ok_or_else(taken)
     }
 
-    /// Writes an object unless it exists. A store without conditional writes, such as Backblaze B2, is asked first. That
-    /// is enough for an archive, because the name of a backup determines what it holds.
+    /// Writes an object unless it exists. A store without conditional writes, such as Backblaze B2,
+    /// is asked first. That is enough for an archive, because the name of a backup determines what
+    /// it holds.
     async fn create_if_absent(&self, key: &str, bytes: Bytes) -> Result<bool, Error> {
         if !self.lacks_conditions.load(Ordering::Relaxed) {
             match self.bucket.create(key, bytes.clone()).await {
@@ -165,8 +168,8 @@ impl BucketObjects {
 
     async fn manifest(&self, key: &str) -> Result<Option<Manifest>, JournalError> {
         let blob = match self.bucket.beginning(key, Manifest::LENGTH as u64).await {
-            // An object in a cold storage class must still be listed and deleted. If it has parts, they are then
-            // deleted as abandoned ones.
+            // An object in a cold storage class must still be listed and deleted. If it has parts,
+            // they are then deleted as abandoned ones.
             Err(error) if error.kind == Kind::Cold => None,
             blob => blob?,
         };
@@ -243,7 +246,8 @@ impl Objects for BucketObjects {
     }
 }
 
-/// Regroups a stream into pieces of [`PART`] bytes. Only the last one is shorter, and none is empty.
+/// Regroups a stream into pieces of [`PART`] bytes. Only the last one is shorter, and none is
+/// empty.
 fn into_parts(pieces: Pieces) -> Pieces {
     let parts =
         stream::try_unfold((pieces.fuse(), BytesMut::new()), |(mut pieces, mut buffer)| async {

@@ -1,5 +1,6 @@
-//! Checks a bucket before it is used: permissions, space, and above all conditional writes. Some S3-compatible stores
-//! accept the condition and ignore it; two leaders would then both commit the same slot.
+//! Checks a bucket before it is used: permissions, space, and above all conditional writes. Some
+//! S3-compatible stores accept the condition and ignore it; two leaders would then both commit the
+//! same slot.
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -11,8 +12,8 @@ use crate::store::{Blob, Condition};
 /// Concurrent creates of one key, of which at most one may succeed.
 const CONTENDERS: u8 = 4;
 
-/// A store is refused if concurrent creates overwrite each other this many times in a row. A rarer race is only logged,
-/// because a start that fails by chance would succeed when it is repeated.
+/// A store is refused if concurrent creates overwrite each other this many times in a row. A rarer
+/// race is only logged, because a start that fails by chance would succeed when it is repeated.
 const RACES: usize = 3;
 
 /// Writes, reads, lists and deletes an object with a random name.
@@ -34,7 +35,8 @@ pub(crate) async fn check(bucket: &Bucket) -> Result<(), Error> {
 
 /// Returns the number of concurrent creates that succeeded.
 ///
-/// A repeated write may fail its own condition, so only a success or the stored content proves a fault.
+/// A repeated write may fail its own condition, so only a success or the stored content proves a
+/// fault.
 async fn check_conditions(bucket: &Bucket, key: &str) -> Result<u8, Error> {
     let put = |content: u8, condition| bucket.put(key, Bytes::from(vec![content]), condition);
     let created = join_all((0..CONTENDERS).map(|content| put(content, Condition::Absent))).await;

@@ -1,7 +1,7 @@
 //! Reads an error response: what it says about the request's effect, its cause and the remedy.
 //!
-//! The status alone does not tell the cause. S3 answers 403 for wrong keys, a wrong clock, a locked object and an
-//! object in Glacier, so the code and the text of the body decide first.
+//! The status alone does not tell the cause. S3 answers 403 for wrong keys, a wrong clock, a locked
+//! object and an object in Glacier, so the code and the text of the body decide first.
 
 use crate::error::{Error, Kind};
 
@@ -17,7 +17,8 @@ pub(crate) struct Refusal {
 }
 
 impl Refusal {
-    /// Parses an error body: XML from S3 and Azure, JSON from Google and token services, or plain text.
+    /// Parses an error body: XML from S3 and Azure, JSON from Google and token services, or plain
+    /// text.
     pub(crate) fn parse(status: u16, body: &str) -> Self {
         let (code, detail) = code_and_detail(body);
         let detail = detail.lines().next().unwrap_or_default().chars().take(300).collect();
@@ -102,8 +103,8 @@ impl Refusal {
         })
     }
 
-    /// A 404 means [`Kind::NoKey`] only with the store's code for it: a 404 of a gateway must not make a slot appear
-    /// free.
+    /// A 404 means [`Kind::NoKey`] only with the store's code for it: a 404 of a gateway must not
+    /// make a slot appear free.
     fn by_status(&self) -> (Kind, &'static str) {
         let no_space = ["quotaexceeded", "storagefull", "insufficientstorage"];
         let no_space = no_space.iter().any(|word| self.code.to_ascii_lowercase().contains(word));
@@ -138,7 +139,8 @@ impl Refusal {
                 (Kind::Invalid, "the request was redirected: check the endpoint and the region")
             }
             (501, _) => (Kind::Unsupported, NO_CONDITIONS),
-            // S3 answers 409 while another conditional write to the key is in progress. That write may still fail.
+            // S3 answers 409 while another conditional write to the key is in progress. That write
+            // may still fail.
             (408 | 409 | 499.., _) | (400, "RequestTimeout" | "IncompleteBody" | "BadDigest") => {
                 (Kind::Unknown, "the store failed")
             }
@@ -161,8 +163,8 @@ fn code_and_detail(body: &str) -> (String, String) {
 
     let element = |tag: &str| Some(body.split_once(tag)?.1.split_once('<')?.0.to_owned());
     let plain = || (!body.contains('<')).then(|| body.to_owned());
-    // Azure has one message for every failed authentication. The detail of a wrong signature repeats the signature, so
-    // only details about time are shown.
+    // Azure has one message for every failed authentication. The detail of a wrong signature
+    // repeats the signature, so only details about time are shown.
     let about_time = element("<AuthenticationErrorDetail>")
         .filter(|detail| detail.starts_with("Request date") || detail.contains("time frame"));
     let detail = about_time.or_else(|| element("<Message>")).or_else(plain);

@@ -1,5 +1,6 @@
-//! An object store that is reached without HTTP. The simulation provides one, and so runs all of this crate above the
-//! transport: how responses are read, the retries, the journal and the archive's objects.
+//! An object store that is reached without HTTP. The simulation provides one, and so runs all of
+//! this crate above the transport: how responses are read, the retries, the journal and the
+//! archive's objects.
 
 use std::sync::Arc;
 

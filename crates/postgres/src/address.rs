@@ -118,8 +118,8 @@ impl Address {
         self.ssl.cert.as_deref().zip(self.ssl.key.as_deref())
     }
 
-    /// Reads `postgres://USER@HOST:PORT,HOST:PORT/DATABASE?PARAMETER=VALUE&…`. What it leaves out comes from the
-    /// service file, the environment and `~/.postgresql`, as in libpq.
+    /// Reads `postgres://USER@HOST:PORT,HOST:PORT/DATABASE?PARAMETER=VALUE&…`. What it leaves out
+    /// comes from the service file, the environment and `~/.postgresql`, as in libpq.
     ///
     /// # Errors
     /// When it has a password or an unknown parameter, or asks for what cannot be done.
@@ -180,8 +180,8 @@ impl Parameters {
         Ok(())
     }
 
-    /// Takes a parameter from `source`, or refuses it. Values of refused parameters are not repeated: they may be
-    /// secrets.
+    /// Takes a parameter from `source`, or refuses it. Values of refused parameters are not
+    /// repeated: they may be secrets.
     fn set(&mut self, name: &str, value: String, source: &str) -> Result<(), AddressError> {
         let Some(parameter) = parameters::find(name) else {
             return refuse(format!("{source} has an unknown parameter: {name}"));

@@ -1,4 +1,5 @@
-//! The primitives of the shared client on PostgreSQL: one statement each, or a few that are sent together.
+//! The primitives of the shared client on PostgreSQL: one statement each, or a few that are sent
+//! together.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -23,8 +24,9 @@ use crate::link::Link;
 use crate::query::Value;
 use crate::{entries, records, removal};
 
-/// The time after which a connection that used to answer quickly is given up. A new one takes many round trips, so
-/// dropping a connection whose latency has risen to a second or two would turn a slow database into an absent one.
+/// The time after which a connection that used to answer quickly is given up. A new one takes many
+/// round trips, so dropping a connection whose latency has risen to a second or two would turn a
+/// slow database into an absent one.
 const FIRST_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Bytes of a chunk.
 const CHUNK: usize = 256 << 10;

@@ -7,7 +7,8 @@
 //! record. `SyncRepReleaseWaiters` releases a commit on the same condition.
 //!
 //! A server that can commit is the only primary only if a failover fences the old one. A promoted
-//! standby receives nothing more from this server, but with `ANY 1 (s2, s3)` the other one still does.
+//! standby receives nothing more from this server, but with `ANY 1 (s2, s3)` the other one still
+//! does.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -127,7 +127,8 @@ impl Database {
             self.direct.store(true, Ordering::Relaxed);
         }
         link.generation = generation;
-        // The lifetime goes first, so that a new server's guarantee is never taken for the old one's.
+        // The lifetime goes first, so that a new server's guarantee is never taken for the old
+        // one's.
         link.lifetime = self.record_lifetime(&link).await?;
         self.record_guarantee(&link.host, &link.guarantee);
         Ok(link)

@@ -33,8 +33,8 @@ impl Environment {
         path.exists().then_some(path)
     }
 
-    /// The parameters of a service, and the file that defines it: `file`, else `PGSERVICEFILE`, else
-    /// `~/.pg_service.conf`; then the machine's.
+    /// The parameters of a service, and the file that defines it: `file`, else `PGSERVICEFILE`,
+    /// else `~/.pg_service.conf`; then the machine's.
     pub(crate) fn service(
         &self,
         service: &str,

@@ -1,5 +1,5 @@
-//! Errors and warnings of the server, classified by SQLSTATE and by the place in its source, never by their text:
-//! messages come in the server's language.
+//! Errors and warnings of the server, classified by SQLSTATE and by the place in its source, never
+//! by their text: messages come in the server's language.
 
 use std::fmt;
 
@@ -27,7 +27,8 @@ pub enum Kind {
     Index,
     /// A pooler gives the session's statements to different sessions of the server.
     Pooler,
-    /// The server is set up so that it loses what it acknowledged, or promises less than the operator asks for.
+    /// The server is set up so that it loses what it acknowledged, or promises less than the
+    /// operator asks for.
     Unsafe,
     /// A local problem, such as a file or a certificate.
     Local,

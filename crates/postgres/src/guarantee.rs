@@ -183,8 +183,9 @@ fn derive_guarantee(settings: &Settings) -> Result<Guarantee, Failure> {
     ))
 }
 
-/// True if `synchronous_standby_names` admits more standbys than a commit waits for, so that commits go on after one of
-/// them was promoted. The setting reads `s2, s3` or `[FIRST | ANY] N (s2, s3)`, and `*` stands for every standby.
+/// True if `synchronous_standby_names` admits more standbys than a commit waits for, so that
+/// commits go on after one of them was promoted. The setting reads `s2, s3` or `[FIRST | ANY] N
+/// (s2, s3)`, and `*` stands for every standby.
 fn has_spare_standby(names: &str) -> bool {
     let (number, list) = names.split_once('(').unwrap_or(("1", names));
     let needed = number.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or(1);
@@ -233,7 +234,8 @@ pub(crate) async fn inspect_server(
         return Err(Failure::new(Kind::ReadOnly, why));
     }
     let mut service = Service::recognise(&text(8), &text(7));
-    // The function is in no catalog. Only a server that Amazon runs is asked, since others log an error.
+    // The function is in no catalog. Only a server that Amazon runs is asked, since others log an
+    // error.
     if service == Service::Rds && first(client, "SELECT aurora_version()").await.is_ok() {
         service = Service::Aurora;
     }

@@ -43,8 +43,8 @@ impl Drop for PostgresJournal {
 }
 
 impl PostgresJournal {
-    /// Opens or creates a log. Waits up to [`Options::open_timeout`] for an unreachable or read-only
-    /// server.
+    /// Opens or creates a log. Waits up to [`Options::open_timeout`] for an unreachable or
+    /// read-only server.
     ///
     /// # Errors
     /// On a timeout, or if an operator must act first; the text says how.
@@ -91,14 +91,15 @@ impl PostgresJournal {
         self.database.is_replicated()
     }
 
-    /// The life of the server that the newest connection has reached; `None` for a compatible database.
+    /// The life of the server that the newest connection has reached; `None` for a compatible
+    /// database.
     #[must_use]
     pub fn lifetime(&self) -> Option<Lifetime> {
         *self.database.lifetime.lock()
     }
 
-    /// From now on, appends go only to a server with the tables and the timeline of `lifetime`. On another they have no
-    /// outcome until this is called again.
+    /// From now on, appends go only to a server with the tables and the timeline of `lifetime`. On
+    /// another they have no outcome until this is called again.
     pub fn append_only_to(&self, lifetime: Lifetime) {
         *self.database.admitted.lock() = Some(lifetime);
     }

@@ -1,4 +1,5 @@
-//! Asks a server what tells its present life from earlier ones: a restore, a promotion or a restart changes the answer.
+//! Asks a server what tells its present life from earlier ones: a restore, a promotion or a restart
+//! changes the answer.
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
@@ -10,13 +11,14 @@ const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
 /// Restoring a dump creates the table anew. `VACUUM FULL` keeps these numbers.
 const TABLE: &str = "SELECT oid || '.' || to_regclass('meridian_journal')::oid FROM pg_database \
                      WHERE datname = current_database()";
-/// The first eight digits of a WAL file's name. `pg_control_checkpoint()` has the old timeline until the first checkpoint
-/// after a promotion.
+/// The first eight digits of a WAL file's name. `pg_control_checkpoint()` has the old timeline
+/// until the first checkpoint after a promotion.
 const TIMELINE: &str = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)";
 /// In microseconds, so that the session's time zone does not matter.
 const STARTED: &str = "SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint";
 
-/// One life of a PostgreSQL server with the journal's tables. What a managed service does not tell is 0.
+/// One life of a PostgreSQL server with the journal's tables. What a managed service does not tell
+/// is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lifetime {
     /// A checksum of the identifiers of the system, the database and the journal's table.
@@ -29,7 +31,8 @@ pub struct Lifetime {
 
 /// `None` while the journal's tables do not exist.
 pub(crate) async fn of(client: &Client) -> Result<Option<Lifetime>, Failure> {
-    // Sent together, they take one round trip. Each is a transaction of its own, so one may fail alone.
+    // Sent together, they take one round trip. Each is a transaction of its own, so one may fail
+    // alone.
     let (system, table, timeline, started) = futures::try_join!(
         ask(client, SYSTEM),
         ask(client, TABLE),
@@ -60,7 +63,8 @@ async fn ask(client: &Client, query: &str) -> Result<Option<String>, Failure> {
     }))
 }
 
-/// Services revoke or leave out such functions. Amazon Aurora has no WAL position unless `wal_level` is `logical`.
+/// Services revoke or leave out such functions. Amazon Aurora has no WAL position unless
+/// `wal_level` is `logical`.
 fn is_permanent(code: &SqlState) -> bool {
     [
         SqlState::INSUFFICIENT_PRIVILEGE,

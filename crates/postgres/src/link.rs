@@ -202,8 +202,8 @@ impl Link {
         Ok(())
     }
 
-    /// Refuses a pooler that does not keep a session together. While `other` has a transaction open, such a pooler has
-    /// to run our statement in another session than before.
+    /// Refuses a pooler that does not keep a session together. While `other` has a transaction
+    /// open, such a pooler has to run our statement in another session than before.
     pub(crate) async fn refuse_pooler(&self, other: &Self) -> SqlResult<()> {
         let Some(session) = &self.session else { return Ok(()) };
         other.client.batch_execute("BEGIN").await.map_err(|error| match error.as_db_error() {
@@ -245,8 +245,8 @@ impl Link {
         .boxed()
     }
 
-    /// Sends a barrier now. When it comes back, everything that was asked on this link before is as durable as an
-    /// acknowledged write, and was answered by the primary.
+    /// Sends a barrier now. When it comes back, everything that was asked on this link before is as
+    /// durable as an acknowledged write, and was answered by the primary.
     pub(crate) fn barrier(&self) -> BoxFuture<'static, SqlResult<()>> {
         match &self.session {
             Some(session) => session.barrier(&self.client),
@@ -296,8 +296,8 @@ impl Link {
 
 /// Connects and authenticates. Returns the client and the task that drives its connection.
 ///
-/// As in libpq, `sslmode=prefer` tries again without TLS if the handshake or the authentication over TLS fails, because
-/// `pg_hba.conf` may admit the role only with `hostnossl`.
+/// As in libpq, `sslmode=prefer` tries again without TLS if the handshake or the authentication
+/// over TLS fails, because `pg_hba.conf` may admit the role only with `hostnossl`.
 async fn connect(
     address: &Address,
     host: &Host,
@@ -338,7 +338,8 @@ async fn connect(
     Ok((client, tokio::spawn(drive(connection, Arc::clone(warnings)))))
 }
 
-/// True for a failed handshake and a refused authentication (class 28), false for example for a missing database.
+/// True for a failed handshake and a refused authentication (class 28), false for example for a
+/// missing database.
 fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
     match error.code() {
         Some(state) => state.code().starts_with("28"),
@@ -486,7 +487,8 @@ where
     }
 }
 
-/// Logs a warning, unless the same function of the server gave one a moment ago: some come with every statement.
+/// Logs a warning, unless the same function of the server gave one a moment ago: some come with
+/// every statement.
 fn log(notice: &DbError, logged: &mut BTreeMap<String, Instant>) {
     use tokio_postgres::error::Severity::{Debug, Info, Log, Notice};
     if matches!(notice.parsed_severity(), Some(Debug | Info | Log | Notice)) {

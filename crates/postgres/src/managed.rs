@@ -29,7 +29,8 @@ const ROLES: [(&str, Service); 4] = [
 ];
 
 impl Service {
-    /// The service, by its roles (separated by spaces) and by the safekeepers that Neon's settings name.
+    /// The service, by its roles (separated by spaces) and by the safekeepers that Neon's settings
+    /// name.
     pub(crate) fn recognise(roles: &str, safekeepers: &str) -> Self {
         if !safekeepers.is_empty() {
             return Self::Neon { safekeepers: safekeepers.split(',').count() };

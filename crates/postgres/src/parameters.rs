@@ -1,7 +1,7 @@
 //! libpq's connection parameters and environment variables, and what this program does with each.
 //!
-//! The list is that of PostgreSQL 18. A parameter that cannot be honoured is refused by name, so that nothing an
-//! operator asks for is silently left out.
+//! The list is that of PostgreSQL 18. A parameter that cannot be honoured is refused by name, so
+//! that nothing an operator asks for is silently left out.
 
 /// The level of support for a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

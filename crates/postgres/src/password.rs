@@ -60,7 +60,8 @@ impl Passwords {
             return Ok(None);
         };
 
-        // As in libpq, a file that cannot be used is no error: the server may not ask for a password.
+        // As in libpq, a file that cannot be used is no error: the server may not ask for a
+        // password.
         match read_passfile(path) {
             Ok(text) => Ok(lookup(&text, host, database, user)),
             Err(_) if self.passfile.is_none() && !path.exists() => Ok(None),

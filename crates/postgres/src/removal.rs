@@ -23,8 +23,8 @@ const VACUUM_DEADLINE: Duration = Duration::from_secs(600);
 
 /// Marks the slots before `first` as trimmed.
 pub(crate) async fn trim(connection: &Connection, first: u64) -> SqlResult<()> {
-    // A repeated request may reach a promoted standby that lacks these slots. No member could start on a log that begins
-    // after its end.
+    // A repeated request may reach a promoted standby that lacks these slots. No member could start
+    // on a log that begins after its end.
     if connection.change(sql::TRIM, [connection.database.text(), first.into()]).await? > 0 {
         connection.database.removal.first.fetch_max(first, Ordering::Relaxed);
     }

@@ -106,7 +106,8 @@ const UNSAFE_TABLES: &str = "SELECT key.name, c.relpersistence = 'p' FROM (VALUE
     AS k (attribute, at) JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attribute) \
     = key.columns::text[])";
 
-/// PostgreSQL only: refuses tables that cannot keep a slot from being written twice. Tables that are not there pass.
+/// PostgreSQL only: refuses tables that cannot keep a slot from being written twice. Tables that
+/// are not there pass.
 pub(crate) async fn check_indexes(client: &Client) -> Result<(), Failure> {
     let rows = client.query_typed(UNSAFE_TABLES, &[]).await?;
     let Some(row) = rows.first() else { return Ok(()) };

@@ -6,8 +6,9 @@ use tokio_postgres::{Client, Statement};
 
 use crate::failure::Failure;
 
-/// Creates a slot if it is absent and its predecessor is the expected entry and does not end the log.
-/// $1 log, $2 slot, $3 nonce, $4 kind, $5 length, $6 checksum, $7 body, $8 the slot before, $9 its nonce.
+/// Creates a slot if it is absent and its predecessor is the expected entry and does not end the
+/// log. $1 log, $2 slot, $3 nonce, $4 kind, $5 length, $6 checksum, $7 body, $8 the slot before, $9
+/// its nonce.
 pub(crate) const APPEND: (&str, &[Type]) = (
     "INSERT INTO meridian_journal (log, slot, nonce, kind, total, sum, body) \
      SELECT p.log, CAST($2 AS BIGINT), CAST($3 AS BYTEA), CAST($4 AS BIGINT), \
@@ -120,9 +121,9 @@ pub(crate) const FLUSHED_RECORD: (&str, &[Type]) = (
     &[],
 );
 
-/// PostgreSQL only: whether the record that ends at $1 is flushed here and on as many synchronous standbys as a commit
-/// waits for; NULL where the role may not see them. That number is 1 unless the setting reads `2 (...)`,
-/// `FIRST 2 (...)` or `ANY 2 (...)`.
+/// PostgreSQL only: whether the record that ends at $1 is flushed here and on as many synchronous
+/// standbys as a commit waits for; NULL where the role may not see them. That number is 1 unless
+/// the setting reads `2 (...)`, `FIRST 2 (...)` or `ANY 2 (...)`.
 pub(crate) const REACHED: (&str, &[Type]) = (
     "SELECT current_setting('meridian.session', true), pg_conf_load_time()::text, \
      pg_current_wal_flush_lsn() >= CAST($1 AS pg_lsn) AND \
@@ -135,8 +136,8 @@ pub(crate) const REACHED: (&str, &[Type]) = (
     &[Type::TEXT],
 );
 
-/// PostgreSQL only: the log's last slot, or NULL if the log has ended or a commit of this role has waited for a standby
-/// for long, and the nonce there. $1 log.
+/// PostgreSQL only: the log's last slot, or NULL if the log has ended or a commit of this role has
+/// waited for a standby for long, and the nonce there. $1 log.
 pub(crate) const LAST: (&str, &[Type]) = (
     "SELECT current_setting('meridian.session', true), pg_conf_load_time()::text, \
      CASE WHEN kind <> 2 AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE usename = current_user \
@@ -145,8 +146,8 @@ pub(crate) const LAST: (&str, &[Type]) = (
     &[Type::TEXT],
 );
 
-/// PostgreSQL only: whether the role may vacuum each of the tables that are trimmed. The right to it is asked for only
-/// where the version knows it.
+/// PostgreSQL only: whether the role may vacuum each of the tables that are trimmed. The right to
+/// it is asked for only where the version knows it.
 pub(crate) const MAY_VACUUM: &str = "SELECT CASE WHEN pg_has_role(relowner, 'USAGE') THEN true \
     WHEN CAST(current_setting('server_version_num') AS int) >= 170000 \
     THEN has_table_privilege(oid, 'MAINTAIN') ELSE false END \
@@ -156,7 +157,8 @@ pub(crate) const MAY_VACUUM: &str = "SELECT CASE WHEN pg_has_role(relowner, 'USA
 pub(crate) const CONFIGURED: (&str, &[Type]) =
     ("SELECT current_setting('meridian.session', true), pg_conf_load_time()::text", &[]);
 
-/// PostgreSQL only: the settings that let values into the server's log, whether it logs statements now, and who we are.
+/// PostgreSQL only: the settings that let values into the server's log, whether it logs statements
+/// now, and who we are.
 pub(crate) const LOGS_VALUES: &str = "SELECT name, current_setting('log_statement') IN ('mod', 'all') \
     OR current_setting('log_min_duration_statement') <> '-1' \
     OR current_setting('log_min_duration_sample', true) <> '-1' \
@@ -166,8 +168,8 @@ pub(crate) const LOGS_VALUES: &str = "SELECT name, current_setting('log_statemen
     'auto_explain.log_parameter_max_length', 'pgaudit.log_parameter') \
     AND setting NOT IN ('0', 'off')";
 
-/// [`APPEND`] for a session of PostgreSQL itself. It fails where the unique index on (log, slot) is missing, and where
-/// the session is not the one with this mark.
+/// [`APPEND`] for a session of PostgreSQL itself. It fails where the unique index on (log, slot) is
+/// missing, and where the session is not the one with this mark.
 pub(crate) async fn prepare_append(client: &Client, mark: &str) -> Result<Statement, Failure> {
     let (text, types) = APPEND;
     let text = format!(
@@ -226,8 +228,8 @@ pub(crate) const OBJECT_OF: (&str, &[Type]) = (
     &[Type::TEXT, Type::TEXT],
 );
 
-/// Notes that an upload goes on, or that it is being deleted, if it was touched last at $3. The role need not have the
-/// right to update rows. $1 log, $2 name, $4 now.
+/// Notes that an upload goes on, or that it is being deleted, if it was touched last at $3. The
+/// role need not have the right to update rows. $1 log, $2 name, $4 now.
 pub(crate) const TOUCH_UPLOAD: (&str, &[Type]) = (
     "WITH before AS (DELETE FROM meridian_object \
      WHERE log = $1 AND name = $2 AND started = $3 AND parts = -1 RETURNING log, name, upload) \

@@ -1,5 +1,5 @@
-//! A failover to an asynchronous standby that lacks the last entries, on real servers: every client that knows one of
-//! them notices before it answers or writes again.
+//! A failover to an asynchronous standby that lacks the last entries, on real servers: every client
+//! that knows one of them notices before it answers or writes again.
 
 mod standby;
 
@@ -69,7 +69,8 @@ async fn clients_detect_entries_lost_in_a_failover() {
     }
     assert_eq!(pair.ask(1, "SELECT max(slot) FROM meridian_journal"), "6", "nothing was added");
 
-    // A client that knows no lost entry goes on, and its history is not the one of a member that restarts.
+    // A client that knows no lost entry goes on, and its history is not the one of a member that
+    // restarts.
     assert_eq!(tail(&behind).await, Ok(Slot(7)));
     for slot in 7..=12 {
         assert!(matches!(append(&behind, slot, u128::from(slot) + 100).await, Append::Committed));

@@ -90,7 +90,8 @@ fn a_pooler_is_refused_unless_it_keeps_a_session_together() {
     assert_eq!(block_on(journal.tail()), Ok(Slot(2)));
 }
 
-/// `CREATE TABLE IF NOT EXISTS` fails with one of these states if another session commits the table meanwhile.
+/// `CREATE TABLE IF NOT EXISTS` fails with one of these states if another session commits the table
+/// meanwhile.
 #[test]
 fn losing_the_race_to_create_the_tables_does_not_fail_the_start() {
     let Some(_alone) = alone() else { return };

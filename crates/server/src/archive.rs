@@ -1,7 +1,8 @@
 //! Finds a cluster's backups below an archive URL.
 //!
-//! A bucket prefix belongs to one cluster, whose backups are in `backup/`. A folder can be shared by clusters with
-//! different tokens; each has `TOKEN.backup/`, beside the `TOKEN/` of its shared checkpoints.
+//! A bucket prefix belongs to one cluster, whose backups are in `backup/`. A folder can be shared
+//! by clusters with different tokens; each has `TOKEN.backup/`, beside the `TOKEN/` of its shared
+//! checkpoints.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -49,8 +50,8 @@ pub(crate) fn shell_word(text: &str) -> String {
 
 /// A cluster's subfolder, whose errors give the remedy if it is gone.
 ///
-/// An empty mount point looks like a new disk. Backups on the former would be lost with the machine, so only the operator
-/// creates the subfolder a second time.
+/// An empty mount point looks like a new disk. Backups on the former would be lost with the
+/// machine, so only the operator creates the subfolder a second time.
 struct OwnFolder {
     objects: FolderObjects,
     path: PathBuf,

@@ -1,9 +1,10 @@
-//! Shares the process's file descriptors between connections and files, so that neither can take what the other needs.
+//! Shares the process's file descriptors between connections and files, so that neither can take
+//! what the other needs.
 
 use crate::observe::process;
 
-/// The descriptors that connections never get, as in etcd. They are for the journal, checkpoints, listeners, outgoing
-/// connections and [`MIN_VALUE_FILES`].
+/// The descriptors that connections never get, as in etcd. They are for the journal, checkpoints,
+/// listeners, outgoing connections and [`MIN_VALUE_FILES`].
 const RESERVED: u64 = 150;
 const MIN_VALUE_FILES: u64 = 48;
 /// Bounds of the connection limit. The maximum applies if the descriptor limit is unknown.

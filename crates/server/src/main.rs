@@ -1,4 +1,5 @@
-//! The `meridian` binary: runs a subcommand, or runs a member and logs why it stopped. Only this file ends the process.
+//! The `meridian` binary: runs a subcommand, or runs a member and logs why it stopped. Only this
+//! file ends the process.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -111,7 +112,8 @@ fn print_error(message: &str) {
     drop(writeln!(std::io::stderr(), "{message}"));
 }
 
-/// Runs a member on other threads. This one only waits for that and for signals, so nothing can block it.
+/// Runs a member on other threads. This one only waits for that and for signals, so nothing can
+/// block it.
 fn serve(config: Box<Config>, notices: Vec<Notice>) -> ExitCode {
     if let Err(error) = observe::logs::install(&config.log) {
         print_error(&format!("cannot open the log: {error}; see --log-outputs"));
@@ -210,7 +212,8 @@ fn failed(error: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Runs the member, and starts it again whenever the journal was trimmed past it. Returns the reason for the stop.
+/// Runs the member, and starts it again whenever the journal was trimmed past it. Returns the
+/// reason for the stop.
 async fn run_until_stopped(
     config: &Config,
     mut shutdown: Shutdown,

@@ -1,7 +1,7 @@
 //! A member: one running copy of a store, from its start to the reason why it stopped.
 //!
-//! The program, the simulation and the tests all use [`Member`]. It never ends the process: whatever stops it is
-//! returned by [`Member::run`], and other members in the same process go on.
+//! The program, the simulation and the tests all use [`Member`]. It never ends the process:
+//! whatever stops it is returned by [`Member::run`], and other members in the same process go on.
 
 mod archiver;
 mod lock;
@@ -35,7 +35,8 @@ const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a stopping leader waits for another member to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 const TRANSFER_RETRY: Duration = Duration::from_millis(50);
-/// Time that a failed member gets to stop in good order. Its disk may hang, and its owner must still hear of it.
+/// Time that a failed member gets to stop in good order. Its disk may hang, and its owner must
+/// still hear of it.
 const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The parts of a member that differ between a server, the simulation and a test.
@@ -62,8 +63,8 @@ pub struct Setup {
     pub gateway: bool,
 }
 
-/// A member that has recovered its state and is ready to serve. [`start`](crate::start::start) makes one from a
-/// server's settings, [`Member::open`] from given parts.
+/// A member that has recovered its state and is ready to serve. [`start`](crate::start::start)
+/// makes one from a server's settings, [`Member::open`] from given parts.
 pub struct Member {
     engine: Engine,
     tasks: Tasks,
@@ -129,18 +130,21 @@ impl Member {
         })
     }
 
-    /// The handle to the member's store. A clone keeps the store's memory in use after the member has stopped.
+    /// The handle to the member's store. A clone keeps the store's memory in use after the member
+    /// has stopped.
     #[must_use]
     pub fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// Has `notify` called when the member begins to stop for good, before it drains its connections.
+    /// Has `notify` called when the member begins to stop for good, before it drains its
+    /// connections.
     pub fn on_stopping(&mut self, notify: impl FnOnce() + Send + 'static) {
         self.on_stopping = Box::new(notify);
     }
 
-    /// Adds a task that runs while the member serves. If it panics, the member stops and names `part`.
+    /// Adds a task that runs while the member serves. If it panics, the member stops and names
+    /// `part`.
     pub fn add_task(
         &mut self,
         part: &'static str,
@@ -149,11 +153,12 @@ impl Member {
         self.extras.background.push(self.engine.failure().guard_task(part, task).boxed());
     }
 
-    /// Serves until `stop` completes with its reason, or until the member cannot go on. `stop` is first polled once
-    /// every listener accepts.
+    /// Serves until `stop` completes with its reason, or until the member cannot go on. `stop` is
+    /// first polled once every listener accepts.
     ///
-    /// Afterwards the member's tasks and threads have ended and its sockets and data directory are free, so that it can
-    /// be started again. Dropping the future stops the member too, but waits for none of that.
+    /// Afterwards the member's tasks and threads have ended and its sockets and data directory are
+    /// free, so that it can be started again. Dropping the future stops the member too, but waits
+    /// for none of that.
     ///
     /// # Errors
     /// If the member's disk or journal fails, or a part of it panics.
@@ -213,7 +218,8 @@ impl Member {
         };
         let served = serve::serve_after_lobby(serving, listeners, extras.lobby, shutdown).await;
 
-        // The key rotation commits, so it ends before the engine; the archiver copies the engine's last entries.
+        // The key rotation commits, so it ends before the engine; the archiver copies the engine's
+        // last entries.
         background.shutdown().await;
         if let Some(archiver) = &extras.archiver {
             archiver.prepare().await;
@@ -248,7 +254,8 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Waits for the owner's request to stop, and returns its reason; or for the member's own end, and returns `None`.
+/// Waits for the owner's request to stop, and returns its reason; or for the member's own end, and
+/// returns `None`.
 async fn wait_for_end(
     engine: &Engine,
     stop: impl Future<Output = &'static str>,

@@ -31,8 +31,8 @@ use lobby::Handover;
 pub(crate) use lobby::Lobby;
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
 
-/// The time for lists, snapshots and other calls in progress to finish after a shutdown has begun. It is
-/// what etcd gives them with default flags: 5 s and two election time-outs (`ReqTimeout`).
+/// The time for lists, snapshots and other calls in progress to finish after a shutdown has begun.
+/// It is what etcd gives them with default flags: 5 s and two election time-outs (`ReqTimeout`).
 pub const DRAIN: Duration = Duration::from_secs(7);
 /// The same for listeners that carry no client requests.
 const SHORT_DRAIN: Duration = Duration::from_millis(500);
@@ -51,7 +51,8 @@ pub struct Parts {
     pub access: Access,
     /// Serve the JSON gateway.
     pub gateway: bool,
-    /// Time for requests to finish after shutdown begins. Watches and other endless calls end at once.
+    /// Time for requests to finish after shutdown begins. Watches and other endless calls end at
+    /// once.
     pub drain: Duration,
 }
 
@@ -151,7 +152,8 @@ pub(crate) async fn serve_after_lobby(
     drop(shared);
     shutdown.await;
 
-    // GOAWAY goes first, so that the clients of interrupted calls do not repeat them on this server.
+    // GOAWAY goes first, so that the clients of interrupted calls do not repeat them on this
+    // server.
     stop.send_replace(true);
     parts.services.begin_shutdown();
     while acceptors.join_next().await.is_some() {}

@@ -1,5 +1,5 @@
-//! Signal handling. SIGTERM and SIGINT end the process within ten seconds: `main` receives them on a
-//! thread that does nothing else, so a blocked member cannot delay the exit.
+//! Signal handling. SIGTERM and SIGINT end the process within ten seconds: `main` receives them on
+//! a thread that does nothing else, so a blocked member cannot delay the exit.
 
 use std::future::pending;
 use std::io;
@@ -14,7 +14,8 @@ use tokio::time::sleep;
 
 /// Limit on graceful shutdown. Exiting is always safe, because acknowledged writes are durable.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
-/// The same during a recovery, which has no requests to finish and cannot react while it loads a checkpoint.
+/// The same during a recovery, which has no requests to finish and cannot react while it loads a
+/// checkpoint.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Signals that terminate by default but must not stop a server. Log rotation scripts send some.
 const IGNORED: [i32; 10] = [
@@ -58,14 +59,15 @@ impl Signals {
         })
     }
 
-    /// A handle with which another thread waits for the first signal, while [`Signals::overdue`] runs.
+    /// A handle with which another thread waits for the first signal, while [`Signals::overdue`]
+    /// runs.
     #[must_use]
     pub fn shutdown(&self) -> Shutdown {
         Shutdown { first: self.first.subscribe(), is_recovering: Arc::clone(&self.is_recovering) }
     }
 
-    /// Passes the first signal on, then waits for a second one or for the time limit of a shutdown. Returns the reason
-    /// for exiting at once.
+    /// Passes the first signal on, then waits for a second one or for the time limit of a shutdown.
+    /// Returns the reason for exiting at once.
     pub async fn overdue(mut self) -> String {
         let first = self.next().await;
         self.first.send_replace(Some(first));
@@ -104,7 +106,8 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Lets a signal end the process without waiting for the member, until [`Shutdown::end_recovery`].
+    /// Lets a signal end the process without waiting for the member, until
+    /// [`Shutdown::end_recovery`].
     pub fn begin_recovery(&self) {
         self.is_recovering.store(true, Ordering::Relaxed);
     }

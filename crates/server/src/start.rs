@@ -55,7 +55,8 @@ const MAX_REQUEST_BYTES: u64 = 60 << 20;
 /// The same limit for shared journals, whose maximum entry is smaller.
 const MAX_SHARED_REQUEST_BYTES: u64 = 56 << 20;
 
-/// At each tick of the commit loop. Only a loss of the entries of this last moment escapes a killed member.
+/// At each tick of the commit loop. Only a loss of the entries of this last moment escapes a killed
+/// member.
 pub const RECORD_APPLIED_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// A startup error. The message gives the cause and the remedy.
@@ -76,8 +77,9 @@ impl From<StartError> for MemberError {
     }
 }
 
-/// Opens the listeners, data directory, journal and engine that `config` names. Probes are answered meanwhile, by other
-/// tasks of the runtime. A member that has stopped, or whose start has failed, can be started again.
+/// Opens the listeners, data directory, journal and engine that `config` names. Probes are answered
+/// meanwhile, by other tasks of the runtime. A member that has stopped, or whose start has failed,
+/// can be started again.
 ///
 /// # Errors
 /// The first failure, with the file or address and the remedy.
@@ -85,8 +87,9 @@ pub async fn start(config: &Config, keys: &Encryption) -> Result<Member, MemberE
     start_with_keys(config, &mut Some(keys.clone()), || {}).await
 }
 
-/// As [`start`], but loads the encryption keys if `keys` is empty, and leaves them there for the next start.
-/// `on_recovery` is called before the checkpoint is loaded, which blocks the calling thread.
+/// As [`start`], but loads the encryption keys if `keys` is empty, and leaves them there for the
+/// next start. `on_recovery` is called before the checkpoint is loaded, which blocks the calling
+/// thread.
 ///
 /// # Errors
 /// As [`start`].
@@ -296,7 +299,8 @@ impl Storage {
         }
     }
 
-    /// Records the member's id, starts the work that needs its engine, and leaves the rest to the member.
+    /// Records the member's id, starts the work that needs its engine, and leaves the rest to the
+    /// member.
     async fn hand_over(
         self,
         config: &Config,

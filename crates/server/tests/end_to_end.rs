@@ -1,4 +1,5 @@
-//! Tests of whole servers. They share one program, so that those that wait for a time-out overlap with the others.
+//! Tests of whole servers. They share one program, so that those that wait for a time-out overlap
+//! with the others.
 
 mod auth;
 mod flags;

@@ -1,7 +1,8 @@
-//! Measures the time to load a checkpoint: `cargo run --release -p state --example load_speed [records]`.
+//! Measures the time to load a checkpoint: `cargo run --release -p state --example load_speed
+//! [records]`.
 //!
-//! Each load runs in its own process, as after a restart, and its CPU time counts. `load_speed load FILE` runs a single
-//! load, to compare two builds alternately.
+//! Each load runs in its own process, as after a restart, and its CPU time counts. `load_speed load
+//! FILE` runs a single load, to compare two builds alternately.
 #![allow(clippy::print_stdout)]
 
 use std::alloc::{GlobalAlloc, Layout, System};

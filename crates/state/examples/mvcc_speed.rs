@@ -1,4 +1,5 @@
-//! Measures the speed and the memory of the store: `cargo run --release -p state --example mvcc_speed [keys]`.
+//! Measures the speed and the memory of the store: `cargo run --release -p state --example
+//! mvcc_speed [keys]`.
 #![allow(clippy::print_stdout)]
 
 use std::alloc::{GlobalAlloc, Layout, System};

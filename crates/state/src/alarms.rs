@@ -44,8 +44,8 @@ impl Alarms {
     }
 }
 
-/// Checks that active alarms permit a command. CORRUPT prevents all commands for keys and leases, NOSPACE those that need
-/// space.
+/// Checks that active alarms permit a command. CORRUPT prevents all commands for keys and leases,
+/// NOSPACE those that need space.
 ///
 /// # Errors
 /// [`Refusal::Corrupt`] or [`Refusal::NoSpace`].
@@ -66,8 +66,8 @@ pub fn check_alarms<'a>(
     Ok(())
 }
 
-/// True if a command is permitted whatever the alarms: it changes neither keys nor leases, keeps leases alive, or is the
-/// way out of the alarm.
+/// True if a command is permitted whatever the alarms: it changes neither keys nor leases, keeps
+/// leases alive, or is the way out of the alarm.
 fn is_exempt(command: &Command) -> bool {
     matches!(
         command,

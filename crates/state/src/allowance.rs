@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// The bytes that all readers of one store may hold together. Clones share them.
 ///
-/// Nobody ever waits for an allowance, because its holder may be a client that has stopped reading. A reader that gets
-/// nothing takes a slower way to the same result.
+/// Nobody ever waits for an allowance, because its holder may be a client that has stopped reading.
+/// A reader that gets nothing takes a slower way to the same result.
 #[derive(Clone, Debug)]
 pub struct Allowance {
     left: Arc<AtomicUsize>,

@@ -1,8 +1,8 @@
 //! The cluster: its members, its leader, its version and level, and a downgrade in progress.
 //!
-//! With a journal of its own, a member is alone and not listed here. Once a member is listed, at least one voting member
-//! always is. Requests are rejected for the same reasons and in the same order as in etcd; limits that etcd does not
-//! have are checked last.
+//! With a journal of its own, a member is alone and not listed here. Once a member is listed, at
+//! least one voting member always is. Requests are rejected for the same reasons and in the same
+//! order as in etcd; limits that etcd does not have are checked last.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,7 +14,8 @@ use crate::version::{ClusterVersion, Level};
 /// The cluster's members and what they have agreed on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cluster {
-    /// The peer URLs of a member that is not listed, if they were changed. Empty once members are listed.
+    /// The peer URLs of a member that is not listed, if they were changed. Empty once members are
+    /// listed.
     pub(crate) peer_urls: BTreeMap<MemberId, Vec<String>>,
     pub(crate) downgrade: Option<ClusterVersion>,
     pub(crate) members: BTreeMap<MemberId, Member>,
@@ -59,12 +60,14 @@ impl Member {
 impl Cluster {
     /// The greatest number of members.
     pub const MAX_MEMBERS: usize = 100;
-    /// The number of removals that are remembered. A member that was removed before these can join again.
+    /// The number of removals that are remembered. A member that was removed before these can join
+    /// again.
     pub const MAX_REMOVALS: usize = 1_000;
     /// The greatest number of learners by default, as in etcd.
     pub const DEFAULT_MAX_LEARNERS: u64 = 1;
 
-    /// The peer URLs of a member, in the order of the request. For one that is not listed, `None` unless they were changed.
+    /// The peer URLs of a member, in the order of the request. For one that is not listed, `None`
+    /// unless they were changed.
     #[must_use]
     pub fn peer_urls(&self, member: MemberId) -> Option<&[String]> {
         let listed = self.members.get(&member).map(|member| &member.peer_urls);
@@ -95,30 +98,32 @@ impl Cluster {
         self.removed.contains(&member)
     }
 
-    /// The member that claimed the current epoch. `None` if no members were listed at that time, or it was removed. So
-    /// the first leader of a cluster adds the members before it claims an epoch.
+    /// The member that claimed the current epoch. `None` if no members were listed at that time, or
+    /// it was removed. So the first leader of a cluster adds the members before it claims an epoch.
     #[must_use]
     pub fn leader(&self) -> Option<MemberId> {
         self.members.contains_key(&self.leader).then_some(self.leader)
     }
 
-    /// etcd's cluster version: the newest that all members support. `None` until each member has reported its own. It
-    /// never decreases, because a member that supports only older versions is rejected, except by a downgrade: that
-    /// sets it to the target at once and holds it there until it ends.
+    /// etcd's cluster version: the newest that all members support. `None` until each member has
+    /// reported its own. It never decreases, because a member that supports only older versions is
+    /// rejected, except by a downgrade: that sets it to the target at once and holds it there until
+    /// it ends.
     #[must_use]
     pub fn version(&self) -> Option<ClusterVersion> {
         self.version
     }
 
-    /// The highest level that entries and checkpoints may have. A command raises it once all members support more; it
-    /// never decreases. Without listed members it stays the first, and the single member uses its own.
+    /// The highest level that entries and checkpoints may have. A command raises it once all
+    /// members support more; it never decreases. Without listed members it stays the first, and the
+    /// single member uses its own.
     #[must_use]
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// The member with the lowest level, which prevents a higher one. A member that has not started counts as one of the
-    /// first level. `None` without listed members.
+    /// The member with the lowest level, which prevents a higher one. A member that has not started
+    /// counts as one of the first level. `None` without listed members.
     #[must_use]
     pub fn lowest(&self) -> Option<(MemberId, &Member)> {
         let lowest =
@@ -311,7 +316,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Raises the version to the oldest that a member reported. As long as one has not reported, it stays the same.
+    /// Raises the version to the oldest that a member reported. As long as one has not reported, it
+    /// stays the same.
     fn raise_version(&mut self) {
         let oldest = self.members.values().map(|member| member.version).min().flatten();
         if self.downgrade.is_none() {

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-/// A checksum over everything in a state that a client or member can observe. Two members at the same position
-/// must have the same. Records that compaction has yet to remove do not count, because each member removes
-/// them at its own pace.
+/// A checksum over everything in a state that a client or member can observe. Two members at the
+/// same position must have the same. Records that compaction has yet to remove do not count,
+/// because each member removes them at its own pace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest {
     /// etcd's HashKV at the newest revision.

@@ -1,5 +1,5 @@
-//! Numbers that identify things: revisions, leases, members, epochs. Each has its own type, so that one cannot
-//! be used for another.
+//! Numbers that identify things: revisions, leases, members, epochs. Each has its own type, so that
+//! one cannot be used for another.
 
 use std::fmt;
 
@@ -18,7 +18,8 @@ macro_rules! number {
 }
 
 number! {
-    /// etcd's main revision: grows by one for each command that changes a key. An empty store is at 1.
+    /// etcd's main revision: grows by one for each command that changes a key. An empty store is at
+    /// 1.
     Revision(i64)
 }
 number! {
@@ -30,11 +31,13 @@ number! {
     Position(u64)
 }
 number! {
-    /// The leader's term. An entry claims it; an entry with another epoch than the current one has no effect.
+    /// The leader's term. An entry claims it; an entry with another epoch than the current one has
+    /// no effect.
     Epoch(u64)
 }
 number! {
-    /// etcd's auth revision: counts the changes of users, roles and permissions. An empty store is at 1.
+    /// etcd's auth revision: counts the changes of users, roles and permissions. An empty store is
+    /// at 1.
     AuthRevision(u64)
 }
 number! {
@@ -64,8 +67,8 @@ impl LeaseId {
     pub const NONE: Self = Self(0);
 }
 
-/// The revision of a single change: etcd's `main_sub`. A command that changes several keys gives each change
-/// the same main revision and its own sub revision.
+/// The revision of a single change: etcd's `main_sub`. A command that changes several keys gives
+/// each change the same main revision and its own sub revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModRevision {
     /// The command's revision.

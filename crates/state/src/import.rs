@@ -1,6 +1,6 @@
-//! Builds a state from the contents of another store: records, leases, alarms, users and roles. A compaction that the
-//! other store has not finished is finished here. As in etcd, the members are not taken over, because a restored store
-//! starts a cluster of its own.
+//! Builds a state from the contents of another store: records, leases, alarms, users and roles. A
+//! compaction that the other store has not finished is finished here. As in etcd, the members are
+//! not taken over, because a restored store starts a cluster of its own.
 
 use std::fmt;
 use std::sync::Arc;
@@ -81,8 +81,8 @@ pub struct Import {
 }
 
 impl Import {
-    /// Begins an import from a store that has finished its compaction up to `compacted`. `hash` is for
-    /// [`Loader::with_hash`].
+    /// Begins an import from a store that has finished its compaction up to `compacted`. `hash` is
+    /// for [`Loader::with_hash`].
     #[must_use]
     pub fn new(compacted: Revision, hash: KeyHash) -> Self {
         // The last record has the newest revision.
@@ -104,7 +104,8 @@ impl Import {
         Ok(())
     }
 
-    /// Lets the caller move the values so far to disk if they are `too_large`. That makes the rest slower.
+    /// Lets the caller move the values so far to disk if they are `too_large`. That makes the rest
+    /// slower.
     pub fn layout_if(&mut self, too_large: impl FnOnce(Sizes) -> bool) -> Option<Layout<'_>> {
         self.keys.layout_if(too_large)
     }
@@ -140,9 +141,10 @@ impl Import {
         self.state.auth = Arc::new(auth);
     }
 
-    /// The state before the first entry of a journal, with the current epoch `epoch`, and the number of keys whose lease
-    /// does not exist. `at_least` is a revision that the other store has reached, whether or not a record has it.
-    /// `scheduled` is the revision of its newest compaction, finished or not.
+    /// The state before the first entry of a journal, with the current epoch `epoch`, and the
+    /// number of keys whose lease does not exist. `at_least` is a revision that the other store has
+    /// reached, whether or not a record has it. `scheduled` is the revision of its newest
+    /// compaction, finished or not.
     ///
     /// # Errors
     /// [`ImportError::Revision`].

@@ -1,8 +1,9 @@
-//! Incremental checkpoints. They refer to value files instead of repeating their records, so they are of use only
-//! beside those files.
+//! Incremental checkpoints. They refer to value files instead of repeating their records, so they
+//! are of use only beside those files.
 //!
-//! They have format 5. The blocks *files* (which begins with u journal bytes until the next full checkpoint), *segment*
-//! and *index* of `mvcc/image.rs` take the place of *records*. The trailer has 0 for the count of records and HashKV.
+//! They have format 5. The blocks *files* (which begins with u journal bytes until the next full
+//! checkpoint), *segment* and *index* of `mvcc/image.rs` take the place of *records*. The trailer
+//! has 0 for the count of records and HashKV.
 
 use bytes::{BufMut, Bytes};
 

@@ -34,8 +34,8 @@ impl Keyspace {
         self.check_kept_value(put)
     }
 
-    /// Checks that the value that a put keeps can be read. The put itself must not fail, because a transaction may have
-    /// changed other keys by then.
+    /// Checks that the value that a put keeps can be read. The put itself must not fail, because a
+    /// transaction may have changed other keys by then.
     pub(crate) fn check_kept_value(&self, put: &Put) -> Result<(), Refusal> {
         if !put.ignore_value {
             return Ok(());
@@ -46,7 +46,8 @@ impl Keyspace {
         }
     }
 
-    /// Writes a key after [`Keyspace::check_put`]. Returns the previous version if it was requested and exists.
+    /// Writes a key after [`Keyspace::check_put`]. Returns the previous version if it was requested
+    /// and exists.
     pub(crate) fn put(&mut self, put: &Put) -> Option<Selection> {
         let keeps = put.ignore_value || put.ignore_lease;
         let attaches = put.lease != LeaseId::NONE || !self.leases.none_attached();
@@ -80,8 +81,8 @@ impl Keyspace {
         Deleted { count: count.into(), prev_kvs }
     }
 
-    /// Describes the result of a range inside a transaction, whose revision has been checked. Without a revision it sees
-    /// the transaction's changes so far, and none of those that follow.
+    /// Describes the result of a range inside a transaction, whose revision has been checked.
+    /// Without a revision it sees the transaction's changes so far, and none of those that follow.
     pub(crate) fn range(&self, query: &RangeQuery) -> Selection {
         if query.revision.0 > 0 {
             return Selection::range(query.clone(), query.revision);
@@ -103,8 +104,9 @@ impl Keyspace {
         self.mvcc.visible_revision()
     }
 
-    /// Attaches keys to leases after a store was loaded. `leased` has the revisions of all versions with a lease; only the
-    /// newest version of a key counts. Returns the number of keys whose lease does not exist.
+    /// Attaches keys to leases after a store was loaded. `leased` has the revisions of all versions
+    /// with a lease; only the newest version of a key counts. Returns the number of keys whose
+    /// lease does not exist.
     pub(crate) fn restore_leases(&mut self, leased: &[ModRevision]) -> u64 {
         let Self { mvcc, leases } = self;
         let mut without_lease = 0;

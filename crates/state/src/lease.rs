@@ -1,8 +1,8 @@
-//! Leases: their granted time to live and the keys attached to them. `engine/src/lease/` has a clock and revokes them
-//! when they expire.
+//! Leases: their granted time to live and the keys attached to them. `engine/src/lease/` has a
+//! clock and revokes them when they expire.
 //!
-//! A key is attached to the lease of its newest version. So a checkpoint does not store the attachments; they are
-//! restored from the keys.
+//! A key is attached to the lease of its newest version. So a checkpoint does not store the
+//! attachments; they are restored from the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -19,8 +19,9 @@ pub const MAX_LEASE_TTL: i64 = 9_000_000_000;
 const LEASE_BYTES: u64 = 160;
 /// The memory of a lease's set of keys, which is at least one node of a B-tree.
 const SET_BYTES: u64 = 256;
-/// The memory of a key in such a set, besides its bytes. It is more than the tombstone takes that replaces the key when
-/// the lease ends, so an expiry, which cannot be refused, needs no further memory.
+/// The memory of a key in such a set, besides its bytes. It is more than the tombstone takes that
+/// replaces the key when the lease ends, so an expiry, which cannot be refused, needs no further
+/// memory.
 const ATTACHED_BYTES: u64 = 48;
 
 /// A lease and its keys.
@@ -38,8 +39,9 @@ pub struct Lease {
 #[derive(Debug, Default)]
 pub struct Leases {
     ttls: BTreeMap<LeaseId, i64>,
-    /// The keys of each lease that has any. A lease may be missing in `ttls`, see [`Leases::restore_key`]. The keys are
-    /// copies, since a slice would keep the memory of a whole batch.
+    /// The keys of each lease that has any. A lease may be missing in `ttls`, see
+    /// [`Leases::restore_key`]. The keys are copies, since a slice would keep the memory of a whole
+    /// batch.
     attached: BTreeMap<LeaseId, BTreeSet<Box<[u8]>>>,
     /// The memory of the keys in `attached`.
     attached_bytes: u64,
@@ -50,8 +52,8 @@ const fn memory_of(key: &[u8]) -> u64 {
 }
 
 impl Leases {
-    /// Adds a lease. The server has already raised the time to live to the minimum: that depends on its settings, and the
-    /// state must not.
+    /// Adds a lease. The server has already raised the time to live to the minimum: that depends on
+    /// its settings, and the state must not.
     pub(crate) fn grant(&mut self, id: LeaseId, ttl: i64) -> Result<(), Refusal> {
         if id == LeaseId::NONE {
             return Err(Refusal::LeaseNotFound);
@@ -92,8 +94,9 @@ impl Leases {
         }
     }
 
-    /// Attaches a key while a store is loaded. The data of an etcd may refer to a lease that does not exist; the key then
-    /// belongs to the next lease with that id. Returns whether the lease exists.
+    /// Attaches a key while a store is loaded. The data of an etcd may refer to a lease that does
+    /// not exist; the key then belongs to the next lease with that id. Returns whether the lease
+    /// exists.
     pub(crate) fn restore_key(&mut self, key: &[u8], lease: LeaseId) -> bool {
         self.insert(key, lease);
         self.exists(lease)

@@ -1,15 +1,19 @@
 //! The state machine: keys, leases, alarms, users, members. Commands go in, outcomes come out.
 //!
-//! It is deterministic: it uses no clock, randomness, files, network or `async`, so the same entries give the same state
-//! on every member. Values that the engine has moved to disk come back through [`ValueFile`].
+//! It is deterministic: it uses no clock, randomness, files, network or `async`, so the same
+//! entries give the same state on every member. Values that the engine has moved to disk come back
+//! through [`ValueFile`].
 //!
 //! The modules in the order of their dependencies, each using only those before it:
 //!
-//! 1. plain data: `ids`, `version`, `timeline`, `range`, `digest`, `command`, `selection`, `outcome`; `allowance`
+//! 1. plain data: `ids`, `version`, `timeline`, `range`, `digest`, `command`, `selection`,
+//!    `outcome`; `allowance`
 //! 2. `check` for requests; `codec` and `entry` for the journal's encoding
-//! 3. the parts of the state: `mvcc` (keys), `lease`, `alarms`, `auth`, `cluster`; `keyspace` (keys and leases), `txn`
+//! 3. the parts of the state: `mvcc` (keys), `lease`, `alarms`, `auth`, `cluster`; `keyspace` (keys
+//!    and leases), `txn`
 //! 4. `checkpoint`, a pinned state and its encoding; `state`, which applies entries; `incremental`
-//! 5. `load` and `import`, which build a state from a checkpoint or from the contents of another store
+//! 5. `load` and `import`, which build a state from a checkpoint or from the contents of another
+//!    store
 
 mod alarms;
 mod allowance;

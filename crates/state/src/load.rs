@@ -1,4 +1,5 @@
-//! Restores a state from a checkpoint. Damaged bytes are an error that names the offset; nothing is repaired.
+//! Restores a state from a checkpoint. Damaged bytes are an error that names the offset; nothing is
+//! repaired.
 
 use std::fmt;
 use std::sync::Arc;
@@ -109,7 +110,8 @@ impl CheckpointLoader {
         self.push(&portion)
     }
 
-    /// Lets the caller move the values so far to disk if they are `too_large`. That makes the rest slower.
+    /// Lets the caller move the values so far to disk if they are `too_large`. That makes the rest
+    /// slower.
     pub fn layout_if(&mut self, too_large: impl FnOnce(Sizes) -> bool) -> Option<Layout<'_>> {
         self.keys.as_mut()?.layout_if(too_large)
     }
@@ -147,7 +149,8 @@ impl CheckpointLoader {
         RecentRecords(self.keys.as_ref().map(Loader::history_view))
     }
 
-    /// As [`CheckpointLoader::finish`], with the result of [`RecentRecords::hash`] from another thread. `recent` is called last.
+    /// As [`CheckpointLoader::finish`], with the result of [`RecentRecords::hash`] from another
+    /// thread. `recent` is called last.
     ///
     /// # Errors
     /// As [`CheckpointLoader::finish`].

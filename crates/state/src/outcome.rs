@@ -1,6 +1,8 @@
-//! The results of commands. A rejected command has a result like any other; it is not an error of the program.
+//! The results of commands. A rejected command has a result like any other; it is not an error of
+//! the program.
 //!
-//! An outcome has no key and no value. Where the response has some, it has a [`Selection`] of the view after its entry.
+//! An outcome has no key and no value. Where the response has some, it has a [`Selection`] of the
+//! view after its entry.
 
 use bytes::Bytes;
 
@@ -18,7 +20,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// True if the response has records, so that its maker needs the view after the command's entry.
+    /// True if the response has records, so that its maker needs the view after the command's
+    /// entry.
     #[must_use]
     pub fn selects_records(&self) -> bool {
         match &self.result {
@@ -43,7 +46,8 @@ pub enum Reply {
     DeleteRange {
         /// The number of deleted keys.
         deleted: i64,
-        /// The deleted versions in the order of their keys, if they were requested and there are any.
+        /// The deleted versions in the order of their keys, if they were requested and there are
+        /// any.
         prev_kvs: Option<Selection>,
     },
     /// To `Txn`.
@@ -93,8 +97,8 @@ pub enum Reply {
         /// The last revision of the timeline that has ended.
         last: Revision,
     },
-    /// To every command of an entry whose epoch is not the current one: none took effect. The sender may append
-    /// them again.
+    /// To every command of an entry whose epoch is not the current one: none took effect. The
+    /// sender may append them again.
     Void,
 }
 
@@ -139,7 +143,8 @@ pub enum OpReply {
     Txn(TxnReply),
 }
 
-/// One version of a key, as in etcd's `mvccpb.KeyValue`. A tombstone has only `key` and `mod_revision`.
+/// One version of a key, as in etcd's `mvccpb.KeyValue`. A tombstone has only `key` and
+/// `mod_revision`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyValue {
     /// The key.
@@ -165,11 +170,12 @@ pub struct Alarm {
     pub alarm: AlarmType,
 }
 
-/// The reason for which a command was rejected. `server/src/rpc/status.rs` maps each to etcd's status and text.
+/// The reason for which a command was rejected. `server/src/rpc/status.rs` maps each to etcd's
+/// status and text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// The value that was written at this revision is damaged on this member. Never the outcome of an applied command:
-    /// see [`Undecided`](crate::Undecided).
+    /// The value that was written at this revision is damaged on this member. Never the outcome of
+    /// an applied command: see [`Undecided`](crate::Undecided).
     Unreadable(ModRevision),
     /// The key is empty.
     EmptyKey,

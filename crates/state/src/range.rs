@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use crate::ids::Revision;
 
-/// A key or a range of keys in etcd's notation. An empty `range_end` means the single key, `"\0"` means all keys
-/// from `key` on, anything else is an exclusive end. If the end is not above the key, the range is empty.
+/// A key or a range of keys in etcd's notation. An empty `range_end` means the single key, `"\0"`
+/// means all keys from `key` on, anything else is an exclusive end. If the end is not above the
+/// key, the range is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyRange {
     /// The first key; `"\0"` with the `range_end` `"\0"` means every key.
@@ -45,7 +46,8 @@ impl KeyRange {
         Self { key: copy(&self.key), range_end: copy(&self.range_end) }
     }
 
-    /// The same keys as `ranges`, none of which is a single key, in ranges that are sorted and do not overlap.
+    /// The same keys as `ranges`, none of which is a single key, in ranges that are sorted and do
+    /// not overlap.
     #[must_use]
     pub fn union(mut ranges: Vec<Self>) -> Vec<Self> {
         ranges.retain(|range| range.is_open() || range.key < range.range_end);
@@ -78,8 +80,8 @@ impl KeyRange {
 pub struct RangeQuery {
     /// The keys.
     pub range: KeyRange,
-    /// The revision to read at; 0 is the newest. Kept as requested, because etcd treats negative numbers
-    /// differently inside a transaction.
+    /// The revision to read at; 0 is the newest. Kept as requested, because etcd treats negative
+    /// numbers differently inside a transaction.
     pub revision: Revision,
     /// The greatest number of keys to return; 0 or less means no limit.
     pub limit: i64,
@@ -99,8 +101,8 @@ pub struct RangeQuery {
     pub max_create_revision: Revision,
 }
 
-/// The order of a range's keys. As in etcd, `SortOrder::None` with a target other than the key sorts ascending,
-/// but only after the limit was applied.
+/// The order of a range's keys. As in etcd, `SortOrder::None` with a target other than the key
+/// sorts ascending, but only after the limit was applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sort {
     /// The direction.

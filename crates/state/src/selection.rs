@@ -3,16 +3,17 @@
 use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::range::RangeQuery;
 
-/// Says which records a response has. Making one costs the same for one record and for millions, and reads none of
-/// them, so apply can afford it on every member and at every replay. The member whose client waits finds the records
-/// later, in a view: see [`Records`](crate::Records).
+/// Says which records a response has. Making one costs the same for one record and for millions,
+/// and reads none of them, so apply can afford it on every member and at every replay. The member
+/// whose client waits finds the records later, in a view: see [`Records`](crate::Records).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selection {
     /// The result of a range request.
     Range {
         /// The request. Its revision has been checked and resolved to `before`.
         query: Box<RangeQuery>,
-        /// The first change that the request does not see. In a transaction it may lie inside a revision.
+        /// The first change that the request does not see. In a transaction it may lie inside a
+        /// revision.
         before: ModRevision,
     },
     /// The versions that consecutive changes of one revision have overwritten or deleted.
@@ -38,7 +39,8 @@ impl Selection {
         Self::Range { query: Box::new(query), before: ModRevision::after(revision) }
     }
 
-    /// The oldest revision that the records depend on. Any later view has them too, unless it is compacted above this.
+    /// The oldest revision that the records depend on. Any later view has them too, unless it is
+    /// compacted above this.
     #[must_use]
     pub const fn oldest_revision(&self) -> Revision {
         match self {

@@ -18,7 +18,8 @@ use crate::timeline::{Base, REVISION_LIMIT, Timeline};
 use crate::undecided::{Assumption, Undecided};
 use crate::{presence, txn};
 
-/// The state after the journal's entries up to a position. The same on every member at that position.
+/// The state after the journal's entries up to a position. The same on every member at that
+/// position.
 #[derive(Default)]
 pub struct State {
     pub(crate) keyspace: Keyspace,
@@ -43,13 +44,13 @@ impl State {
 
     /// Applies the next entry, which has the slot `position`. Returns the outcome of each command.
     ///
-    /// Every member does this, and again at every replay, so it only decides the next state: the records of a response
-    /// are not found, read or sorted here. They are in the [`State::view`] that is taken before the next
-    /// [`State::maintain`].
+    /// Every member does this, and again at every replay, so it only decides the next state: the
+    /// records of a response are not found, read or sorted here. They are in the [`State::view`]
+    /// that is taken before the next [`State::maintain`].
     ///
     /// # Panics
-    /// If an entry is skipped or repeated, or the state is [`undecided`] or [`superseded`]. The member must not continue
-    /// then.
+    /// If an entry is skipped or repeated, or the state is [`undecided`] or [`superseded`]. The
+    /// member must not continue then.
     pub fn apply(&mut self, position: Position, entry: &Entry) -> Vec<Outcome> {
         assert_eq!(self.undecided, None, "no entry follows one that was not applied in full");
         assert_eq!(self.superseded, None, "the entries of a timeline follow its base");
@@ -202,7 +203,8 @@ impl State {
         &self.auth
     }
 
-    /// Checks that the sender may renew or revoke a lease, which requires write permission for all of its keys.
+    /// Checks that the sender may renew or revoke a lease, which requires write permission for all
+    /// of its keys.
     ///
     /// # Errors
     /// [`Refusal::UserEmpty`], [`Refusal::AuthOldRevision`] or [`Refusal::PermissionDenied`].
@@ -214,9 +216,9 @@ impl State {
         self.auth.may_write_keys(identity, self.keyspace.leases.keys(id))
     }
 
-    /// Checks that the sender may list all leases, which requires read permission for all of their keys. Checks the leases with
-    /// an id above `after` until it has seen about `budget` keys. Returns the last lease that it has checked, or `None`
-    /// at the end.
+    /// Checks that the sender may list all leases, which requires read permission for all of their
+    /// keys. Checks the leases with an id above `after` until it has seen about `budget` keys.
+    /// Returns the last lease that it has checked, or `None` at the end.
     ///
     /// # Errors
     /// As [`State::may_revoke_lease`].
@@ -254,8 +256,8 @@ impl State {
         &self.keyspace.leases
     }
 
-    /// Removes compacted versions: one step of about `budget` records. Returns whether some are left. No result of a
-    /// command or read depends on it, so each member does it at its own pace.
+    /// Removes compacted versions: one step of about `budget` records. Returns whether some are
+    /// left. No result of a command or read depends on it, so each member does it at its own pace.
     pub fn maintain(&mut self, budget: usize) -> bool {
         self.keyspace.mvcc.maintain(budget)
     }
@@ -302,8 +304,8 @@ impl State {
         self.checkpoint().digest()
     }
 
-    /// Raises the revision by `by` and compacts everything before. Clients that have seen a longer history than the one
-    /// that was restored then notice that they are behind.
+    /// Raises the revision by `by` and compacts everything before. Clients that have seen a longer
+    /// history than the one that was restored then notice that they are behind.
     ///
     /// # Errors
     /// The revision would be too large.
@@ -318,8 +320,8 @@ impl State {
         Ok(())
     }
 
-    /// Turns this into the state before the first entry of another journal. Its members are removed, so that any member
-    /// may claim the first epoch.
+    /// Turns this into the state before the first entry of another journal. Its members are
+    /// removed, so that any member may claim the first epoch.
     pub fn start_new_journal(&mut self) {
         self.position = Position::default();
         self.cluster.clear_members();
@@ -332,19 +334,21 @@ impl<'a> From<&'a mut State> for Layout<'a> {
     }
 }
 
-/// The command at which `state` has stopped, if it has. Whoever applies entries to values on disk must ask after each.
+/// The command at which `state` has stopped, if it has. Whoever applies entries to values on disk
+/// must ask after each.
 #[must_use]
 pub const fn undecided(state: &State) -> Option<&Undecided> {
     state.undecided.as_ref()
 }
 
-/// The assumption under which `state` continues at such a command. Only `meridian salvage` sets one.
+/// The assumption under which `state` continues at such a command. Only `meridian salvage` sets
+/// one.
 pub const fn assumption(state: &mut State) -> &mut Option<Assumption> {
     &mut state.assumption
 }
 
-/// The timeline whose base must replace `state`, if its last entry has begun one. Whoever applies entries that may have
-/// a [`Timeline`] must ask after each, and go on with [`Superseded`].
+/// The timeline whose base must replace `state`, if its last entry has begun one. Whoever applies
+/// entries that may have a [`Timeline`] must ask after each, and go on with [`Superseded`].
 #[must_use]
 pub const fn superseded(state: &State) -> Option<Timeline> {
     state.superseded
@@ -374,8 +378,8 @@ fn jump(state: &mut State, revision: Revision) {
     assert!(compacted.is_ok(), "the newest revision was not compacted before");
 }
 
-/// What remains of a state whose last entry has begun a timeline with a base. It has no keys, so that the memory need
-/// not hold two stores while the base is loaded.
+/// What remains of a state whose last entry has begun a timeline with a base. It has no keys, so
+/// that the memory need not hold two stores while the base is loaded.
 #[derive(Debug)]
 pub struct Superseded {
     timeline: Timeline,
@@ -416,7 +420,8 @@ impl Superseded {
             state.alarms = base.alarms;
         }
 
-        // The leader may have had further entries in flight. They were meant for the old keys, and are void now.
+        // The leader may have had further entries in flight. They were meant for the old keys, and
+        // are void now.
         state.epoch = Epoch(state.epoch.max(base.epoch).0 + 1);
         jump(&mut state, self.timeline.first);
         while state.maintain(usize::MAX) {}

@@ -1,15 +1,18 @@
 //! Timelines: how a store goes on when its history has been cut or replaced.
 //!
-//! Restore, repair, rollback and a database that may have forgotten entries all begin a timeline. Its first revision is
-//! above all that clients can have seen, and everything before it is compacted. So no revision gets a second content,
-//! and a client that resumes a watch is told to list again.
+//! Restore, repair, rollback and a database that may have forgotten entries all begin a timeline.
+//! Its first revision is above all that clients can have seen, and everything before it is
+//! compacted. So no revision gets a second content, and a client that resumes a watch is told to
+//! list again.
 
 use crate::ids::{Revision, Timestamp};
 
-/// Clients in JavaScript and Lua hold revisions as floating-point numbers, which are exact below this.
+/// Clients in JavaScript and Lua hold revisions as floating-point numbers, which are exact below
+/// this.
 pub const REVISION_LIMIT: Revision = Revision(1 << 53);
 
-/// The revisions that a timeline may use in each millisecond without reaching the start of a later one.
+/// The revisions that a timeline may use in each millisecond without reaching the start of a later
+/// one.
 const REVISIONS_PER_MILLISECOND: u64 = 1_000;
 /// What is skipped above the highest known revision when the clock is of no use.
 const BLIND_GAP: i64 = 1_000_000_000;
@@ -19,10 +22,11 @@ const BLIND_PERIOD: u64 = 1_000_000;
 /// The beginning of a timeline, as a journal entry has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeline {
-    /// The store's revision after the entry. It also names the base. The entry is refused if the store has reached it.
+    /// The store's revision after the entry. It also names the base. The entry is refused if the
+    /// store has reached it.
     pub first: Revision,
-    /// What the timeline takes from its *base*, a checkpoint that was stored before the entry. Without a base, the
-    /// content of the store stays as it is.
+    /// What the timeline takes from its *base*, a checkpoint that was stored before the entry.
+    /// Without a base, the content of the store stays as it is.
     pub base: Option<Base>,
 }
 
@@ -40,16 +44,18 @@ pub enum Base {
 pub struct FirstRevision {
     /// Above the highest known revision, and below [`REVISION_LIMIT`] unless that one is not.
     pub revision: Revision,
-    /// True if the clock could not be used, because it is behind the known revisions or centuries ahead. The revision is
-    /// then not certain to be above a timeline that left no trace, and the operator should be told.
+    /// True if the clock could not be used, because it is behind the known revisions or centuries
+    /// ahead. The revision is then not certain to be above a timeline that left no trace, and the
+    /// operator should be told.
     pub is_clock_wrong: bool,
 }
 
 /// Chooses the first revision of a timeline that begins `now`.
 ///
-/// Earlier timelines may have left no trace: a drill, a restore without an archive, entries that a database forgot. Only
-/// time orders them, so the revision is the number of microseconds since 1970. No store commits a million revisions a
-/// second, so each timeline stays below the start of the next. The number is below [`REVISION_LIMIT`] until 2255.
+/// Earlier timelines may have left no trace: a drill, a restore without an archive, entries that a
+/// database forgot. Only time orders them, so the revision is the number of microseconds
+/// since 1970. No store commits a million revisions a second, so each timeline stays below the
+/// start of the next. The number is below [`REVISION_LIMIT`] until 2255.
 #[must_use]
 pub fn first_revision(now: Timestamp, highest_known: Revision) -> FirstRevision {
     let by_clock = i64::try_from(now.0.saturating_mul(REVISIONS_PER_MILLISECOND));

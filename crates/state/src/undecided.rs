@@ -1,7 +1,9 @@
-//! What the state machine does about a command whose outcome depends on a value that cannot be read.
+//! What the state machine does about a command whose outcome depends on a value that cannot be
+//! read.
 //!
-//! Other members, or this one before a restart, have read that value and decided. Any outcome chosen here could differ
-//! from theirs, so the state machine chooses none: it stops before the command.
+//! Other members, or this one before a restart, have read that value and decided. Any outcome
+//! chosen here could differ from theirs, so the state machine chooses none: it stops before the
+//! command.
 
 use std::fmt;
 
@@ -11,8 +13,9 @@ use crate::command::{Command, CompareResult, CompareTarget, Op, Put, Txn};
 use crate::ids::Position;
 use crate::mvcc::DamagedValue;
 
-/// The command at which a state has stopped. The commands before it in the entry have been applied, so the state is that
-/// of no slot: it can be read, but takes no further entry and cannot be written as a checkpoint.
+/// The command at which a state has stopped. The commands before it in the entry have been applied,
+/// so the state is that of no slot: it can be read, but takes no further entry and cannot be
+/// written as a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undecided {
     /// The slot of the entry.
@@ -27,8 +30,8 @@ impl fmt::Display for Undecided {
     }
 }
 
-/// An operator's decision for all such commands. A state with one may differ from what clients have seen, so it must
-/// not be served under the same revisions.
+/// An operator's decision for all such commands. A state with one may differ from what clients have
+/// seen, so it must not be served under the same revisions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assumption {
     /// The result of each comparison with a damaged value.

@@ -150,7 +150,8 @@ impl Applied {
         assert_eq!(responses, self.expected);
     }
 
-    /// A slow client gets the same responses, if they are made partly from a view that is not compacted further.
+    /// A slow client gets the same responses, if they are made partly from a view that is not
+    /// compacted further.
     fn is_answered_later(&self, later: &View) {
         if later.compact_revision() == self.compacted {
             self.is_answered_from(&[&self.view, later]);
@@ -202,8 +203,8 @@ proptest! {
         }
     }
 
-    /// Invariant 1: the revision grows by exactly one for each command that changes a key, and not otherwise. The events
-    /// show whether a key was changed.
+    /// Invariant 1: the revision grows by exactly one for each command that changes a key, and not
+    /// otherwise. The events show whether a key was changed.
     #[test]
     fn revision_grows_by_one_per_changing_command(steps in steps()) {
         let mut state = State::new();
@@ -268,8 +269,8 @@ proptest! {
         }
     }
 
-    /// Invariant 4: members with the same journal have the same digest, whatever their progress of compaction, and whether
-    /// they were restored from a checkpoint or not.
+    /// Invariant 4: members with the same journal have the same digest, whatever their progress of
+    /// compaction, and whether they were restored from a checkpoint or not.
     #[test]
     fn same_bytes_same_digest(steps in steps(), others in steps()) {
         let (mut one, mut two) = (State::new(), State::new());
@@ -361,7 +362,8 @@ fn a_key_of_73_bytes_takes_110_unless_its_segment_needs_a_wide_table() {
     assert_eq!(overhead_on_disk(280, 60_000, 1), 43, "more than 16 MiB of keys");
 }
 
-/// Every member applies an entry, and again at each start, so a response that one of them cannot make would end all.
+/// Every member applies an entry, and again at each start, so a response that one of them cannot
+/// make would end all.
 #[test]
 fn apply_reads_no_value_for_a_response() {
     let mut state = filled(100, 8, 1);

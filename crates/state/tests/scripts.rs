@@ -1,9 +1,10 @@
 //! Golden scripts: requests to the state machine and its responses.
 //!
-//! A line of `tests/scripts/*.txt` is a request; the lines after it that begin with `>` are the responses, `#` begins a
-//! comment. Add a file or a line, run `REWRITE=1 cargo test -p state --test scripts`, and read the diff: the new
-//! responses must be those of etcd. Each command is validated as in the server (`refused … by validation`) and applied as
-//! an entry of its own. A store begins at revision 1.
+//! A line of `tests/scripts/*.txt` is a request; the lines after it that begin with `>` are the
+//! responses, `#` begins a comment. Add a file or a line, run `REWRITE=1 cargo test -p state --test
+//! scripts`, and read the diff: the new responses must be those of etcd. Each command is validated
+//! as in the server (`refused … by validation`) and applied as an entry of its own. A store begins
+//! at revision 1.
 //!
 //! ```text
 //! put KEY [VALUE] [lease=N] [prev_kv] [ignore_value] [ignore_lease]

@@ -5,8 +5,8 @@ use crate::Cause;
 /// The byte order mark in UTF-8.
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Turns UTF-16 that says so by its byte order mark into UTF-8, and removes such marks from the starts of
-/// lines, where they stand after files were joined. All other bytes stay as they are.
+/// Turns UTF-16 that says so by its byte order mark into UTF-8, and removes such marks from the
+/// starts of lines, where they stand after files were joined. All other bytes stay as they are.
 pub fn decode(bytes: Vec<u8>) -> Result<Vec<u8>, Cause> {
     let bytes = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(Cause::Unmarked),

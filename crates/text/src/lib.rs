@@ -1,5 +1,6 @@
-//! Reads the text files that people write: settings, PEM, passwords, keys. Editors and shells save them
-//! with a byte order mark, in UTF-16 or with other line ends; every such file is read here, by one rule.
+//! Reads the text files that people write: settings, PEM, passwords, keys. Editors and shells save
+//! them with a byte order mark, in UTF-16 or with other line ends; every such file is read here, by
+//! one rule.
 
 mod decode;
 mod error;
@@ -25,8 +26,8 @@ pub fn read_bytes(path: &Path) -> Result<Vec<u8>, Error> {
     load(path).and_then(decode).map_err(|cause| Error::new(path, cause))
 }
 
-/// Reads a file that holds one password, token or key: all of it but the line end and blank lines at its
-/// end. The error never holds any of it.
+/// Reads a file that holds one password, token or key: all of it but the line end and blank lines
+/// at its end. The error never holds any of it.
 pub fn read_secret(path: &Path) -> Result<Vec<u8>, Error> {
     let mut secret = read_bytes(path)?;
     while let Some(end) = secret.iter().rposition(|byte| matches!(byte, b'\n' | b'\r'))

@@ -1,5 +1,5 @@
-//! A strict reader of DER. It borrows from its input, never allocates, and refuses every encoding that is
-//! not the shortest one.
+//! A strict reader of DER. It borrows from its input, never allocates, and refuses every encoding
+//! that is not the shortest one.
 
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
@@ -116,7 +116,8 @@ impl<'a> Der<'a> {
         (rest == 0).then_some((bytes, unused))
     }
 
-    /// The bytes of a bit string. It is empty if there are unused bits, which keys and signatures do not have.
+    /// The bytes of a bit string. It is empty if there are unused bits, which keys and signatures
+    /// do not have.
     pub(crate) fn aligned_bits(&mut self) -> Option<&'a [u8]> {
         self.bits().map(|(bytes, unused)| if unused == 0 { bytes } else { &[] })
     }

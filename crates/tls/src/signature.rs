@@ -18,8 +18,8 @@ impl Key {
     /// From a `SubjectPublicKeyInfo` in DER.
     fn parse(encoded: &[u8]) -> Option<Self> {
         let mut input = lc::CBS { data: encoded.as_ptr(), len: encoded.len() };
-        // SAFETY: `input` describes `encoded`, which lives through the call. The key that is returned is
-        // ours to free, and holds no pointer to either.
+        // SAFETY: `input` describes `encoded`, which lives through the call. The key that is
+        // returned is ours to free, and holds no pointer to either.
         let key = ptr::NonNull::new(unsafe { lc::EVP_parse_public_key(&raw mut input) });
         if key.is_none() {
             clear_errors();
@@ -59,8 +59,9 @@ pub(crate) fn verify(key: &[u8], algorithm: Algorithm, message: &[u8], signature
     let (Some(key), Some(context)) = (Key::parse(key), Context::new()) else { return false };
     let Some(digest) = digest(algorithm) else { return false };
     let mut options = ptr::null_mut();
-    // SAFETY: key and context live until the end of this function. `options` belongs to the context; it is set by the
-    // first call and used only if that succeeded. The slices are read within their lengths.
+    // SAFETY: key and context live until the end of this function. `options` belongs to the
+    // context; it is set by the first call and used only if that succeeded. The slices are read
+    // within their lengths.
     let is_valid = unsafe {
         let context = context.0.as_ptr();
         lc::EVP_DigestVerifyInit(context, &raw mut options, digest, ptr::null_mut(), key.0.as_ptr())
@@ -82,7 +83,8 @@ pub(crate) fn verify(key: &[u8], algorithm: Algorithm, message: &[u8], signature
 
 pub(crate) struct PrivateKey(Key);
 
-// SAFETY: AWS-LC lets several threads sign with one key at the same time, and nothing here changes it.
+// SAFETY: AWS-LC lets several threads sign with one key at the same time, and nothing here changes
+// it.
 unsafe impl Send for PrivateKey {}
 // SAFETY: as above.
 unsafe impl Sync for PrivateKey {}
@@ -91,12 +93,14 @@ impl PrivateKey {
     /// From PKCS #8, PKCS #1 or SEC 1 in DER.
     pub(crate) fn parse(encoded: &[u8]) -> Option<Self> {
         let mut input = lc::CBS { data: encoded.as_ptr(), len: encoded.len() };
-        // SAFETY: `input` describes `encoded`, which lives through the call. The key that is returned is ours to free.
+        // SAFETY: `input` describes `encoded`, which lives through the call. The key that is
+        // returned is ours to free.
         let mut key = unsafe { lc::EVP_parse_private_key(&raw mut input) };
         for kind in [lc::EVP_PKEY_RSA, lc::EVP_PKEY_EC] {
             if key.is_null() {
                 let (mut start, length) = (encoded.as_ptr(), encoded.len().try_into().ok()?);
-                // SAFETY: `start` and `length` describe `encoded`. The key that is returned is ours to free.
+                // SAFETY: `start` and `length` describe `encoded`. The key that is returned is ours
+                // to free.
                 key = unsafe { lc::d2i_PrivateKey(kind, ptr::null_mut(), &raw mut start, length) };
             }
         }
@@ -122,8 +126,9 @@ impl PrivateKey {
         let max = unsafe { lc::EVP_PKEY_size(key) };
         let mut signature = vec![0; usize::try_from(max).ok()?];
         let (mut length, mut options) = (signature.len(), ptr::null_mut());
-        // SAFETY: key and context live until the end of this function. `options` belongs to the context; it is set by
-        // the first call and used only if that succeeded. `length` says how much room `signature` has.
+        // SAFETY: key and context live until the end of this function. `options` belongs to the
+        // context; it is set by the first call and used only if that succeeded. `length` says how
+        // much room `signature` has.
         let is_signed = unsafe {
             let context = context.0.as_ptr();
             lc::EVP_DigestSignInit(context, &raw mut options, digest, ptr::null_mut(), key) == 1

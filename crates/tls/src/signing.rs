@@ -30,7 +30,8 @@ struct LegacySigner {
     algorithm: Algorithm,
 }
 
-/// Reads a private key in PKCS #8, PKCS #1 or SEC 1; `None` if it is damaged, or of a kind that Go does not sign with.
+/// Reads a private key in PKCS #8, PKCS #1 or SEC 1; `None` if it is damaged, or of a kind that Go
+/// does not sign with.
 #[must_use]
 pub fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
     let known = PrivateKeyDer::try_from(der).ok();

@@ -1,5 +1,5 @@
-//! URIs among the alternative names, such as SPIFFE's. A certificate with a malformed one is malformed, and
-//! constraints of a CA are compared with the host.
+//! URIs among the alternative names, such as SPIFFE's. A certificate with a malformed one is
+//! malformed, and constraints of a CA are compared with the host.
 
 use std::net::Ipv6Addr;
 
@@ -10,7 +10,8 @@ pub(crate) fn is_valid(uri: &str) -> bool {
     authority(uri).is_some_and(|host| is_domain(&host, false))
 }
 
-/// The name of the host, in lower case, without its port; `None` if there is no host, or it is an address.
+/// The name of the host, in lower case, without its port; `None` if there is no host, or it is an
+/// address.
 pub(crate) fn host(uri: &str) -> Option<String> {
     let host = authority(uri)?.to_ascii_lowercase();
     let name = match host.split_once(':') {

@@ -127,7 +127,8 @@ impl Compactions {
             .then(|| format!("{call}; {compacted} had been compacted before it began"))
     }
 
-    /// Returns a violation if a read of the past revisions `requested` should not have been refused.
+    /// Returns a violation if a read of the past revisions `requested` should not have been
+    /// refused.
     pub(super) fn check_refused(
         &self,
         context: &Context<'_>,

@@ -41,7 +41,8 @@ pub struct LeaseTolerance {
     /// How late a lease may expire because of the expiry interval and the grace after an outage.
     /// `None` disables the check.
     pub late: Option<u64>,
-    /// When the last fault was over. Outages and leader changes before it may have given a lease all its time again.
+    /// When the last fault was over. Outages and leader changes before it may have given a lease
+    /// all its time again.
     pub recovered_at: Time,
 }
 

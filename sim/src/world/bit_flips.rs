@@ -1,7 +1,8 @@
 //! Flips bits in the value files and checkpoints of running and stopped members.
 //!
-//! That nothing wrong is served is checked by the oracle, and that the member still starts by the checks of every
-//! start. This file adds two rules: a member of a cluster heals, and the background check finds what nobody reads.
+//! That nothing wrong is served is checked by the oracle, and that the member still starts by the
+//! checks of every start. This file adds two rules: a member of a cluster heals, and the background
+//! check finds what nobody reads.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -16,7 +17,8 @@ use super::{Nanos, SECOND, World, nemesis};
 
 /// The time within which a member with a copy must have healed a value that somebody tried to read.
 const HEALING: Nanos = 60 * SECOND;
-/// The pause between two passes of the background check, and the most that it takes for a file in the simulation.
+/// The pause between two passes of the background check, and the most that it takes for a file in
+/// the simulation.
 const PASS_PAUSE: Nanos = 60 * SECOND;
 const PER_FILE: Nanos = 2 * SECOND;
 
@@ -39,11 +41,13 @@ struct Target {
 pub(super) fn inject(world: &mut World, at: usize) {
     let member = &world.members[at];
     let rng = &mut world.nemesis.rng;
-    // Most bytes of a file are keys and dead values, so half of the flips aim at a value that can be asked for.
+    // Most bytes of a file are keys and dead values, so half of the flips aim at a value that can
+    // be asked for.
     let aimed = if rng.chance(500) { retained_value(member, rng) } else { None };
     let Some(target) = aimed.or_else(|| any_byte(member, rng)) else { return };
 
-    // A single server has no other copy, and cannot start once both copies of a file's keys are damaged.
+    // A single server has no other copy, and cannot start once both copies of a file's keys are
+    // damaged.
     let is_damaged = world.flips.iter().any(|flip| flip.path == target.path);
     if !(world.kind.is_single() && is_damaged) {
         flip(world, at, &target);
@@ -120,7 +124,8 @@ fn write_byte(member: &Member, path: &Path, offset: u64, byte: u8) {
     }
 }
 
-/// Ends the damage, so that states can be compared. Members of a cluster must do that by themselves.
+/// Ends the damage, so that states can be compared. Members of a cluster must do that by
+/// themselves.
 pub(super) fn heal(world: &mut World) {
     if world.flips.is_empty() {
         return;
@@ -135,7 +140,8 @@ pub(super) fn heal(world: &mut World) {
     }
 }
 
-/// A last check of a cluster: damages a value of each member, and waits until all can be read again.
+/// A last check of a cluster: damages a value of each member, and waits until all can be read
+/// again.
 pub(super) fn check_healing(world: &mut World) {
     let before = world.flips.len();
     for at in 0..world.members.len() {
@@ -179,7 +185,8 @@ fn put_back(world: &mut World) {
     }
 }
 
-/// A last check of a single server: damages a value while no client reads, and waits for the server to notice.
+/// A last check of a single server: damages a value while no client reads, and waits for the server
+/// to notice.
 pub(super) fn check_background(world: &mut World) {
     let member = &world.members[0];
     let Some(engine) = member.engine() else { return };

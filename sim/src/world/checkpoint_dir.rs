@@ -59,7 +59,8 @@ impl CheckpointDir {
         Ok(())
     }
 
-    /// Changes a byte on the device itself, so that a power loss does not take the file for unsynced.
+    /// Changes a byte on the device itself, so that a power loss does not take the file for
+    /// unsynced.
     pub(crate) fn changed_on_disk(&mut self, path: &Path, offset: u64, byte: u8) {
         let Ok(found) = fs::metadata(path) else { return };
         let content = self.contents.get_mut(&found.ino());

@@ -9,7 +9,8 @@ use libc::{c_int, c_long, c_uint, c_void, clockid_t, size_t, ssize_t, timespec};
 
 /// The wall clock at the start of every run, in nanoseconds since the Unix epoch.
 const START_TIME: u64 = 1_800_000_000_000_000_000;
-/// The monotonic clock at the start of every run. The machine booted some time before its first process.
+/// The monotonic clock at the start of every run. The machine booted some time before its first
+/// process.
 pub(crate) const UPTIME: u64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy)]

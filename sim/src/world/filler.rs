@@ -1,7 +1,9 @@
-//! A client that uses up a single server's disk or memory, and then does what the manual says: it deletes and compacts.
+//! A client that uses up a single server's disk or memory, and then does what the manual says: it
+//! deletes and compacts.
 //!
-//! The rules: puts are refused once the resource is used up; deletes, revocations and compactions never are; and puts
-//! are accepted again afterwards, without a restart. `full_disk.rs` and `memory_cap.rs` put these steps together.
+//! The rules: puts are refused once the resource is used up; deletes, revocations and compactions
+//! never are; and puts are accepted again afterwards, without a restart. `full_disk.rs` and
+//! `memory_cap.rs` put these steps together.
 
 use std::sync::Arc;
 use std::time::Duration;

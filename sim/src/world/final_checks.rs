@@ -21,8 +21,9 @@ use meridian::wire::etcdserverpb as pb;
 
 /// The time within which the cluster must recover once all faults are healed.
 const RECOVERY: Nanos = 60 * SECOND;
-/// How long a lease may outlive its TTL after the recovery. Neither an outage nor its grace makes the remaining time
-/// longer than the TTL, so this only covers the expiry interval, the append, and revocations that are tried again.
+/// How long a lease may outlive its TTL after the recovery. Neither an outage nor its grace makes
+/// the remaining time longer than the TTL, so this only covers the expiry interval, the append, and
+/// revocations that are tried again.
 const LEASES_LATE: Nanos = 5 * SECOND;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -64,7 +65,8 @@ pub(super) fn run(world: &mut World) {
     }
 }
 
-/// Makes a task of the single server panic. The server must stop, and start again in spite of any damaged value.
+/// Makes a task of the single server panic. The server must stop, and start again in spite of any
+/// damaged value.
 fn check_restart(world: &mut World) {
     nemesis::panic(world, 0);
     // `members::step` reports a server that goes on.

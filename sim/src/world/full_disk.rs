@@ -8,18 +8,22 @@ use tokio::time::sleep;
 use super::filler::{Answer, Filler, Lengths, Stage};
 use super::volume::{Neighbour, Volume};
 
-/// The data on the disk when it fills up. Deleting it frees more than the 4 MiB that a server wants to see free.
+/// The data on the disk when it fills up. Deleting it frees more than the 4 MiB that a server wants
+/// to see free.
 const BALLAST_BYTES: u64 = 8 << 20;
 const LARGE: Lengths = Lengths { key: 0, value: 64 << 10 };
 /// The server sizes its reserve in the background, and can only do that while there is space.
 const RESERVE_TIME: Duration = Duration::from_secs(3);
 
-/// The puts that are tried on the full disk. If they got through, they would use up the journal's part of the reserve.
+/// The puts that are tried on the full disk. If they got through, they would use up the journal's
+/// part of the reserve.
 const INSISTENT_PUTS: u64 = 48;
-/// The deletes that precede the one that frees space. They take more than the journal's part of the reserve.
+/// The deletes that precede the one that frees space. They take more than the journal's part of the
+/// reserve.
 const LONG_DELETES: u64 = 48;
 const LONG_KEY: usize = 64 << 10;
-/// The pause between them. A simulated checkpoint takes up to a second to give the journal its next piece.
+/// The pause between them. A simulated checkpoint takes up to a second to give the journal its next
+/// piece.
 const DELETE_PAUSE: Duration = Duration::from_millis(200);
 
 /// A second time shows whether the reserve was restored after the first.

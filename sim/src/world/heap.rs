@@ -1,7 +1,7 @@
 //! The allocator of the simulator, which knows how much memory a simulated process holds.
 //!
-//! Members and clients share one thread, and a block may be freed by another party than the one that allocated it. So
-//! each block carries the account that it was charged to.
+//! Members and clients share one thread, and a block may be freed by another party than the one
+//! that allocated it. So each block carries the account that it was charged to.
 #![allow(unsafe_code)]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -53,7 +53,8 @@ impl Drop for Charging {
     }
 }
 
-/// Charges the allocations of this thread to `payer`, until the result is dropped. Do not keep it across an `await`.
+/// Charges the allocations of this thread to `payer`, until the result is dropped. Do not keep it
+/// across an `await`.
 pub(crate) fn charge(payer: Payer) -> Charging {
     Charging(PAYER.replace(payer))
 }
@@ -105,7 +106,8 @@ unsafe fn payer_of(block: *mut u8, size: usize) -> Payer {
     unsafe { (*block.add(size).cast::<Tag>()).0 }
 }
 
-// SAFETY: every call goes to `System` with the same alignment, and a size that is larger by one tag.
+// SAFETY: every call goes to `System` with the same alignment, and a size that is larger by one
+// tag.
 unsafe impl GlobalAlloc for Accounting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let Some(whole) = with_tag(layout.size(), layout.align()) else {

@@ -1,4 +1,5 @@
-//! A server with a memory limit, a store that is larger than its memory, and a cap on what its process may allocate.
+//! A server with a memory limit, a store that is larger than its memory, and a cap on what its
+//! process may allocate.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use super::workload::Workload;
 use crate::oracle::history::{Call, EventKind, Log, Op, Revision};
 
 const MIB: u64 = 1 << 20;
-/// The part of a memory limit that is left to the program (`docs/memory.md`), and the least that values need of it.
+/// The part of a memory limit that is left to the program (`docs/memory.md`), and the least that
+/// values need of it.
 const PROGRAM: u64 = 32 * MIB;
 const VALUES: u64 = 16 * MIB;
 /// The memory that keys may take. It is small, so that few puts reach it.
@@ -20,14 +22,16 @@ const KEYS: u64 = MIB;
 
 /// The server's `--memory-limit`.
 pub(super) const LIMIT: u64 = PROGRAM + VALUES + KEYS;
-/// The part of `PROGRAM` that is set aside for code, stacks and the waste of an allocator. The rest is for buffers.
+/// The part of `PROGRAM` that is set aside for code, stacks and the waste of an allocator. The rest
+/// is for buffers.
 const NOT_ALLOCATED: u64 = 24 * MIB;
 /// The most that the process may allocate. It may exceed its limit by a quarter.
 const CAP: u64 = LIMIT + LIMIT / 4 - NOT_ALLOCATED;
 
 /// By the time that these keys fill the limit, their values are larger than the cap.
 const RECORD: Lengths = Lengths { key: 8 << 10, value: 256 << 10 };
-/// A key counts only once its value is on disk, so more than `KEYS` are accepted, but never this many.
+/// A key counts only once its value is on disk, so more than `KEYS` are accepted, but never this
+/// many.
 const TOO_MANY_RECORDS: u64 = 2 * KEYS / RECORD.key as u64;
 /// The time that readers get with the full store, and with the emptied one.
 const READING_TIME: Duration = Duration::from_secs(3);
@@ -64,10 +68,12 @@ pub(super) fn check(heap: &Account) -> Option<String> {
     })
 }
 
-/// Adds the compactions that the server may have made by itself to the history, as calls with an unknown outcome.
+/// Adds the compactions that the server may have made by itself to the history, as calls with an
+/// unknown outcome.
 ///
-/// A compaction keeps the deletions at its revision. While keys fill the limit, the server then compacts one revision
-/// further to be rid of them (`docs/memory.md`). Any other compaction that nobody has asked for is still a finding.
+/// A compaction keeps the deletions at its revision. While keys fill the limit, the server then
+/// compacts one revision further to be rid of them (`docs/memory.md`). Any other compaction that
+/// nobody has asked for is still a finding.
 pub(super) fn allow_own_compactions(workload: &Workload, log: &Log) {
     let deletions = log.events.iter().filter(|event| event.kind == EventKind::Delete);
     let deletions: BTreeSet<Revision> = deletions.map(|event| event.kv.mod_revision).collect();

@@ -146,13 +146,15 @@ pub enum Kind {
     FullDisk,
     /// One server with a memory limit, a larger store and clients that do not read.
     MemoryCap,
-    /// Clusters with an archive, whose operator restores, repairs and rolls back, and makes mistakes.
+    /// Clusters with an archive, whose operator restores, repairs and rolls back, and makes
+    /// mistakes.
     Timelines,
 }
 
 impl Kind {
     fn of(plan: &Plan) -> Self {
-        // Not at random, so that any 25 seeds in a row have every kind. The factor mixes their order.
+        // Not at random, so that any 25 seeds in a row have every kind. The factor mixes their
+        // order.
         let drawn = match (plan.seed - plan.seed / 5) % 20 * 7 % 20 {
             _ if plan.seed.is_multiple_of(5) => Self::Timelines,
             0..4 => Self::Disk,
@@ -314,7 +316,8 @@ impl World {
 
         let workload = Workload::new(&net, initial_members, scenario.workload);
         let clients = Host::new(0, &mut rng);
-        // Restarts would hide a server that needs one to leave a shortage, so half of those runs have no other fault.
+        // Restarts would hide a server that needs one to leave a shortage, so half of those runs
+        // have no other fault.
         let has_faults = plan.faults && (!kind.is_filled() || rng.chance(500));
         let nemesis = Nemesis::new(Rng::new(plan.seed, 3), scenario.faults, has_faults);
         Self {

@@ -106,7 +106,8 @@ impl SingleServer {
         self.volume = Some(volume);
     }
 
-    /// The reserve of a new process. Only a volume has one, because only there all files share their space.
+    /// The reserve of a new process. Only a volume has one, because only there all files share
+    /// their space.
     pub(crate) fn reserve(&self) -> Reserve {
         match &self.volume {
             Some(volume) => Reserve::new(Arc::new(volume.clone()), volume.folder()),
@@ -249,7 +250,8 @@ impl SingleServer {
         let Ok((position, digest)) = result else { return };
         let _charging = heap::charge(None);
 
-        // A state with a flipped bit has no digest. It is compared at the end, when the bit is put back.
+        // A state with a flipped bit has no digest. It is compared at the end, when the bit is put
+        // back.
         let differs = |replayed| {
             digest.as_ref().is_ok_and(|digest| pack_digest(*digest) != pack_digest(replayed))
         };

@@ -31,7 +31,8 @@ fn crash(world: &mut World, now: Nanos) {
     let node = world.members[0].node;
     let rng = &mut world.nemesis.rng;
     let back = now + rng.between(MILLISECOND, 8 * SECOND);
-    // The files of a volume are real ones, which cannot lose power or stop in the middle of a write.
+    // The files of a volume are real ones, which cannot lose power or stop in the middle of a
+    // write.
     let has_simulated_disk = single.volume.is_none();
     let machine = rng.chance(500) && has_simulated_disk;
     let inside = rng.chance(600);

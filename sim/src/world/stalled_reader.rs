@@ -69,7 +69,8 @@ impl StalledReader {
                 self.send(client, "/etcdserverpb.KV/Txn", txn).await
             }
             4 => {
-                // The delete finds no key, but makes the transaction go through the journal and apply.
+                // The delete finds no key, but makes the transaction go through the journal and
+                // apply.
                 let key = Bytes::from_static(b"no such key");
                 let delete = pb::DeleteRangeRequest { key, ..Default::default() };
                 let txn = self.ranges(Some(Request::RequestDeleteRange(delete)));
@@ -101,7 +102,8 @@ impl StalledReader {
         pb::TxnRequest { success, ..Default::default() }
     }
 
-    /// A watch of the history, or one from now on, whose first response may be the deletion of all keys.
+    /// A watch of the history, or one from now on, whose first response may be the deletion of all
+    /// keys.
     fn watch(&mut self) -> pb::WatchRequest {
         let newest = *self.workload.newest.lock();
         let past = self.rng.between(1, newest.unsigned_abs()) as i64;

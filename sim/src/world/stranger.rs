@@ -1,4 +1,5 @@
-//! A process that calls the members' peer ports without belonging to their cluster. None may welcome it.
+//! A process that calls the members' peer ports without belonging to their cluster. None may
+//! welcome it.
 
 use std::sync::Arc;
 use std::time::Duration;

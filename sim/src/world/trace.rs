@@ -104,7 +104,8 @@ impl Trace {
     }
 }
 
-/// The position of `name` in `bytes`. Every packet is searched, and in a debug build a loop would be slow.
+/// The position of `name` in `bytes`. Every packet is searched, and in a debug build a loop would
+/// be slow.
 #[allow(unsafe_code)]
 fn find(bytes: &[u8], name: &[u8]) -> Option<usize> {
     if name.is_empty() || bytes.len() < name.len() {

@@ -1,10 +1,12 @@
 //! Makes the threads of one run take turns, so that code with real threads runs deterministically.
 //!
-//! The C library's `pthread_create`, `pthread_join` and futex wait are replaced. Of the threads that descend from a call
-//! of [`begin`], only one runs at a time. It keeps its turn until it would block or ends, and then passes it to the next
-//! one that can go on. All other threads of the process call the C library.
+//! The C library's `pthread_create`, `pthread_join` and futex wait are replaced. Of the threads
+//! that descend from a call of [`begin`], only one runs at a time. It keeps its turn until it would
+//! block or ends, and then passes it to the next one that can go on. All other threads of the
+//! process call the C library.
 //!
-//! Wake-ups need no interception: every lock, channel and parker changes a futex's word before it wakes the waiter.
+//! Wake-ups need no interception: every lock, channel and parker changes a futex's word before it
+//! wakes the waiter.
 #![allow(unsafe_code)]
 
 use std::cell::RefCell;
@@ -18,8 +20,8 @@ use parking_lot::Mutex;
 
 use super::{Nanos, SECOND, capture, entropy};
 
-/// If no thread of a run can go on, a thread of another run may hold a lock of the process. The run looks again after
-/// this pause, and takes so many looks in a row for a deadlock.
+/// If no thread of a run can go on, a thread of another run may hold a lock of the process. The run
+/// looks again after this pause, and takes so many looks in a row for a deadlock.
 const STALL_PAUSE: Duration = Duration::from_millis(1);
 const MAX_STALLS: u32 = 60_000;
 
@@ -177,7 +179,8 @@ type Create =
     unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Routine, *mut c_void) -> c_int;
 type Join = unsafe extern "C" fn(pthread_t, *mut *mut c_void) -> c_int;
 
-/// The C library's own function of this name. It takes no lock of Rust's, which would wait through [`syscall`].
+/// The C library's own function of this name. It takes no lock of Rust's, which would wait through
+/// [`syscall`].
 fn original(cache: &AtomicPtr<c_void>, name: &CStr) -> *mut c_void {
     if cache.load(Ordering::Relaxed).is_null() {
         // SAFETY: the name is a C string.
@@ -290,7 +293,8 @@ unsafe extern "C" fn pthread_create(
         node: capture::node(),
         logs: tracing::dispatcher::get_default(Clone::clone),
     });
-    // SAFETY: `run_in_turn` takes the box, and calls the caller's routine with the caller's argument.
+    // SAFETY: `run_in_turn` takes the box, and calls the caller's routine with the caller's
+    // argument.
     let error = unsafe { create(id, attributes, run_in_turn, Box::into_raw(start).cast()) };
     if error == 0 {
         // SAFETY: the call has written the id.

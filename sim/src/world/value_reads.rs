@@ -1,7 +1,8 @@
 //! Checks that apply reads no value that it does not need.
 //!
-//! The replay that gives the ground truth keeps its values in files that count their reads, so a copy for a response
-//! shows as a read. A member cannot be asked for this count, because its responses read from the same files.
+//! The replay that gives the ground truth keeps its values in files that count their reads, so a
+//! copy for a response shows as a read. A member cannot be asked for this count, because its
+//! responses read from the same files.
 
 use std::io;
 use std::ops::Range;
@@ -57,7 +58,8 @@ impl ValueReads {
     }
 }
 
-/// The most values that a command needs. Simulated clients compare single keys, and never set `ignore_value`.
+/// The most values that a command needs. Simulated clients compare single keys, and never set
+/// `ignore_value`.
 fn compared_values(command: &Command) -> u64 {
     match command.bare() {
         Command::Txn(txn) => compared_by(txn),

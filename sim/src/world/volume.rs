@@ -1,8 +1,10 @@
-//! A small file system that another program fills: a real folder, in which files cannot grow beyond a capacity.
+//! A small file system that another program fills: a real folder, in which files cannot grow beyond
+//! a capacity.
 //!
-//! The journal, the checkpoints, the value files and the reserve hand their blocks to one another, so they must share
-//! one account. The journal and the reserve reach it as a [`Disk`]; the engine's own writes are intercepted in
-//! `entropy`. Only names count: a removed file that is still open takes no space.
+//! The journal, the checkpoints, the value files and the reserve hand their blocks to one another,
+//! so they must share one account. The journal and the reserve reach it as a [`Disk`]; the engine's
+//! own writes are intercepted in `entropy`. Only names count: a removed file that is still open
+//! takes no space.
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
@@ -81,7 +83,8 @@ impl Volume {
         Ok(())
     }
 
-    /// Returns true if `length` bytes fit at the position of the descriptor `file`, or if it is no file of this volume.
+    /// Returns true if `length` bytes fit at the position of the descriptor `file`, or if it is no
+    /// file of this volume.
     pub(crate) fn admits_write(&self, file: RawFd, position: u64, length: u64) -> bool {
         if self.space.lock().capacity.is_none() {
             return true;

@@ -20,8 +20,8 @@ use crate::oracle::history::{KeyRange, Revision, Watch, WatchResponse};
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after which a broken watch is replaced instead of resumed.
 const MAX_DURATION: Duration = Duration::from_secs(60);
-/// After `SILENT_POLLS` polls without a response the client requests progress, and after as many more it
-/// reconnects.
+/// After `SILENT_POLLS` polls without a response the client requests progress, and after as many
+/// more it reconnects.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SILENT_POLLS: u32 = 15;
 /// Progress requests per thousand watch creations, and per thousand responses.

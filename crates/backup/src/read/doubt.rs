@@ -10,12 +10,14 @@ use crate::timestamp::format;
 /// A reason to check a restored state before relying on it. Its text is a warning for the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doubt {
-    /// The requested time is after the timeline's last object. The store was idle, or its last writes are not archived.
+    /// The requested time is after the timeline's last object. The store was idle, or its last
+    /// writes are not archived.
     PastEnd {
         /// The time of that object.
         end: Timestamp,
     },
-    /// The requested time is in a stretch in which the leader's clock was wrong, as a step back shows.
+    /// The requested time is in a stretch in which the leader's clock was wrong, as a step back
+    /// shows.
     ClockWentBack {
         /// The time in the entry before the step.
         from: Timestamp,
@@ -27,7 +29,8 @@ pub enum Doubt {
         /// The time of its last object.
         end: Timestamp,
     },
-    /// A timeline that had begun later was passed over, because it had ended and the chosen one went on.
+    /// A timeline that had begun later was passed over, because it had ended and the chosen one
+    /// went on.
     LaterTimeline {
         /// The one that was passed over.
         timeline: TimelineId,

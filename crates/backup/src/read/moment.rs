@@ -1,9 +1,10 @@
 //! Finds a time in a timeline whose clocks may have been wrong. No I/O.
 //!
-//! Slots give the order of events, and times are only claims. A clock that was wrong and is right again leaves two
-//! traces in the names: a *step* back, and a *leap* forward that is at least as long. The leap comes first if the clock
-//! was ahead, and second if it was behind. The times between the two are wrong, and a requested time can then fit in
-//! several places. A place inside a leap fits only because the leap is so long, so any other place is the better one.
+//! Slots give the order of events, and times are only claims. A clock that was wrong and is right
+//! again leaves two traces in the names: a *step* back, and a *leap* forward that is at least as
+//! long. The leap comes first if the clock was ahead, and second if it was behind. The times
+//! between the two are wrong, and a requested time can then fit in several places. A place inside a
+//! leap fits only because the leap is so long, so any other place is the better one.
 
 use state::Timestamp;
 
@@ -108,8 +109,8 @@ pub(super) fn locate(timeline: &Timeline, time: Timestamp) -> Result<Moment, Err
     Ok(Moment { time, after: points[index], before: points.get(index + 1).copied(), step })
 }
 
-/// The start and the ends of the segments, in the order of their slots. Small differences between the clocks of
-/// members are evened out, so that the times go back only at a step.
+/// The start and the ends of the segments, in the order of their slots. Small differences between
+/// the clocks of members are evened out, so that the times go back only at a step.
 fn points(timeline: &Timeline) -> Vec<Point> {
     let (start, head) = (timeline.start(), timeline.head());
     let segments = timeline.segments().iter().map(|segment| segment.end);

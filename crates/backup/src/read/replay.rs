@@ -40,7 +40,8 @@ pub(crate) struct Replay {
     pub(crate) state: State,
     /// The time of the last applied entry, or of the checkpoint.
     pub(super) time: Timestamp,
-    /// The times before and after a step back of the clock that was found in the last segment, and not in the names.
+    /// The times before and after a step back of the clock that was found in the last segment, and
+    /// not in the names.
     pub(super) hidden_step: Option<(Timestamp, Timestamp)>,
     /// The replay fails if the keys of the state take more memory than this after a segment.
     pub(crate) max_key_bytes: u64,
@@ -228,8 +229,9 @@ fn apply(state: &mut State, entry: &Entry) {
     state.apply(Position(state.position().0 + 1), entry);
 }
 
-/// Applies commands until the state has `revision`, which can be in the middle of the entry. Each command then counts as an
-/// entry, so the state's position no longer matches the slot; a restore resets it anyway.
+/// Applies commands until the state has `revision`, which can be in the middle of the entry. Each
+/// command then counts as an entry, so the state's position no longer matches the slot; a restore
+/// resets it anyway.
 fn apply_until(state: &mut State, entry: Entry, revision: Revision) {
     let distance = revision.0.abs_diff(state.revision().0);
     if (entry.commands.len() as u64) < distance || entry.epoch != state.epoch() {

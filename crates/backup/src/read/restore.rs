@@ -54,7 +54,8 @@ impl Restored {
 /// Rebuilds the selected state from the newest intact checkpoint before it.
 ///
 /// # Errors
-/// The archive is unavailable, does not have the state, or an object that is needed for it is damaged.
+/// The archive is unavailable, does not have the state, or an object that is needed for it is
+/// damaged.
 pub async fn restore(
     store: &Store,
     selection: Selection,
@@ -76,7 +77,8 @@ pub async fn restore_into(
     let catalog = store.catalog().await?;
     let mut routes = selection.routes(&catalog)?;
 
-    // Only a replay tells whether a timeline has a revision or has jumped over it. One state is in memory at a time.
+    // Only a replay tells whether a timeline has a revision or has jumped over it. One state is in
+    // memory at a time.
     if routes.len() > 1 {
         let mut arriving = Vec::new();
         for route in routes {
@@ -97,7 +99,8 @@ pub async fn restore_into(
     restored.ok_or_else(|| selection.not_found(&catalog))
 }
 
-/// Rebuilds the state at the end of `route`. Returns `None` if the timeline turns out not to have it.
+/// Rebuilds the state at the end of `route`. Returns `None` if the timeline turns out not to have
+/// it.
 async fn follow(
     store: &Store,
     catalog: &Catalog,

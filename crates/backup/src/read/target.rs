@@ -92,8 +92,8 @@ impl Route<'_> {
 }
 
 impl Selection {
-    /// The timelines that may have the target, oldest first. There are several only for a revision, because the names
-    /// do not show which revisions a timeline has skipped.
+    /// The timelines that may have the target, oldest first. There are several only for a revision,
+    /// because the names do not show which revisions a timeline has skipped.
     pub(super) fn routes(self, catalog: &Catalog) -> Result<Vec<Route<'_>>, Error> {
         self.check_newest(catalog)?;
         let is_named = |timeline: &&Timeline| self.timeline.is_none_or(|id| id == timeline.id());
@@ -110,7 +110,8 @@ impl Selection {
     fn to_end<'a>(self, timelines: &[&'a Timeline]) -> Result<Option<Route<'a>>, Error> {
         let Some((&newest, earlier)) = timelines.split_last() else { return Ok(None) };
 
-        // Two clusters have run at once, as in a restore drill. Only the operator knows which one counts.
+        // Two clusters have run at once, as in a restore drill. Only the operator knows which one
+        // counts.
         let mut rivals = earlier.to_vec();
         rivals.retain(|timeline| timestamp::goes_back(timeline.end().time, newest.start().time));
         if !rivals.is_empty() {
@@ -119,7 +120,8 @@ impl Selection {
         Ok(Some(Route { timeline: newest, doubts: Vec::new(), place: Place::End }))
     }
 
-    /// Chooses the timeline that was live at `time`: the newest that had begun, unless an earlier one went on beside it.
+    /// Chooses the timeline that was live at `time`: the newest that had begun, unless an earlier
+    /// one went on beside it.
     fn to_time<'a>(
         self,
         timelines: &[&'a Timeline],
@@ -129,7 +131,8 @@ impl Selection {
         begun.retain(|timeline| moment::has_begun(timeline, time));
         let Some(newest) = begun.pop() else { return Ok(None) };
 
-        // A timeline whose last entry is before `time` was not live, unless it was the last to write.
+        // A timeline whose last entry is before `time` was not live, unless it was the last to
+        // write.
         let newest_end = newest.end().time;
         let mut rivals = begun;
         rivals.retain(|timeline| {
@@ -141,7 +144,8 @@ impl Selection {
         let (timeline, moment) = match rivals[..] {
             [] => (newest, moment::locate(newest, time)?),
             [rival] => match moment::locate(rival, time) {
-                // It has an entry from between the end of the newer one and `time`, so that one was a drill.
+                // It has an entry from between the end of the newer one and `time`, so that one was
+                // a drill.
                 Ok(moment) if moment.after.time > newest_end => {
                     doubts.push(Doubt::LaterTimeline { timeline: newest.id(), end: newest_end });
                     (rival, moment)
@@ -194,7 +198,8 @@ fn to_revision<'a>(timelines: &[&'a Timeline], revision: Revision) -> Vec<Route<
     let mut candidates = begun.clone();
     candidates.retain(|timeline| timeline.end().revision >= revision);
     if candidates.is_empty() {
-        // The revision in a name can be a lower bound, so the one that ends nearest below may have it.
+        // The revision in a name can be a lower bound, so the one that ends nearest below may have
+        // it.
         candidates.extend(begun.into_iter().max_by_key(|timeline| timeline.end().revision));
     }
 

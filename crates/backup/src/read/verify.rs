@@ -1,4 +1,5 @@
-//! Reads every object of an archive, and checks that the entries after each checkpoint lead to the next one.
+//! Reads every object of an archive, and checks that the entries after each checkpoint lead to the
+//! next one.
 
 use std::collections::BTreeSet;
 
@@ -19,9 +20,11 @@ pub struct Report {
     pub catalog: Catalog,
     /// The objects that are there but damaged. The operator should move them away.
     pub damaged: BTreeSet<String>,
-    /// Why the latest state cannot be restored for want of an object, if so. A leader mends that with a checkpoint.
+    /// Why the latest state cannot be restored for want of an object, if so. A leader mends that
+    /// with a checkpoint.
     pub lacking: Option<String>,
-    /// The past that cannot be restored because objects are missing. Nothing brings it back, and it expires in time.
+    /// The past that cannot be restored because objects are missing. Nothing brings it back, and it
+    /// expires in time.
     pub holes: BTreeSet<String>,
 }
 
@@ -43,7 +46,8 @@ impl Findings {
 /// Verifies an archive, which may be in use. One state is in memory at a time.
 ///
 /// # Errors
-/// The archive is empty or unavailable, or a key is missing. Damage is not an error but part of the report.
+/// The archive is empty or unavailable, or a key is missing. Damage is not an error but part of the
+/// report.
 pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Error> {
     let catalog = store.catalog().await?;
     catalog.require_backup()?;
@@ -71,7 +75,8 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
 
     let mut damaged: BTreeSet<String> =
         findings.0.iter().map(|(_, error)| error.to_string()).collect();
-    // A segment at which a replay has stopped is found a second time, without the last good revision.
+    // A segment at which a replay has stopped is found a second time, without the last good
+    // revision.
     let all = damaged.clone();
     damaged.retain(|text| !all.iter().any(|other| other != text && other.starts_with(text)));
 
@@ -102,7 +107,8 @@ async fn replay_timeline(
         let next =
             checkpoints.get(index + 1).map(|next| next.end.link).filter(|next| *next <= head);
         let last = next.unwrap_or(head);
-        // The listing shows a gap, which is reported from there. The segments around it are still checked one by one.
+        // The listing shows a gap, which is reported from there. The segments around it are still
+        // checked one by one.
         if timeline.chain(checkpoint.end.link.slot, last).is_err() {
             continue;
         }

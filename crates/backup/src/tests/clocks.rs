@@ -50,7 +50,8 @@ fn times_in_the_future_do_not_stop_the_expiry() {
 #[test]
 fn times_outside_a_wrong_stretch_stay_right_and_those_in_it_are_reported() {
     for error in [2 * HOUR, -2 * HOUR] {
-        // In a backlog the whole stretch would fit into one segment, and in good times a merge would cover it.
+        // In a backlog the whole stretch would fit into one segment, and in good times a merge
+        // would cover it.
         for fault in [Fault::None, Fault::Outage] {
             simulate(async |mut world| {
                 (world.options.merge_segments, world.options.checkpoint_after) = (4, 1000);

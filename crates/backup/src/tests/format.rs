@@ -5,7 +5,8 @@ use state::Revision;
 use super::support::simulate;
 use crate::{Selection, store};
 
-/// The archive of a server after `etcdctl put key known-value`: each object's name, and its bytes in hexadecimal.
+/// The archive of a server after `etcdctl put key known-value`: each object's name, and its bytes
+/// in hexadecimal.
 const VERSION_1: &str = include_str!("version1.txt");
 
 #[test]

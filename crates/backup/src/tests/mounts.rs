@@ -1,4 +1,5 @@
-//! A volume that is mounted or replaced under a running member gets no foreign objects, and the figures tell.
+//! A volume that is mounted or replaced under a running member gets no foreign objects, and the
+//! figures tell.
 
 use std::sync::Arc;
 use std::time::Duration;

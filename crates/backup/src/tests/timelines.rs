@@ -158,7 +158,8 @@ fn a_rollback_ends_the_timeline_with_all_entries_before_it() {
                 drop(member);
             }
 
-            // The new timeline counts as lag until it has its checkpoint, and covers the time since it began.
+            // The new timeline counts as lag until it has its checkpoint, and covers the time since
+            // it began.
             let member = world.start().await;
             let (rolled_back, after) = (member.contents().await, world.now());
             pass(60).await;

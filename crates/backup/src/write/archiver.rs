@@ -26,11 +26,13 @@ use crate::store::Store;
 /// More revisions than a store can commit between being told to begin a timeline and doing so.
 const WRITES_UNTIL_TIMELINE: i64 = 1_000_000;
 
-/// Copies a member's journal to the archive while the member is the leader. It is outside the commit path. Another member
-/// that copies too does no harm: it writes the same entries, in overlapping segments.
+/// Copies a member's journal to the archive while the member is the leader. It is outside the
+/// commit path. Another member that copies too does no harm: it writes the same entries, in
+/// overlapping segments.
 pub struct Archiver {
     context: Arc<Context>,
-    /// The state of a stopping leader, in case that the archive needs a checkpoint after the engine has stopped.
+    /// The state of a stopping leader, in case that the archive needs a checkpoint after the engine
+    /// has stopped.
     last_state: Mutex<Option<Pinned>>,
     /// The revision with which the member has started, until it has been compared with the archive.
     unchecked_start: Mutex<Option<Revision>>,
@@ -50,8 +52,9 @@ impl Archiver {
         Self { context, last_state: Mutex::default(), unchecked_start: Mutex::default() }
     }
 
-    /// Has [`lost_revision`](super::lost_revision) looked up when this member first opens the archive as the leader, because
-    /// that has failed at its start. A store that had gone back then begins a timeline. Call it before the member serves.
+    /// Has [`lost_revision`](super::lost_revision) looked up when this member first opens the
+    /// archive as the leader, because that has failed at its start. A store that had gone back then
+    /// begins a timeline. Call it before the member serves.
     pub fn check_start_later(&self) {
         *self.unchecked_start.lock() = Some(self.applied_revision());
     }
@@ -62,8 +65,8 @@ impl Archiver {
         *self.context.stats.lock()
     }
 
-    /// For how long entries have been waiting for this member to copy them; zero on a follower. It is computed in the
-    /// call, so it also grows while the archiver is blocked.
+    /// For how long entries have been waiting for this member to copy them; zero on a follower. It
+    /// is computed in the call, so it also grows while the archiver is blocked.
     #[must_use]
     pub fn lag(&self) -> Duration {
         self.context.lag()
@@ -95,16 +98,19 @@ impl Archiver {
         self.context.owner.catalog(&self.context.store).await
     }
 
-    /// The task that tests the archive, unless there is no [`Options::proof_interval`]. Its temporary files go to `scratch`.
+    /// The task that tests the archive, unless there is no [`Options::proof_interval`]. Its
+    /// temporary files go to `scratch`.
     #[must_use]
     pub fn prover(&self, scratch: PathBuf) -> Option<Prover> {
         Prover::new(&self.context, scratch)
     }
 
-    /// Archives until the future is dropped. It blocks its thread to read files and to encode checkpoints.
+    /// Archives until the future is dropped. It blocks its thread to read files and to encode
+    /// checkpoints.
     pub async fn run(&self) {
         let context = &*self.context;
-        // A follower with a wrong mount or wrong credentials should say so before it becomes the leader.
+        // A follower with a wrong mount or wrong credentials should say so before it becomes the
+        // leader.
         if let Err(error) = self.reach().await {
             context.report("open the archive", &error);
         }
@@ -140,8 +146,9 @@ impl Archiver {
 
     /// True if the member should call [`Archiver::flush`] when it stops.
     ///
-    /// A follower should, too. When all members stop together, the leadership passes to one that will never copy, and
-    /// nobody knows who has applied the last entry. So each sees to it that the archive has what it has acknowledged.
+    /// A follower should, too. When all members stop together, the leadership passes to one that
+    /// will never copy, and nobody knows who has applied the last entry. So each sees to it that
+    /// the archive has what it has acknowledged.
     #[must_use]
     pub fn must_flush(&self) -> bool {
         let status = self.context.engine.status();
@@ -154,7 +161,8 @@ impl Archiver {
         }
     }
 
-    /// Makes the archive complete up to the member's last entry, after [`Archiver::run`] was dropped.
+    /// Makes the archive complete up to the member's last entry, after [`Archiver::run`] was
+    /// dropped.
     ///
     /// # Errors
     /// The entries stay in the journal then, for the next leader to copy.
@@ -233,7 +241,8 @@ impl Archiver {
         *self.unchecked_start.lock() = None;
 
         if let Some(lost) = lost.filter(|lost| *lost > started) {
-            // The store may have passed that revision since, with other contents. Its clients must list again all the same.
+            // The store may have passed that revision since, with other contents. Its clients must
+            // list again all the same.
             let ahead = Revision(self.applied_revision().0 + WRITES_UNTIL_TIMELINE);
             engine::timeline::stay_above(&self.context.engine, lost.max(ahead));
         }

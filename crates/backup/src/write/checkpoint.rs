@@ -42,8 +42,9 @@ impl Pinned {
         Ok(Self { checkpoint, time: context.now() })
     }
 
-    /// Dates the state by its last entry, since which it has been current. A timeline that begins with it then covers all
-    /// the time in which clients have seen it, however long the archiver took to get there.
+    /// Dates the state by its last entry, since which it has been current. A timeline that begins
+    /// with it then covers all the time in which clients have seen it, however long the archiver
+    /// took to get there.
     pub(super) async fn since_last_entry(self, context: &Context) -> Result<Self, Error> {
         let record =
             lineage::record_at(&*context.journal, Slot(self.checkpoint.position().0)).await?;

@@ -38,7 +38,8 @@ pub struct Options {
     pub object_bytes: usize,
     /// So many small segments are merged into one, which keeps listings and restores short.
     pub merge_segments: usize,
-    /// A checkpoint is due when the segments after the last one have its size, and at least this many bytes.
+    /// A checkpoint is due when the segments after the last one have its size, and at least this
+    /// many bytes.
     pub checkpoint_after: u64,
     /// The clock that the engine uses.
     pub clock: Arc<dyn Clock>,
@@ -66,7 +67,8 @@ struct Standing {
     origin: Option<Origin>,
     /// The point from which copying continues.
     head: Point,
-    /// An object that the head depends on is lost or damaged. Nothing counts as archived until the next checkpoint.
+    /// An object that the head depends on is lost or damaged. Nothing counts as archived until the
+    /// next checkpoint.
     is_broken: bool,
     /// The monotonic time before which this member has nothing left to copy.
     complete_at: Duration,
@@ -172,7 +174,8 @@ impl Context {
         self.standing.lock().is_broken = false;
     }
 
-    /// Begins to write to `timeline`, whose history has the entry `known`. Notes its origin unless `catalog` has it.
+    /// Begins to write to `timeline`, whose history has the entry `known`. Notes its origin unless
+    /// `catalog` has it.
     pub(super) async fn open(
         &self,
         catalog: &Catalog,
@@ -207,8 +210,9 @@ impl Context {
         self.standing.lock().origin = None;
     }
 
-    /// Checks that the URL still leads to the archive in which the timeline was opened. A volume can be mounted,
-    /// unmounted or replaced at any time. If it was, the timeline is closed and nothing counts as archived.
+    /// Checks that the URL still leads to the archive in which the timeline was opened. A volume
+    /// can be mounted, unmounted or replaced at any time. If it was, the timeline is closed and
+    /// nothing counts as archived.
     pub(super) async fn confirm(&self) -> Result<(), Error> {
         match self.owner.is_in(&self.store).await {
             Ok(true) => self.confirm_timeline().await,
@@ -218,8 +222,8 @@ impl Context {
         }
     }
 
-    /// The owner is not enough. A restored cluster that starts before its volume is mounted makes a second archive
-    /// with the same owner, in which the same timeline number means another history.
+    /// The owner is not enough. A restored cluster that starts before its volume is mounted makes a
+    /// second archive with the same owner, in which the same timeline number means another history.
     async fn confirm_timeline(&self) -> Result<(), Error> {
         let origin = self.standing.lock().origin.ok_or_else(replaced)?;
         if self.store.has_note(Note::Origin(origin)).await? {
@@ -234,7 +238,8 @@ impl Context {
         why
     }
 
-    /// Writes an object of the open timeline. It counts only if the archive is the right one before and after.
+    /// Writes an object of the open timeline. It counts only if the archive is the right one before
+    /// and after.
     pub(super) async fn upload(
         &self,
         end: Point,
@@ -261,7 +266,8 @@ impl Context {
     pub(super) fn report(&self, operation: &str, error: &Error) {
         self.stats.lock().failures += 1;
         let mut last = self.last_warning.lock();
-        // The reason why a timeline was closed must not hide the remedy, which the attempt to open it again has.
+        // The reason why a timeline was closed must not hide the remedy, which the attempt to open
+        // it again has.
         if *error == replaced() {
             *last = None;
             tracing::warn!(%error, "opening the archive again");

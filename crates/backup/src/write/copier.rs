@@ -26,8 +26,8 @@ const IDLE_INTERVALS: u32 = 10;
 pub(super) enum Reached {
     /// The archive has every entry that was applied.
     Applied,
-    /// The next entry replaces the state by a base that the archive does not have, so the timeline ends before it. What
-    /// follows needs a new timeline, with a checkpoint.
+    /// The next entry replaces the state by a base that the archive does not have, so the timeline
+    /// ends before it. What follows needs a new timeline, with a checkpoint.
     EndOfTimeline,
 }
 
@@ -43,7 +43,8 @@ struct Batch {
     next_timeline: Option<Revision>,
 }
 
-/// Extends one timeline. It keeps the latest small segments in memory and eventually writes them again as one.
+/// Extends one timeline. It keeps the latest small segments in memory and eventually writes them
+/// again as one.
 pub(super) struct Copier<'a> {
     context: &'a Context,
     /// The key whose name this copier has stored last.
@@ -66,8 +67,9 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Copies new entries at every interval, until the timeline ends. Returns `None` if it was closed, or if the journal no
-    /// longer has the next entry, because a member without the archive, or a later leader, has trimmed it.
+    /// Copies new entries at every interval, until the timeline ends. Returns `None` if it was
+    /// closed, or if the journal no longer has the next entry, because a member without the
+    /// archive, or a later leader, has trimmed it.
     pub(super) async fn run(mut self) -> Option<Reached> {
         let context = self.context;
         let mut idle = 0;
@@ -126,10 +128,12 @@ impl<'a> Copier<'a> {
         Ok(Reached::Applied)
     }
 
-    /// Reads the entries of the next segment, and none after `applied`, at which the store has `revision`.
+    /// Reads the entries of the next segment, and none after `applied`, at which the store has
+    /// `revision`.
     ///
-    /// Where the clock goes back, one segment ends before the step and the next has only the entry after it. Both times
-    /// are in names then, where a restore to a time finds them without reading the whole timeline.
+    /// Where the clock goes back, one segment ends before the step and the next has only the entry
+    /// after it. Both times are in names then, where a restore to a time finds them without reading
+    /// the whole timeline.
     async fn read(&self, applied: Slot, revision: Revision) -> Result<Batch, Error> {
         let head = self.context.head();
         let mut batch = Batch { time: head.time, ..Batch::default() };
@@ -147,7 +151,8 @@ impl<'a> Copier<'a> {
                     Error::Damaged(format!("slot {} of the journal: {error}", record.slot))
                 })?;
 
-                // If the store has gone on without reaching the timeline's revision, the entry was void or refused.
+                // If the store has gone on without reaching the timeline's revision, the entry was
+                // void or refused.
                 if let Some(timeline) = entry.timeline()
                     && timeline.base.is_some()
                     && (timeline.first <= revision || record.slot == applied)

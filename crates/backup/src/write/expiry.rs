@@ -1,7 +1,8 @@
 //! Decides which objects have expired. No I/O.
 //!
-//! The times in the names come from wall clocks, and a clock that is a month ahead would make everything look expired. So
-//! an object's age is the running time since its first [`Sighting`], and an object that has none is kept.
+//! The times in the names come from wall clocks, and a clock that is a month ahead would make
+//! everything look expired. So an object's age is the running time since its first [`Sighting`],
+//! and an object that has none is kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -49,7 +50,8 @@ impl<'a> Ages<'a> {
         };
         let is_old = |point: Point| {
             let is_seen = self.first_seen(point).is_some_and(|seen| Some(seen.running) <= horizon);
-            // A cluster that runs beside this one can have been seen along with the oldest checkpoint, and still be newer.
+            // A cluster that runs beside this one can have been seen along with the oldest
+            // checkpoint, and still be newer.
             is_seen && oldest_counted.is_none_or(|oldest| point.time <= oldest.time)
         };
 
@@ -73,14 +75,16 @@ impl<'a> Ages<'a> {
         self.catalog.names().filter(is_expired).collect()
     }
 
-    /// The sightings to write now. The own timeline always gets one, which hands the running time to the next leader.
+    /// The sightings to write now. The own timeline always gets one, which hands the running time
+    /// to the next leader.
     pub(super) fn new_sightings(&self) -> Vec<Sighting> {
         let is_due =
             |end: &&Point| end.timeline == self.own.id() || self.first_seen(**end).is_none();
         self.ends.values().filter(is_due).map(|end| Sighting::of(*end, self.running)).collect()
     }
 
-    /// The listed sightings that date nothing any more. The newest stays, because it has the running time.
+    /// The listed sightings that date nothing any more. The newest stays, because it has the
+    /// running time.
     pub(super) fn useless_sightings(&self) -> Vec<Sighting> {
         let checkpoints = self.catalog.timelines().flat_map(Timeline::checkpoints);
         let dated = checkpoints.map(|checkpoint| checkpoint.end).chain(self.ends.values().copied());

@@ -7,8 +7,9 @@ use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 use parking_lot::Mutex;
 
-/// A journal that postpones trims until the archive has the entries. It starts by holding all entries, so a restart or a
-/// leader change needs no stored state. The newest archived entry stays too: the next leader finds its timeline by it.
+/// A journal that postpones trims until the archive has the entries. It starts by holding all
+/// entries, so a restart or a leader change needs no stored state. The newest archived entry stays
+/// too: the next leader finds its timeline by it.
 pub struct HeldJournal {
     inner: Arc<dyn Journal>,
     bounds: Mutex<Bounds>,
@@ -34,7 +35,8 @@ impl HeldJournal {
         self.bounds.lock().archived = archived;
     }
 
-    /// Carries out the postponed trim once its entries are archived. After an error, the engine's next trim covers it.
+    /// Carries out the postponed trim once its entries are archived. After an error, the engine's
+    /// next trim covers it.
     pub(super) async fn trim_postponed(&self) -> Result<(), JournalError> {
         let due = {
             let Bounds { archived, postponed } = &mut *self.bounds.lock();

@@ -8,11 +8,13 @@ use crate::error::Error;
 use crate::name::Link;
 use crate::timestamp;
 
-/// The highest revision in the archive, if it has history that `journal` does not continue. A store below that revision
-/// has gone back without a restore, as after an old copy of its data directory or database was put in place.
+/// The highest revision in the archive, if it has history that `journal` does not continue. A store
+/// below that revision has gone back without a restore, as after an old copy of its data directory
+/// or database was put in place.
 ///
-/// A later timeline does not count if the store went on writing beside it: that one is a restore drill. If the store was
-/// quiet since, a drill cannot be told from its successor, and is taken for one.
+/// A later timeline does not count if the store went on writing beside it: that one is a restore
+/// drill. If the store was quiet since, a drill cannot be told from its successor, and is taken for
+/// one.
 ///
 /// # Errors
 /// The journal cannot be read.

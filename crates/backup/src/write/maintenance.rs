@@ -81,7 +81,8 @@ impl<'a> Maintenance<'a> {
         }
         check_chain(context, timeline, head);
 
-        // Deletions come first, to make room in a full store. A store that forbids them still gets checkpoints.
+        // Deletions come first, to make room in a full store. A store that forbids them still gets
+        // checkpoints.
         if let Err(error) = self.expire(&catalog, timeline).await {
             context.stats.lock().failures += 1;
             let remedy = "allow deletes, or set --archive-retention to forever or to more than the time for \
@@ -94,7 +95,8 @@ impl<'a> Maintenance<'a> {
         if remaining > 0 {
             return Ok(Next::After(remaining));
         }
-        // The backlog may have an entry that ends this timeline. The current state would then be of the next one.
+        // The backlog may have an entry that ends this timeline. The current state would then be of
+        // the next one.
         if context.head().link.slot < self.opened_at {
             return Ok(Next::After(1));
         }
@@ -125,7 +127,8 @@ impl<'a> Maintenance<'a> {
             deleted = store.delete_all(rest).await;
         }
 
-        // A note that is not written now delays the expiry by a round, and one that is not deleted takes a few bytes.
+        // A note that is not written now delays the expiry by a round, and one that is not deleted
+        // takes a few bytes.
         let noting = async {
             self.context.confirm().await?;
             for sighting in ages.new_sightings() {
@@ -139,7 +142,8 @@ impl<'a> Maintenance<'a> {
         deleted
     }
 
-    /// A bucket that locks new objects refuses this. That is no failure, because they expire like the others.
+    /// A bucket that locks new objects refuses this. That is no failure, because they expire like
+    /// the others.
     async fn delete_replaced(&mut self) {
         let replaced = std::mem::take(&mut *self.context.replaced.lock());
         if let Err(error) = self.context.store.delete_all(replaced).await
@@ -166,8 +170,8 @@ fn period(retention: Retention) -> Duration {
     }
 }
 
-/// Waits until `bytes` more are uploaded, the key changes, damage is found or `limit` has passed, and trims the journal
-/// meanwhile.
+/// Waits until `bytes` more are uploaded, the key changes, damage is found or `limit` has passed,
+/// and trims the journal meanwhile.
 async fn wait(context: &Context, bytes: u64, limit: Duration) {
     let uploaded = || context.stats.lock().uploaded_bytes;
     let circumstances = || (context.store.key(), context.is_broken());
@@ -183,7 +187,8 @@ async fn wait(context: &Context, bytes: u64, limit: Duration) {
     }
 }
 
-/// Checkpoints are spaced by their own size, so they cost about as much as the entries do, whatever the size of the state.
+/// Checkpoints are spaced by their own size, so they cost about as much as the entries do, whatever
+/// the size of the state.
 fn bytes_until_checkpoint(context: &Context, timeline: &Timeline, head: Point) -> u64 {
     let newest = timeline.newest_checkpoint();
     // Without a new checkpoint, clear text or a retired key would never expire.

@@ -1,5 +1,5 @@
-//! The writing side. `archiver` runs `copier` and `maintenance` while the member is the leader, and `prover` tests what
-//! they have written.
+//! The writing side. `archiver` runs `copier` and `maintenance` while the member is the leader, and
+//! `prover` tests what they have written.
 
 mod archiver;
 mod checkpoint;

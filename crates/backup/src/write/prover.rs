@@ -1,4 +1,5 @@
-//! Proves that the archive can be restored: the leader rebuilds the newest backup and compares it with its own state.
+//! Proves that the archive can be restored: the leader rebuilds the newest backup and compares it
+//! with its own state.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -21,22 +22,27 @@ use crate::store::Store;
 use crate::timestamp;
 
 const MIB: u64 = 1 << 20;
-/// The memory that a proof needs beside its keys: one object of the archive, and the values that are not in files yet.
+/// The memory that a proof needs beside its keys: one object of the archive, and the values that
+/// are not in files yet.
 const WORKING_MEMORY: u64 = 24 * MIB;
 /// A backup of this size is restored without temporary files.
 const FITS_IN_MEMORY: u64 = 4 * MIB;
 /// The disk space that a proof leaves to the member's writes, at least.
 const SPARED_DISK: u64 = 128 * MIB;
-/// A new leader waits for so many copy intervals before its first proof, and leaves the machine to the clients that return.
+/// A new leader waits for so many copy intervals before its first proof, and leaves the machine to
+/// the clients that return.
 const SETTLE_INTERVALS: u32 = 10;
-/// The pause after a failed proof, in copy intervals. It doubles with each further one, up to the interval of proofs.
+/// The pause after a failed proof, in copy intervals. It doubles with each further one, up to the
+/// interval of proofs.
 const RETRY_INTERVALS: u32 = 60;
 /// After so many failures in a row to load the backup, it is replaced.
 const UNLOADABLE_ATTEMPTS: u32 = 2;
 
-/// Makes the proofs of one member. It blocks its thread for as long as a restore takes, so it needs one of its own.
+/// Makes the proofs of one member. It blocks its thread for as long as a restore takes, so it needs
+/// one of its own.
 pub struct Prover {
-    /// Weak, so that a proof that is under way does not keep the journal's files locked after the member has stopped.
+    /// Weak, so that a proof that is under way does not keep the journal's files locked after the
+    /// member has stopped.
     context: Weak<Context>,
     store: Store,
     options: Options,
@@ -54,7 +60,8 @@ struct Expected {
 
 /// The reason why there is no proof.
 enum Failure {
-    /// The member no longer writes to the timeline, or the backup has expired. That says nothing about the archive.
+    /// The member no longer writes to the timeline, or the backup has expired. That says nothing
+    /// about the archive.
     Interrupted,
     /// The member lacks the memory or the disk space for a second state.
     NoRoom(String),
@@ -126,7 +133,8 @@ impl Prover {
                     tracing::error!(%error, "the newest backup does not restore the store; writing a new checkpoint");
                     context.set_broken(Point::default());
                 }
-                // Its objects may be in a cold storage class. If the cause is another, more checkpoints would not help.
+                // Its objects may be in a cold storage class. If the cause is another, more
+                // checkpoints would not help.
                 Err(error) if unloadable == UNLOADABLE_ATTEMPTS => {
                     tracing::warn!(%error, "the newest backup cannot be loaded; writing a new checkpoint");
                     context.set_broken(Point::default());
@@ -156,7 +164,8 @@ impl Prover {
             };
             leading_for += self.options.interval;
 
-            // The time of the last proof comes from the archive, so neither a restart nor a new leader puts off the next.
+            // The time of the last proof comes from the archive, so neither a restart nor a new
+            // leader puts off the next.
             let now = context.now();
             let is_recent = |proof: Proof| {
                 let age = Duration::from_millis(now.0.saturating_sub(proof.time.0));
@@ -184,7 +193,8 @@ impl Prover {
             return Err(Failure::Interrupted);
         }
 
-        // A volume that was replaced meanwhile proves nothing about this archive, for better or worse.
+        // A volume that was replaced meanwhile proves nothing about this archive, for better or
+        // worse.
         let context = self.context(expected.timeline)?;
         context.confirm().await.map_err(Failure::Unreadable)?;
 
@@ -222,8 +232,9 @@ impl Prover {
         Ok(Expected { timeline, link, revision: pinned.checkpoint.view().revision(), digest })
     }
 
-    /// Restores the entry of `expected` from the newest checkpoint before it, and returns the digest. Unlike an operator's
-    /// restore it does not fall back to an older checkpoint, which would hide damage.
+    /// Restores the entry of `expected` from the newest checkpoint before it, and returns the
+    /// digest. Unlike an operator's restore it does not fall back to an older checkpoint, which
+    /// would hide damage.
     async fn restore(&self, catalog: &Catalog, expected: &Expected) -> Result<Digest, Failure> {
         let timeline = catalog.timeline(expected.timeline).ok_or(Failure::Interrupted)?;
         let checkpoint = start(catalog, expected).ok_or(Failure::Interrupted)?;
@@ -231,7 +242,8 @@ impl Prover {
         let bytes = bytes_from(timeline, checkpoint, expected.link);
         self.check_disk(bytes)?;
         let max_key_bytes = self.room_for_keys()?;
-        // This limit leaves the values 8 MiB, and those of a large store enough to keep the number of their files low.
+        // This limit leaves the values 8 MiB, and those of a large store enough to keep the number
+        // of their files low.
         let keys = self.context(expected.timeline)?.engine.status().values.keys;
         let memory = ValueOptions::MIN_MEMORY_LIMIT - 16 * MIB + keys + bytes / 128;
         let values = ValueFolder::scratch(self.scratch.clone(), Some(memory));
@@ -246,7 +258,8 @@ impl Prover {
         Ok(digest.map_err(|damaged| Error::Unavailable(format!("a temporary file: {damaged}")))?)
     }
 
-    /// The memory that the limit leaves for the keys of a second state. Fails unless the member's own would fit into it.
+    /// The memory that the limit leaves for the keys of a second state. Fails unless the member's
+    /// own would fit into it.
     fn room_for_keys(&self) -> Result<u64, Failure> {
         let context = self.context.upgrade().ok_or(Failure::Interrupted)?;
         let values = context.engine.status().values;

@@ -6,7 +6,8 @@ use crate::note::Proof;
 /// The progress of one member's archiver.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats {
-    /// The newest point that this member knows to be restorable. It falls back when objects turn out to be lost.
+    /// The newest point that this member knows to be restorable. It falls back when objects turn
+    /// out to be lost.
     pub archived: Point,
     /// The size of the archive at the last listing.
     pub stored_bytes: u64,
@@ -14,7 +15,8 @@ pub struct Stats {
     pub uploaded_bytes: u64,
     /// The failed operations since the start.
     pub failures: u64,
-    /// The newest proof that this member has made, or has found in the archive when it became the leader.
+    /// The newest proof that this member has made, or has found in the archive when it became the
+    /// leader.
     pub proof: Option<Proof>,
     /// The proofs that have failed or could not be made since the start.
     pub proof_failures: u64,

@@ -1,5 +1,5 @@
-//! Damaged files give an error that names the page, or the remaining data. They cause no panic, no endless loop, and no
-//! allocation larger than the file.
+//! Damaged files give an error that names the page, or the remaining data. They cause no panic, no
+//! endless loop, and no allocation larger than the file.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -159,7 +159,8 @@ fn most_keys(model: &Model) -> usize {
     model.values().map(Keys::len).max().unwrap_or(0)
 }
 
-/// Nothing in the format ties a tree to its bucket, so only the checksum of a snapshot detects this.
+/// Nothing in the format ties a tree to its bucket, so only the checksum of a snapshot detects
+/// this.
 #[test]
 fn a_changed_root_can_lead_to_the_pages_of_another_bucket() {
     let name = write_once().windows(5).position(|bytes| bytes == b"empty").unwrap();
@@ -173,8 +174,9 @@ fn a_changed_root_can_lead_to_the_pages_of_another_bucket() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
-    /// Pages of bbolt have no checksums. Only the checksum that etcd appends to a snapshot detects a change in a key or a
-    /// value. But reading always ends, and no bucket has more keys than the largest one had.
+    /// Pages of bbolt have no checksums. Only the checksum that etcd appends to a snapshot detects
+    /// a change in a key or a value. But reading always ends, and no bucket has more keys than the
+    /// largest one had.
     #[test]
     fn a_changed_byte_causes_no_panic(at in 0usize..1 << 20, byte in any::<u8>()) {
         let bytes = write_once();

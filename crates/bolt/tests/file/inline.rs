@@ -1,4 +1,5 @@
-//! Inline buckets, as bbolt stores small ones. The writer does not create them, so they are built here.
+//! Inline buckets, as bbolt stores small ones. The writer does not create them, so they are built
+//! here.
 
 use bolt::{Error, PAGE_SIZE, Reader};
 

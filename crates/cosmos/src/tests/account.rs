@@ -1,5 +1,5 @@
-//! The contract's suite, and objects, in the account that `MERIDIAN_TEST_COSMOS` names: an emulated one, or a
-//! real one. Without it these tests say that they did not run.
+//! The contract's suite, and objects, in the account that `MERIDIAN_TEST_COSMOS` names: an emulated
+//! one, or a real one. Without it these tests say that they did not run.
 
 use std::sync::Arc;
 

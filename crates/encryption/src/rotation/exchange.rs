@@ -46,7 +46,8 @@ impl Exchange {
         self.version = self.version.max(newest.get(&membership.local).copied().unwrap_or(0));
         for (member, version) in listed {
             let (name, outdated) = (name(member, version), version < newest[&member]);
-            // A retired member is not among the removed ones. One that the leader only does not know yet reports again.
+            // A retired member is not among the removed ones. One that the leader only does not
+            // know yet reports again.
             let is_listed = member == membership.local || membership.started.contains_key(&member);
             let is_gone =
                 membership.removed.contains(&member) || (membership.is_leader && !is_listed);

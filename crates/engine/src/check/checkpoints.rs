@@ -110,7 +110,8 @@ fn mended(path: &Path, what: &str) -> Finding {
         .advice("check the disk; the server mends the file when it starts")
 }
 
-/// Takes back the verdict on damaged checkpoints that the replay has got past without them, as a start will.
+/// Takes back the verdict on damaged checkpoints that the replay has got past without them, as a
+/// start will.
 pub(super) fn excuse_replayed(report: &mut Report) {
     let Some(reached) = report.reached else { return };
     let intact: Vec<&Path> = report.checkpoints.iter().map(|intact| &*intact.file).collect();

@@ -16,7 +16,8 @@ pub enum Severity {
     Note,
     /// Damage to bytes that are no longer needed. No data is lost.
     Harmless,
-    /// Damage to acknowledged data. The server does not start, or refuses the requests that need a value.
+    /// Damage to acknowledged data. The server does not start, or refuses the requests that need a
+    /// value.
     Damage,
 }
 

@@ -9,7 +9,8 @@ use super::{Finding, Progress, Report, Severity};
 use crate::damage::spare;
 use crate::values::{self, DamageReport, ValueFolder};
 
-/// Reads the values and reports the keys of damaged ones. Those that the replay has compacted away do not count.
+/// Reads the values and reports the keys of damaged ones. Those that the replay has compacted away
+/// do not count.
 pub(super) fn verify(folder: &Path, state: &State, report: &mut Report, progress: Progress<'_>) {
     let view = state.view();
     let stored = StoredValues::of(&view);
@@ -65,7 +66,8 @@ pub(super) fn undecided(folder: &Path, undecided: &Undecided, encryption: &Encry
         .advice("start the server with its --archive; without one, run `meridian salvage DATA-DIR`")
 }
 
-/// Reports the value files that could be loaded only from another copy of their header and key table.
+/// Reports the value files that could be loaded only from another copy of their header and key
+/// table.
 pub(super) fn note_frail(folder: &Path, state: &State, values: &ValueFolder, report: &mut Report) {
     let view = state.view();
     let stored = StoredValues::of(&view);

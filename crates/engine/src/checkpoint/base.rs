@@ -1,8 +1,8 @@
 //! The base of a timeline: the checkpoint whose content replaces the store's.
 //!
-//! A base is stored first, and has no effect until an entry names it. Each member that reaches that entry makes an
-//! ordinary checkpoint from the base and what it keeps of its own state. So a timeline begins with one append, and
-//! whoever asked for it may be interrupted at any point.
+//! A base is stored first, and has no effect until an entry names it. Each member that reaches that
+//! entry makes an ordinary checkpoint from the base and what it keeps of its own state. So a
+//! timeline begins with one append, and whoever asked for it may be interrupted at any point.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,15 +29,16 @@ pub struct Bases {
 }
 
 impl Bases {
-    /// `checkpoints` is a member's folder of checkpoints. A single server has no `objects`, and keeps a base beside that
-    /// folder.
+    /// `checkpoints` is a member's folder of checkpoints. A single server has no `objects`, and
+    /// keeps a base beside that folder.
     #[must_use]
     pub fn new(
         checkpoints: &Path,
         objects: Option<Arc<dyn Objects>>,
         encryption: &Encryption,
     ) -> Self {
-        // A base is no checkpoint of this journal: it must neither be linked to an entry nor satisfy a key rotation.
+        // A base is no checkpoint of this journal: it must neither be linked to an entry nor
+        // satisfy a key rotation.
         let encryption = encryption.for_other_store();
         Self { checkpoints: checkpoints.to_owned(), objects, encryption }
     }
@@ -58,7 +59,8 @@ impl Bases {
         shared::encode_during(upload, content, &mut sealer, &AtomicBool::new(false))
     }
 
-    /// Removes a base that no entry names or will name. Best effort: the next timeline removes it too.
+    /// Removes a base that no entry names or will name. Best effort: the next timeline removes it
+    /// too.
     pub(crate) async fn discard(&self, first: Revision) {
         match &self.objects {
             Some(objects) => drop(objects.delete(&shared::base_name(first)).await),
@@ -80,7 +82,8 @@ impl Bases {
     }
 }
 
-/// Makes the state after a timeline's entry the newest checkpoint in `checkpoints`. Can be repeated after an interruption.
+/// Makes the state after a timeline's entry the newest checkpoint in `checkpoints`. Can be repeated
+/// after an interruption.
 pub(crate) async fn install(
     superseded: Superseded,
     checkpoints: &Path,
@@ -93,7 +96,8 @@ pub(crate) async fn install(
     tracing::info!(%position, revision = %first, "loading the state of a new timeline");
 
     if let Some(objects) = objects {
-        // A leader deletes the base once it has shared a checkpoint of the timeline, which may happen at any moment.
+        // A leader deletes the base once it has shared a checkpoint of the timeline, which may
+        // happen at any moment.
         let before = Position(position.0 - 1);
         let fetch_later = || shared::fetch(objects, checkpoints, before, reserve);
         if fetch_later().await? {
@@ -120,7 +124,8 @@ pub(crate) async fn install(
     written.and_then(|_| file::remove_before(checkpoints, position, reserve)).map_err(no_room)
 }
 
-/// Removes the local files of bases. Call it only when the member has passed every entry that names one.
+/// Removes the local files of bases. Call it only when the member has passed every entry that names
+/// one.
 pub(crate) fn clear(checkpoints: &Path) {
     // The folder is usually absent.
     drop(fs::remove_dir_all(folder(checkpoints)));

@@ -155,8 +155,8 @@ impl Unfinished {
         // The parity of an earlier checkpoint of the same slot does not fit this one.
         companion::remove(&self.named)?;
 
-        // A rename over a checkpoint of the same slot would free its blocks. After an exchange, dropping this value
-        // gives them to the reserve.
+        // A rename over a checkpoint of the same slot would free its blocks. After an exchange,
+        // dropping this value gives them to the reserve.
         let is_exchanged = self.reserve.is_disk_full()
             && self.named.is_file()
             && renameat_with(CWD, &self.path, CWD, &self.named, RenameFlags::EXCHANGE).is_ok();
@@ -164,7 +164,8 @@ impl Unfinished {
             fs::rename(&self.path, &self.named)?;
             self.finished = true;
         }
-        // The file has its name, so this error must not pass for a full disk, which leaves nothing behind.
+        // The file has its name, so this error must not pass for a full disk, which leaves nothing
+        // behind.
         sync_folder(&self.named).map_err(io::Error::other)?;
 
         self.parity.save(&self.named, &self.reserve);
@@ -243,7 +244,8 @@ pub(crate) fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
     Ok(listing.checkpoints.into_iter().next_back())
 }
 
-/// Gives the space of interrupted writes back to the reserve, if it lacks any. [`newest`] removes what is left.
+/// Gives the space of interrupted writes back to the reserve, if it lacks any. [`newest`] removes
+/// what is left.
 pub(crate) fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
     let listing = folder.and_then(|folder| list(folder).ok()).unwrap_or_default();
     for path in listing.unfinished {

@@ -1,4 +1,5 @@
-//! The work of one checkpoint, outside the commit loop: write it, then remove what it makes unnecessary.
+//! The work of one checkpoint, outside the commit loop: write it, then remove what it makes
+//! unnecessary.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -94,17 +95,19 @@ impl Job {
             self.names.iter().for_each(Named::set);
         }
 
-        // A failed removal is repeated after the next checkpoint, or for value files at the next start.
+        // A failed removal is repeated after the next checkpoint, or for value files at the next
+        // start.
         let replaced = self.replaced;
         let remove_replaced = || replaced.iter().try_for_each(|path| retired.remove(path));
         let removed = match &written {
             Ok(_) => file::remove_before(&folder, position, &room.reserve).and(remove_replaced()),
-            // Writes through other members can outgrow the reserve. The cluster has the state, so the last checkpoint
-            // may go, and with it the value files that it keeps on the disk.
+            // Writes through other members can outgrow the reserve. The cluster has the state, so
+            // the last checkpoint may go, and with it the value files that it keeps on the disk.
             Err(error) if is_full(error) && !replaced.is_empty() && scope.has_copy(&*journal) => {
                 remove_all(&folder, &room).and_then(|()| remove_replaced())
             }
-            // A member that has started on a full disk has no reserve yet. The next attempt gets the space of these.
+            // A member that has started on a full disk has no reserve yet. The next attempt gets
+            // the space of these.
             Err(error) if is_full(error) => {
                 self.never_named.iter().try_for_each(|path| retired.remove(path))
             }

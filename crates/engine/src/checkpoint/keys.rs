@@ -85,7 +85,8 @@ fn keys_in(folder: &Path) -> Result<BTreeSet<String>, String> {
     Ok(keys)
 }
 
-/// `None` for a file that is gone or has no header yet. The writer of the latter still holds its key.
+/// `None` for a file that is gone or has no header yet. The writer of the latter still holds its
+/// key.
 fn key_of_values(path: &Path) -> Result<Option<String>, String> {
     let key = match start_of(path)?.as_deref().and_then(values::encryption_header) {
         None => return Ok(None),

@@ -1,7 +1,8 @@
 //! Checkpoints: the state at a slot, written while the member serves.
 //!
 //! One job runs at a time, outside the commit loop. It writes a temporary file, syncs and renames
-//! it, and only then trims the journal. A store without value files gets full checkpoints, others incremental ones.
+//! it, and only then trims the journal. A store without value files gets full checkpoints, others
+//! incremental ones.
 
 mod applied;
 pub(crate) mod base;
@@ -180,7 +181,8 @@ impl Checkpointer {
         }
     }
 
-    /// Starts a checkpoint if one is due. In a cluster, only the leader shares it and trims the journal.
+    /// Starts a checkpoint if one is due. In a cluster, only the leader shares it and trims the
+    /// journal.
     pub(crate) fn consider(
         &mut self,
         state: &State,
@@ -204,10 +206,12 @@ impl Checkpointer {
 
         if std::mem::take(&mut self.failed) {
             self.failed_at = Some(now);
-            // The shortage may have ended meanwhile, but the space that the job was to free is still taken.
+            // The shortage may have ended meanwhile, but the space that the job was to free is
+            // still taken.
             self.was_full |= self.began_full;
         }
-        // Waiting for the size of the last one bounds both the write amplification and the time to replay.
+        // Waiting for the size of the last one bounds both the write amplification and the time to
+        // replay.
         let has_grown = self.since_last >= self.after.max(self.last.bytes);
         let due = (has_grown || self.encryption.wants_checkpoint())
             && state.position() > self.last.position;
@@ -230,8 +234,8 @@ impl Checkpointer {
 
     /// True if the disk is full and a checkpoint would free some of it.
     ///
-    /// After a compaction the reserve shrinks, which can end the shortage before the deleted data has left the disk. So
-    /// this decides once more after the end.
+    /// After a compaction the reserve shrinks, which can end the shortage before the deleted data
+    /// has left the disk. So this decides once more after the end.
     fn relieves_disk(&mut self, state: &State, mover: &Mover) -> bool {
         // A compaction or a rewrite under way makes the checkpoint smaller, or lets it free more.
         if state.needs_maintenance() || mover.is_running() || !std::mem::take(&mut self.was_full) {
@@ -256,8 +260,8 @@ impl Checkpointer {
         trade.pays()
     }
 
-    /// True if a checkpoint is worth writing for the files that it makes unnecessary: replaced value files, or a
-    /// checkpoint of the other kind.
+    /// True if a checkpoint is worth writing for the files that it makes unnecessary: replaced
+    /// value files, or a checkpoint of the other kind.
     fn frees_space(&self, state: &State, mover: &Mover) -> bool {
         let replaced = mover.replaced_bytes();
         let is_converted =

@@ -1,8 +1,9 @@
 //! The parity of a checkpoint, from which damaged pages of that file are computed again.
 //!
-//! A single server trims its journal behind its only checkpoint, so without this one changed byte would lose the store.
-//! The file is cut into pages, and page `n` belongs to column `n % COLUMNS`. One damaged page in each column can be
-//! mended. The companion `<slot>.parity`, with little-endian numbers:
+//! A single server trims its journal behind its only checkpoint, so without this one changed byte
+//! would lose the store. The file is cut into pages, and page `n` belongs to column `n % COLUMNS`.
+//! One damaged page in each column can be mended. The companion `<slot>.parity`, with little-endian
+//! numbers:
 //!
 //! ```text
 //! 8       MRDNPAR1
@@ -99,8 +100,8 @@ impl Write for Parity {
     }
 }
 
-/// Gives a checkpoint that has just been loaded a parity, unless it has one. An earlier version has written none, and
-/// neither has a member whose disk was full.
+/// Gives a checkpoint that has just been loaded a parity, unless it has one. An earlier version has
+/// written none, and neither has a member whose disk was full.
 pub(crate) fn protect(checkpoint: &Path, reserve: &Reserve) {
     if reserve.is_disk_full() || Parity::load(checkpoint).is_some() {
         return;
@@ -115,7 +116,8 @@ pub(crate) fn protect(checkpoint: &Path, reserve: &Reserve) {
 }
 
 impl Mended {
-    /// Reads `checkpoint` and computes its damaged pages. `None` if there are none, or too many, or if it has no parity.
+    /// Reads `checkpoint` and computes its damaged pages. `None` if there are none, or too many, or
+    /// if it has no parity.
     pub(super) fn of(checkpoint: &Path) -> Option<Self> {
         let Parity { length, checksums, mut row } = Parity::load(checkpoint)?;
         let file = File::open(checkpoint).ok()?;
@@ -168,7 +170,8 @@ impl Mended {
         Ok(())
     }
 
-    /// Writes the pages back durably. Only damaged pages are touched, so an interruption does no further harm.
+    /// Writes the pages back durably. Only damaged pages are touched, so an interruption does no
+    /// further harm.
     pub(crate) fn write_to(&self, checkpoint: &Path) -> io::Result<()> {
         let file = File::options().write(true).open(checkpoint)?;
         for (offset, page) in &self.pages {

@@ -1,4 +1,5 @@
-//! Loads a checkpoint file. A second thread reads, verifies and decrypts blocks ahead of the loader.
+//! Loads a checkpoint file. A second thread reads, verifies and decrypts blocks ahead of the
+//! loader.
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
@@ -26,13 +27,15 @@ const MAX_BLOCK: u32 = 1 << 30;
 /// The blocks in memory at a time.
 const READ_AHEAD: usize = 4;
 
-/// Reads a checkpoint for a subcommand. An error names the file, and the offset of damage or the missing key.
+/// Reads a checkpoint for a subcommand. An error names the file, and the offset of damage or the
+/// missing key.
 pub(crate) fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
     let state = load(path, encryption, &mut ValueFolder::temporary(), &mut |_| {})?.state;
     verified(state)
 }
 
-/// Reads all values on disk, for a subcommand that needs the whole state and should fail before it writes anything.
+/// Reads all values on disk, for a subcommand that needs the whole state and should fail before it
+/// writes anything.
 pub(crate) fn verified(state: State) -> Result<State, OpenError> {
     let found = match state::undecided(&state) {
         Some(undecided) => Some(undecided.to_string()),
@@ -61,7 +64,8 @@ pub(crate) struct Repair {
     pub(crate) pages: Mended,
 }
 
-/// As [`read`]. `values` gets the state's value files, and `progress` the bytes read so far. Does not change the file.
+/// As [`read`]. `values` gets the state's value files, and `progress` the bytes read so far. Does
+/// not change the file.
 pub(crate) fn load(
     path: &Path,
     encryption: &Encryption,

@@ -1,8 +1,9 @@
 //! Tells a member whose files hold a lost history that an operator has ended that history.
 //!
-//! Such a member cannot reach the entry of the new timeline, because the journal does not continue its files. So a repair
-//! also leaves a notice beside the journal, which names the timeline's first revision. A member that has never reached
-//! that revision gives up its files and loads the store like a new member.
+//! Such a member cannot reach the entry of the new timeline, because the journal does not continue
+//! its files. So a repair also leaves a notice beside the journal, which names the timeline's first
+//! revision. A member that has never reached that revision gives up its files and loads the store
+//! like a new member.
 
 use std::fs;
 use std::io::{self, Write};
@@ -38,7 +39,8 @@ pub(crate) async fn last(objects: &dyn Objects) -> Result<Option<Revision>, Jour
     Ok(notices(objects).await?.into_iter().max())
 }
 
-/// Removes the member's state from `folder` if it is from before the last repair. Returns that repair's revision.
+/// Removes the member's state from `folder` if it is from before the last repair. Returns that
+/// repair's revision.
 ///
 /// The copy that a member has kept of a lost history stays.
 pub(crate) async fn obey(

@@ -1,8 +1,9 @@
 //! Replaces a single server's history by a checkpoint that its journal does not lead to.
 //!
-//! As long as the journal has the entries before that checkpoint, a replay of them would give another state: the archive
-//! would continue its old timeline, and healing would fetch its values. So the checkpoint waits in a folder of its own
-//! until the journal has been trimmed, and no store opens while it waits.
+//! As long as the journal has the entries before that checkpoint, a replay of them would give
+//! another state: the archive would continue its old timeline, and healing would fetch its values.
+//! So the checkpoint waits in a folder of its own until the journal has been trimmed, and no store
+//! opens while it waits.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -19,8 +20,8 @@ use crate::error::OpenError;
 /// The subfolder in which the checkpoint waits.
 const WAITING: &str = "salvaged";
 
-/// The first step, after which the replacement is decided. The journal must end with the checkpoint's slot, and that
-/// entry must begin a segment.
+/// The first step, after which the replacement is decided. The journal must end with the
+/// checkpoint's slot, and that entry must begin a segment.
 pub(crate) fn write(
     folder: &Path,
     checkpoint: &Checkpoint,
@@ -30,15 +31,17 @@ pub(crate) fn write(
     written.map(drop).map_err(|error| failed(folder, &error))
 }
 
-/// The second step, if the first was taken. Can be repeated after an interruption. `journal` is the file journal itself,
-/// because those that wrap it for encryption or an archive keep entries that they are asked to trim.
+/// The second step, if the first was taken. Can be repeated after an interruption. `journal` is the
+/// file journal itself, because those that wrap it for encryption or an archive keep entries that
+/// they are asked to trim.
 pub(crate) async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenError> {
     let failed = |error| failed(folder, &error);
     if !folder.join(WAITING).exists() {
         return Ok(());
     }
 
-    // An earlier version ignores the checkpoint. If it has appended since, its history is the one that counts.
+    // An earlier version ignores the checkpoint. If it has appended since, its history is the one
+    // that counts.
     if let Some((path, position)) = waiting(folder).map_err(failed)?
         && journal.tail().await? == Slot(position.0).next()
     {

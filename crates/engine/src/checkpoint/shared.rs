@@ -26,7 +26,8 @@ const KEPT: usize = 2;
 const PIECE: usize = 256 << 10;
 /// The beginning of the name of a timeline's [base](super::base). Its first revision follows.
 ///
-/// An object with this beginning stays in the database, so that a wrong `--archive` cannot hide it from the members.
+/// An object with this beginning stays in the database, so that a wrong `--archive` cannot hide it
+/// from the members.
 const BASE: &str = "store.base.";
 
 /// Shares the full checkpoint at `position` in `folder`.
@@ -40,7 +41,8 @@ pub(super) fn share_file(
     block_on(share(pieces(file).boxed(), position, journal, objects))
 }
 
-/// Shares a state as a full checkpoint, which is encoded during the upload and takes no local space.
+/// Shares a state as a full checkpoint, which is encoded during the upload and takes no local
+/// space.
 pub(super) fn share_state(
     checkpoint: &Checkpoint,
     sealer: &mut CheckpointSealer,
@@ -108,8 +110,8 @@ async fn share(
     Ok(())
 }
 
-/// Deletes the bases that a shared checkpoint at `revision` has made unnecessary. An entry that names one of them has
-/// come before that checkpoint, or is refused.
+/// Deletes the bases that a shared checkpoint at `revision` has made unnecessary. An entry that
+/// names one of them has come before that checkpoint, or is refused.
 pub(super) async fn remove_bases(
     objects: &dyn Objects,
     revision: Revision,
@@ -168,7 +170,8 @@ pub(crate) async fn replace(
         .map_err(|error| error.to_string())?;
     let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
     objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
-    // A later one is from a leader that has gone on meanwhile, and may have trimmed the journal behind it.
+    // A later one is from a leader that has gone on meanwhile, and may have trimmed the journal
+    // behind it.
     for other in positions(objects).await.map_err(failed)? {
         if other < position {
             objects.delete(&name(other)).await.map_err(failed)?;
@@ -211,7 +214,8 @@ pub(crate) async fn fetch(
     Ok(true)
 }
 
-/// Downloads the object `name` as the checkpoint of `position`. Returns false if there is no such object.
+/// Downloads the object `name` as the checkpoint of `position`. Returns false if there is no such
+/// object.
 pub(super) async fn download(
     objects: &dyn Objects,
     name: &str,
@@ -241,8 +245,8 @@ fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
     OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
 }
 
-/// Removes a member's checkpoints and value files, so that it recovers from the shared ones. Returns false and keeps
-/// them if the journal and the shared checkpoints cannot rebuild the state.
+/// Removes a member's checkpoints and value files, so that it recovers from the shared ones.
+/// Returns false and keeps them if the journal and the shared checkpoints cannot rebuild the state.
 pub(crate) async fn discard_local(
     folder: &Path,
     journal: &dyn Journal,

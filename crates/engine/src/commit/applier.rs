@@ -23,8 +23,8 @@ const COMPACTION_STEP: usize = 1_000;
 /// How long a client that does not read may keep replaced value files on the disk.
 const IDLE_READER: Duration = Duration::from_secs(60);
 
-/// Owns the state machine and keeps everything that derives from it current: the published view, the status, lease
-/// deadlines, value files and checkpoints.
+/// Owns the state machine and keeps everything that derives from it current: the published view,
+/// the status, lease deadlines, value files and checkpoints.
 pub(crate) struct Applier {
     pub(super) state: State,
     shared: Arc<Shared>,

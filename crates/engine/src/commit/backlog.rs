@@ -56,8 +56,8 @@ impl Batch {
     }
 }
 
-/// The ordered commands that wait for an entry, and the clients whose commands went to the leader. It also collects the
-/// load that the inbox gets back.
+/// The ordered commands that wait for an entry, and the clients whose commands went to the leader.
+/// It also collects the load that the inbox gets back.
 #[derive(Default)]
 pub(crate) struct Backlog {
     /// Commands whose first attempt had no effect. They go first.
@@ -107,8 +107,8 @@ impl Backlog {
         self.retries.push_back(Pending { command, size, source });
     }
 
-    /// Takes the next commands: at most `max_bytes`, but at least one. Cancelled requests are dropped, so the batch may
-    /// be empty.
+    /// Takes the next commands: at most `max_bytes`, but at least one. Cancelled requests are
+    /// dropped, so the batch may be empty.
     pub(crate) fn next_batch(&mut self, max_bytes: usize) -> Batch {
         let mut batch = Batch::default();
         let expected = (self.retries.len() + self.fresh.len()).min(1024);
@@ -136,8 +136,8 @@ impl Backlog {
         }
     }
 
-    /// Queues a batch again that had no effect. The commands of followers stay only with `keep_forwarded`. Returns the
-    /// commands without a sender.
+    /// Queues a batch again that had no effect. The commands of followers stay only with
+    /// `keep_forwarded`. Returns the commands without a sender.
     pub(super) fn retry(&mut self, batch: Batch, keep_forwarded: bool) -> Vec<Command> {
         self.released.add(batch.load);
         let mut origins = batch.origins.into_iter().flat_map(forwarded_ids).peekable();
@@ -197,7 +197,8 @@ impl Backlog {
         self.released.add(load);
     }
 
-    /// Fails the clients that `select` chooses and drops their queued commands. A forwarded one may still take effect.
+    /// Fails the clients that `select` chooses and drops their queued commands. A forwarded one may
+    /// still take effect.
     pub(super) fn fail(&mut self, error: &EngineError, select: impl Fn(&Waiter) -> bool) {
         let removed =
             self.remove_if(|source| matches!(source, Source::Client(waiter) if select(waiter)));

@@ -10,7 +10,8 @@ use crate::incarnation::{Database, Incarnation, Witness};
 /// The pause between two attempts to begin a timeline, which the journal may refuse.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Compares the database's present incarnation, and the archive's revision, with what the store has accounted for.
+/// Compares the database's present incarnation, and the archive's revision, with what the store has
+/// accounted for.
 pub(crate) struct Continuity {
     database: Option<Arc<dyn Database>>,
     /// The incarnation up to which nothing is in doubt. `None` if the store has never recorded one.
@@ -54,7 +55,8 @@ impl Continuity {
         continuity
     }
 
-    /// The reason why the leader of `epoch` must begin a timeline before it gives out the revision after `revision`.
+    /// The reason why the leader of `epoch` must begin a timeline before it gives out the revision
+    /// after `revision`.
     pub(super) fn doubt(
         &mut self,
         epoch: Epoch,

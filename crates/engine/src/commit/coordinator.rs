@@ -1,4 +1,5 @@
-//! The interface between the commit loop and replication, and its implementation for a member without a cluster.
+//! The interface between the commit loop and replication, and its implementation for a member
+//! without a cluster.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use crate::entries::Stored;
 use crate::error::EngineError;
 use crate::status::Role;
 
-/// Decides what a member does with its backlog, and sees every entry that it applies. The commit loop calls it.
+/// Decides what a member does with its backlog, and sees every entry that it applies. The commit
+/// loop calls it.
 pub(crate) trait Coordinator: Send {
     /// An input from outside the commit path, such as a message of a peer.
     type Input: Send;
@@ -45,8 +47,8 @@ pub(crate) trait Coordinator: Send {
     fn shut_down(&mut self, _: &mut Node) {}
 }
 
-/// The coordinator of the only member of a journal. It leads; if another process claims an epoch, it claims the next one
-/// as soon as it has a command.
+/// The coordinator of the only member of a journal. It leads; if another process claims an epoch,
+/// it claims the next one as soon as it has a command.
 pub(crate) struct Standalone;
 
 impl Standalone {

@@ -1,8 +1,9 @@
 //! Frees the memory of the deletions that a compaction has kept.
 //!
-//! A compaction keeps the deletions exactly at its revision, because a watcher may start there. An operator who deletes
-//! keys to get below `--memory-limit` and then compacts at the newest revision would therefore gain little. So, while
-//! the keys fill the limit, the leader compacts one revision further as soon as there is one.
+//! A compaction keeps the deletions exactly at its revision, because a watcher may start there. An
+//! operator who deletes keys to get below `--memory-limit` and then compacts at the newest revision
+//! would therefore gain little. So, while the keys fill the limit, the leader compacts one revision
+//! further as soon as there is one.
 
 use std::time::Duration;
 

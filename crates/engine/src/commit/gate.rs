@@ -1,7 +1,8 @@
 //! Keeps a leader from giving out revisions that a forgotten part of the history may have had.
 //!
-//! The leader passes [`may_order`] before it orders any command. If the database's incarnation or the archive leaves a
-//! doubt, it first begins a timeline, which costs clients one list and is safe whether or not anything was lost.
+//! The leader passes [`may_order`] before it orders any command. If the database's incarnation or
+//! the archive leaves a doubt, it first begins a timeline, which costs clients one list and is safe
+//! whether or not anything was lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +17,14 @@ use crate::incarnation::{self, Incarnation};
 use crate::level::{check_command, next_level};
 use crate::status::{Role, StopReason};
 
-/// How often a member compares the database's incarnation with the recorded one. That needs no request if they agree.
+/// How often a member compares the database's incarnation with the recorded one. That needs no
+/// request if they agree.
 const RECORD_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause after the database has failed to answer.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// True if the leader may order commands. Otherwise it begins a timeline as soon as its pipeline has drained.
+/// True if the leader may order commands. Otherwise it begins a timeline as soon as its pipeline
+/// has drained.
 ///
 /// `is_followed_by_all` tells whether every other member is connected to this one.
 pub(crate) fn may_order(node: &mut Node, is_followed_by_all: impl FnOnce() -> bool) -> bool {
@@ -66,8 +69,9 @@ pub(crate) fn may_append_detached(node: &Node) -> bool {
     node.shared.continuity.lock().is_free_of_doubt(node.state().revision())
 }
 
-/// Lets appends reach the database's present incarnation, unless one in flight could give out a revision that is in doubt.
-/// Such an append cannot be taken back, so the member then stops, and begins a timeline after its next start.
+/// Lets appends reach the database's present incarnation, unless one in flight could give out a
+/// revision that is in doubt. Such an append cannot be taken back, so the member then stops, and
+/// begins a timeline after its next start.
 pub(crate) fn admit_incarnation(node: &mut Node, is_followed_by_all: impl FnOnce() -> bool) {
     let shared = Arc::clone(&node.shared);
     let Some(database) = &shared.options.database else { return };
@@ -88,7 +92,8 @@ pub(crate) fn admit_incarnation(node: &mut Node, is_followed_by_all: impl FnOnce
         return database.append_only_to(present);
     }
 
-    // A member that finds its own entries lost must end for that reason instead, because it then saves its state.
+    // A member that finds its own entries lost must end for that reason instead, because it then
+    // saves its state.
     if is_present(continuity.compared) {
         drop(continuity);
         let why = "the journal's database has changed while an entry was on its way, and may have lost others";
@@ -131,7 +136,8 @@ async fn update_record(
         tracing::info!(?present, "recorded the database's incarnation");
         shared.continuity.lock().found_record(present);
     } else if is_settled {
-        // Only a leader writes the record. This member looks at it again when it leads, because it may not exist.
+        // Only a leader writes the record. This member looks at it again when it leads, because it
+        // may not exist.
         shared.continuity.lock().accept(present);
     } else {
         journal.tail().await?;

@@ -1,4 +1,5 @@
-//! The queue of requests for the commit loop. The loop empties it in one swap, so a batch costs one lock.
+//! The queue of requests for the commit loop. The loop empties it in one swap, so a batch costs one
+//! lock.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -139,8 +140,8 @@ pub(super) struct Taken {
     pub(super) closed: bool,
 }
 
-/// A bounded queue with many senders and one receiver. Its limits count a command until the loop releases it, so they
-/// also bound the backlog and the appends in flight.
+/// A bounded queue with many senders and one receiver. Its limits count a command until the loop
+/// releases it, so they also bound the backlog and the appends in flight.
 pub(crate) struct Inbox {
     queues: Mutex<Queues>,
     /// Changes only under the lock.
@@ -196,8 +197,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// Moves all commands to the end of `commands`, and all queries to `queries` if that is empty. `released` no longer
-    /// counts against the limits.
+    /// Moves all commands to the end of `commands`, and all queries to `queries` if that is empty.
+    /// `released` no longer counts against the limits.
     pub(super) fn take(
         &self,
         commands: &mut VecDeque<Pending>,

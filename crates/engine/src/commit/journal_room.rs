@@ -8,7 +8,8 @@ use state::Position;
 /// Only an append shows whether there is room again, and an idle store makes none.
 const REMEMBERED: Duration = Duration::from_secs(60);
 
-/// The last refusal. The journal counts as full until an entry is applied after it, or for [`REMEMBERED`].
+/// The last refusal. The journal counts as full until an entry is applied after it, or for
+/// [`REMEMBERED`].
 #[derive(Default)]
 pub(crate) struct JournalRoom(Mutex<Option<Refusal>>);
 

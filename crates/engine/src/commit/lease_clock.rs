@@ -1,7 +1,8 @@
 //! The deadlines of leases. The state machine has the leases and their keys, but no time.
 //!
-//! Renewals are not journalled: a renewal moves a deadline in memory. After a restart every lease has
-//! its full time again, as in etcd. The time of an outage is [given back](LeaseClock::make_up_for).
+//! Renewals are not journalled: a renewal moves a deadline in memory. After a restart every lease
+//! has its full time again, as in etcd. The time of an outage is [given
+//! back](LeaseClock::make_up_for).
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -11,15 +12,15 @@ use parking_lot::Mutex;
 use state::LeaseId;
 use tokio::sync::Notify;
 
-/// Revocations of expired leases in flight at a time, so that a mass expiry shares the journal with other traffic
-/// (etcd: 500 every 500 ms).
+/// Revocations of expired leases in flight at a time, so that a mass expiry shares the journal with
+/// other traffic (etcd: 500 every 500 ms).
 const MAX_REVOCATIONS: usize = 500;
 
 /// A revocation that had no effect is proposed again after this long.
 const RETRY: Duration = Duration::from_secs(3);
 
-/// After an outage, a client gets as long as the outage and this margin to renew, but no more than the maximum. It may be
-/// backing off, or its member may still be reconnecting to the journal.
+/// After an outage, a client gets as long as the outage and this margin to renew, but no more than
+/// the maximum. It may be backing off, or its member may still be reconnecting to the journal.
 const GRACE_MARGIN: Duration = Duration::from_secs(1);
 const MAX_GRACE: Duration = Duration::from_secs(10);
 
@@ -27,8 +28,8 @@ const MAX_GRACE: Duration = Duration::from_secs(10);
 struct Deadline {
     at: Duration,
     ttl: Duration,
-    /// The grace that outages have added since the last renewal. It is limited, or frequent outages would keep a lease
-    /// alive that nobody renews.
+    /// The grace that outages have added since the last renewal. It is limited, or frequent outages
+    /// would keep a lease alive that nobody renews.
     grace_used: Duration,
     /// The lease can no longer be renewed.
     expired: bool,
@@ -68,7 +69,8 @@ struct Deadlines {
 }
 
 impl Deadlines {
-    /// The expired lease with the earliest deadline. Drops or requeues outdated entries until it heads the queue.
+    /// The expired lease with the earliest deadline. Drops or requeues outdated entries until it
+    /// heads the queue.
     fn first_due(&mut self, now: Duration) -> Option<LeaseId> {
         while let Some(&Reverse((at, id))) = self.queue.peek() {
             if at > now || self.stopped {
@@ -97,8 +99,8 @@ impl Deadlines {
     }
 }
 
-/// The deadline of each lease, shared by request handlers and the commit loop. Only the leader's is accurate. It
-/// reports expired leases and never revokes one itself.
+/// The deadline of each lease, shared by request handlers and the commit loop. Only the leader's is
+/// accurate. It reports expired leases and never revokes one itself.
 #[derive(Default)]
 pub(crate) struct LeaseClock {
     deadlines: Mutex<Deadlines>,
@@ -136,15 +138,17 @@ impl LeaseClock {
         }
     }
 
-    /// Postpones all deadlines after an outage in which no lease could be renewed. A lease that had expired before stays so.
+    /// Postpones all deadlines after an outage in which no lease could be renewed. A lease that had
+    /// expired before stays so.
     ///
-    /// A lease that nobody renews therefore ends after its TTL and a grace of at most the same again, up to
-    /// [`MAX_GRACE`], not counting the outages themselves.
+    /// A lease that nobody renews therefore ends after its TTL and a grace of at most the same
+    /// again, up to [`MAX_GRACE`], not counting the outages themselves.
     pub(crate) fn make_up_for(&self, outage: Duration, now: Duration) {
         for due in self.deadlines.lock().leases.values_mut().filter(|due| !due.expired) {
             due.make_up_for(outage, now);
         }
-        // A renewal that came before this call has found its lease overdue, and waits for the revocation.
+        // A renewal that came before this call has found its lease overdue, and waits for the
+        // revocation.
         self.removed.notify_waiters();
     }
 
@@ -185,14 +189,16 @@ impl LeaseClock {
         Renewal::Renewed(i64::try_from(due.ttl.as_secs()).unwrap_or(i64::MAX))
     }
 
-    /// Applies a renewal from the journal. It precedes any revocation in flight, so it also revives an expired lease.
+    /// Applies a renewal from the journal. It precedes any revocation in flight, so it also revives
+    /// an expired lease.
     pub(crate) fn renewed(&self, id: LeaseId, now: Duration) {
         let mut deadlines = self.deadlines.lock();
         let Some(due) = deadlines.leases.get_mut(&id) else { return };
         due.reset(now);
     }
 
-    /// Resolves at the next revocation, and after an outage. Create it before checking a lease, so that none is missed.
+    /// Resolves at the next revocation, and after an outage. Create it before checking a lease, so
+    /// that none is missed.
     pub(crate) fn removed(&self) -> tokio::sync::futures::Notified<'_> {
         self.removed.notified()
     }

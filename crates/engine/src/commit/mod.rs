@@ -1,7 +1,7 @@
 //! The commit path: order, append, apply, publish, respond.
 //!
-//! A command passes `inbox`, `backlog`, `pipeline` and `applier`. `node` owns the last three, and `run` is the one
-//! task that drives it. A [`Coordinator`] decides when this member may append.
+//! A command passes `inbox`, `backlog`, `pipeline` and `applier`. `node` owns the last three, and
+//! `run` is the one task that drives it. A [`Coordinator`] decides when this member may append.
 
 mod applier;
 mod backlog;

@@ -22,8 +22,8 @@ use crate::level;
 use crate::observer::CommitTimes;
 use crate::status::{Progress, Role, StopReason};
 
-/// The local half of a member: its backlog, appends and state machine. The commit loop owns it. It knows no other
-/// member; the coordinator sets its role and tells it when to append.
+/// The local half of a member: its backlog, appends and state machine. The commit loop owns it. It
+/// knows no other member; the coordinator sets its role and tells it when to append.
 pub(crate) struct Node {
     pub(crate) shared: Arc<Shared>,
     pub(crate) backlog: Backlog,
@@ -33,7 +33,8 @@ pub(crate) struct Node {
     quota: Quota,
     kept_deletions: KeptDeletions,
     pub(crate) role: Role,
-    /// Set while the leader that the state names has been silent for too long, or is cut off from the journal.
+    /// Set while the leader that the state names has been silent for too long, or is cut off from
+    /// the journal.
     pub(crate) leader_lost: bool,
     /// Set by the coordinator if the journal is shared.
     pub(crate) journal_answers: Option<JournalAnswers>,
@@ -77,14 +78,15 @@ impl Node {
         self.backlog.take_from(&self.shared.inbox, &mut self.queries)
     }
 
-    /// True if the next append directly follows the applied state, so that a decision made on this state still holds
-    /// if that append is committed.
+    /// True if the next append directly follows the applied state, so that a decision made on this
+    /// state still holds if that append is committed.
     pub(crate) fn is_at_tail(&self) -> bool {
         self.pipeline.is_empty()
             && self.pipeline.next_slot == Slot(self.state().position().0).next()
     }
 
-    /// The next batch to append. While an append is in flight a small batch waits for more commands.
+    /// The next batch to append. While an append is in flight a small batch waits for more
+    /// commands.
     pub(crate) fn next_batch(&mut self, max_in_flight: usize) -> Option<Batch> {
         let options = &self.shared.options;
         let mut max_bytes = options.max_batch_bytes;
@@ -108,8 +110,8 @@ impl Node {
         None
     }
 
-    /// The size of further commands for which the leader starts another append. Fewer need not wake the commit loop: the
-    /// outcome of the append in flight does.
+    /// The size of further commands for which the leader starts another append. Fewer need not wake
+    /// the commit loop: the outcome of the append in flight does.
     pub(super) fn missing_bytes(&self) -> usize {
         if self.role != Role::Leader || self.pipeline.is_empty() {
             return 0;
@@ -129,11 +131,11 @@ impl Node {
         self.pipeline.send(append);
     }
 
-    /// Revokes expired leases. Returns false if that has to wait for the pipeline to drain; nothing else may be
-    /// appended meanwhile.
+    /// Revokes expired leases. Returns false if that has to wait for the pipeline to drain; nothing
+    /// else may be appended meanwhile.
     ///
-    /// A detached member renews a lease by an entry. At the tail such an entry is either applied already, or it takes
-    /// the very slot of the revocation.
+    /// A detached member renews a lease by an entry. At the tail such an entry is either applied
+    /// already, or it takes the very slot of the revocation.
     pub(crate) fn revoke_expired_leases(&mut self) -> bool {
         if !self.leases_due {
             return true;
@@ -163,7 +165,8 @@ impl Node {
         self.pipeline.next_slot = self.pipeline.next_slot.max(stored.slot.next());
         let outcomes = self.applier.apply(stored, entry, times, self.progress());
         if let Some(undecided) = state::undecided(self.state()) {
-            // The entry is committed, so it must be applied. Recovery can wait for a good copy; this loop cannot.
+            // The entry is committed, so it must be applied. Recovery can wait for a good copy;
+            // this loop cannot.
             let error = self.stop(StopReason::Overtaken, undecided.to_string());
             self.abort(&error);
             self.queries.clear();
@@ -175,7 +178,8 @@ impl Node {
         outcomes
     }
 
-    /// Responds to the clients of an applied entry. If its epoch was over, their commands are tried again.
+    /// Responds to the clients of an applied entry. If its epoch was over, their commands are tried
+    /// again.
     pub(crate) fn respond(&mut self, append: InFlight, outcomes: Vec<Outcome>, durable: Duration) {
         assert_eq!(outcomes.len(), append.entry.commands.len());
         if state::undecided(self.state()).is_some() {
@@ -202,8 +206,9 @@ impl Node {
         }
     }
 
-    /// Queues a batch of `epoch` again that had no effect. If the epoch is over, followers send their commands to the
-    /// new leader themselves. Internal commands may be out of date and are dropped.
+    /// Queues a batch of `epoch` again that had no effect. If the epoch is over, followers send
+    /// their commands to the new leader themselves. Internal commands may be out of date and are
+    /// dropped.
     pub(crate) fn retry(&mut self, epoch: Epoch, batch: Batch) {
         let still_leading = self.role == Role::Leader && epoch == self.state().epoch();
         let internal = self.backlog.retry(batch, still_leading);
@@ -276,8 +281,8 @@ impl Node {
         self.publish_status();
     }
 
-    /// A standalone member renews without its journal. But the renewal of an expired lease waits for the revocation,
-    /// and holds up all later ones on its stream.
+    /// A standalone member renews without its journal. But the renewal of an expired lease waits
+    /// for the revocation, and holds up all later ones on its stream.
     fn standalone_answers(&self, now: Duration) -> JournalAnswers {
         let is_revoking = self.leases_due || self.shared.leases.is_revoking();
         let wait = if is_revoking { self.pipeline.longest_wait(now) } else { Duration::ZERO };
@@ -293,8 +298,8 @@ impl Node {
         self.shared.status.lock().update(self.state(), self.progress());
     }
 
-    /// Stops the member and fails all queued requests with the error that it returns. Appends in flight still complete,
-    /// unless the journal has lost entries.
+    /// Stops the member and fails all queued requests with the error that it returns. Appends in
+    /// flight still complete, unless the journal has lost entries.
     pub(crate) fn stop(&mut self, reason: StopReason, mut why: String) -> EngineError {
         if reason == StopReason::Diverged {
             let (slot, revision) = (self.state().position(), self.state().revision());
@@ -319,7 +324,8 @@ impl Node {
         error
     }
 
-    /// Fails every request and stops waiting for the journal. Entries in flight may still become durable.
+    /// Fails every request and stops waiting for the journal. Entries in flight may still become
+    /// durable.
     pub(super) fn abort(&mut self, error: &EngineError) {
         self.stopped = true;
         for append in self.pipeline.abandon() {

@@ -1,4 +1,5 @@
-//! Measures the times in which a member could take no renewals, so that they do not count against leases.
+//! Measures the times in which a member could take no renewals, so that they do not count against
+//! leases.
 
 use std::time::Duration;
 
@@ -8,10 +9,12 @@ use super::lease_clock::LeaseClock;
 
 /// How often deadlines and the quota are checked (etcd: 500 ms).
 pub(super) const TICK: Duration = Duration::from_millis(250);
-/// While the journal has been silent for longer than this, clients are not told of their renewals in good time.
+/// While the journal has been silent for longer than this, clients are not told of their renewals
+/// in good time.
 const MAX_JOURNAL_WAIT: Duration = Duration::from_millis(500);
 
-/// The answers of the journal on which renewals depend. A member of a cluster needs one for each renewal.
+/// The answers of the journal on which renewals depend. A member of a cluster needs one for each
+/// renewal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JournalAnswers {
     /// When the last answer came.
@@ -20,10 +23,12 @@ pub(crate) struct JournalAnswers {
     pub(crate) wait: Duration,
 }
 
-/// Finds outages as gaps between the ticks at which renewals were possible. One rule thereby covers a journal that is
-/// away, a commit loop that is busy or waits for the disk, and a process that is suspended.
+/// Finds outages as gaps between the ticks at which renewals were possible. One rule thereby covers
+/// a journal that is away, a commit loop that is busy or waits for the disk, and a process that is
+/// suspended.
 ///
-/// It reads the timer that causes the ticks, not the engine's clock: a gap is a tick that came late or was left out.
+/// It reads the timer that causes the ticks, not the engine's clock: a gap is a tick that came late
+/// or was left out.
 pub(super) struct Outages {
     last_tick: Instant,
 }
@@ -33,8 +38,8 @@ impl Outages {
         Self { last_tick: Instant::now() }
     }
 
-    /// Gives the leases back the time of an outage that has ended. Returns the moment up to which deadlines count as
-    /// passed, or `None` during an outage.
+    /// Gives the leases back the time of an outage that has ended. Returns the moment up to which
+    /// deadlines count as passed, or `None` during an outage.
     pub(super) fn tick(
         &mut self,
         leases: &LeaseClock,
@@ -51,7 +56,8 @@ impl Outages {
             leases.make_up_for(gap - TICK, now);
         }
 
-        // An outage may have begun at any moment since the last answer, without having been noticed yet.
+        // An outage may have begun at any moment since the last answer, without having been noticed
+        // yet.
         Some(journal.last)
     }
 }

@@ -38,7 +38,8 @@ impl InFlight {
     }
 }
 
-/// Assigns slots to batches, appends them concurrently and yields the outcomes in the order of the slots.
+/// Assigns slots to batches, appends them concurrently and yields the outcomes in the order of the
+/// slots.
 pub(crate) struct Pipeline {
     shared: Arc<Shared>,
     journal: Arc<dyn Journal>,
@@ -96,7 +97,8 @@ impl Pipeline {
 
     /// Starts the append to the next slot.
     pub(super) fn send(&mut self, append: InFlight) {
-        // Only whole segments are trimmed. In a new one, the compaction also frees the segment with the deleted data.
+        // Only whole segments are trimmed. In a new one, the compaction also frees the segment with
+        // the deleted data.
         let reserve = &self.shared.options.reserve;
         if reserve.is_disk_full()
             && append.entry.commands.iter().any(is_compaction)
@@ -130,8 +132,9 @@ impl Pipeline {
         Some((self.appends.pop_front()?, outcome))
     }
 
-    /// Returns `first`, which the journal refused, and the appends behind it that it refused too. Their slots are free
-    /// again. If later appends wait behind those slots, empty entries fill the gap.
+    /// Returns `first`, which the journal refused, and the appends behind it that it refused too.
+    /// Their slots are free again. If later appends wait behind those slots, empty entries fill the
+    /// gap.
     pub(super) fn take_refused(&mut self, first: InFlight, epoch: Epoch) -> Vec<InFlight> {
         let mut refused = vec![first];
         while let Some(Some(next)) = self.outcomes.next().now_or_never() {
@@ -154,7 +157,8 @@ impl Pipeline {
         refused
     }
 
-    /// Fails the clients that have waited longer than `timeout`. Their commands may still take effect.
+    /// Fails the clients that have waited longer than `timeout`. Their commands may still take
+    /// effect.
     pub(super) fn expire(&mut self, timeout: Duration, now: Duration) {
         for waiter in self.appends.iter_mut().flat_map(|append| &mut append.waiters) {
             if let Some(late) = waiter.take_if(|waiter| waiter.has_waited(timeout, now)) {

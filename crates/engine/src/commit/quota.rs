@@ -1,7 +1,8 @@
 //! The quota: raises and clears the NOSPACE alarm.
 //!
-//! etcd's alarm stays until the operator compacts, defragments and disarms. Here it is cleared as soon as there is
-//! room. A delete frees nothing while history keeps the value, so under this alarm a compaction follows it.
+//! etcd's alarm stays until the operator compacts, defragments and disarms. Here it is cleared as
+//! soon as there is room. A delete frees nothing while history keeps the value, so under this alarm
+//! a compaction follows it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,7 +20,8 @@ use crate::values::Pressure;
 /// How often a write that waits for memory looks again.
 const MEMORY_POLL: Duration = Duration::from_millis(5);
 
-/// True if `bytes` more fit the quota. Otherwise raises the alarm, once for all concurrent requests.
+/// True if `bytes` more fit the quota. Otherwise raises the alarm, once for all concurrent
+/// requests.
 pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {
     if bytes > 0 {
         check_shortage(shared)?;
@@ -37,7 +39,8 @@ pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, Eng
     Box::pin(raise_alarm(shared, bytes)).await
 }
 
-/// Fails while this member cannot create files. The shortage is its own, so it raises no alarm for the cluster.
+/// Fails while this member cannot create files. The shortage is its own, so it raises no alarm for
+/// the cluster.
 pub(super) fn check_shortage(shared: &Shared) -> Result<(), EngineError> {
     match shared.options.reserve.shortage() {
         None => Ok(()),
@@ -112,8 +115,8 @@ impl Quota {
         Self { limit, recheck: true, deleted: false, manual: false, proposed: None }
     }
 
-    /// Notes what the commands of a batch mean for the alarm. `raised_here` is set while the engine raises
-    /// it itself.
+    /// Notes what the commands of a batch mean for the alarm. `raised_here` is set while the engine
+    /// raises it itself.
     pub(super) fn applied(
         &mut self,
         raised_here: &AtomicBool,
@@ -123,7 +126,8 @@ impl Quota {
         for (command, outcome) in commands.iter().map(Command::bare).zip(outcomes) {
             if self.proposed.as_ref() == Some(command) {
                 self.proposed = None;
-                // A retry would be refused too, unless authentication was enabled after the proposal was made.
+                // A retry would be refused too, unless authentication was enabled after the
+                // proposal was made.
                 self.recheck &= matches!(outcome.result, Ok(_) | Err(Refusal::UserEmpty));
             }
             match (command, &outcome.result) {

@@ -1,7 +1,7 @@
 //! The commit loop: the one task that changes a member's state.
 //!
-//! While an entry becomes durable the next batch fills. It is appended before the first is applied, so that the journal
-//! and the state machine work at the same time.
+//! While an entry becomes durable the next batch fills. It is appended before the first is applied,
+//! so that the journal and the state machine work at the same time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,13 +23,15 @@ use crate::status::{Role, StopReason};
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The queries that run between two entries.
 const QUERIES_PER_TURN: usize = 256;
-/// The least time between two log lines about refused appends: the log may be on the same full disk.
+/// The least time between two log lines about refused appends: the log may be on the same full
+/// disk.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The name of this task in a [`StoreFailure`].
 const PART: &str = "the commit loop";
 
-/// Runs until the inbox is closed and every accepted request has its response, or until the store fails.
+/// Runs until the inbox is closed and every accepted request has its response, or until the store
+/// fails.
 pub(crate) async fn run(node: Node, coordinator: impl Coordinator) {
     let signal = node.shared.options.failure.clone();
     let mut commit_loop =
@@ -41,12 +43,13 @@ pub(crate) async fn run(node: Node, coordinator: impl Coordinator) {
         () = signal.guard_task(PART, commit_loop.run()) => {}
     }
 
-    // Each step has a guard of its own. After a panic the next may well panic too, and a panic in a destructor that
-    // runs because of another panic would abort the process.
+    // Each step has a guard of its own. After a panic the next may well panic too, and a panic in a
+    // destructor that runs because of another panic would abort the process.
     if let Some(failure) = signal.get() {
         signal.guard(PART, || commit_loop.fail(&failure));
     }
-    // Also after a failure: the threads that write checkpoints and values must end before the directory is unlocked.
+    // Also after a failure: the threads that write checkpoints and values must end before the
+    // directory is unlocked.
     signal.guard_task(PART, commit_loop.node.applier.close()).await;
     signal.guard(PART, || drop(commit_loop));
 }
@@ -92,13 +95,15 @@ impl<C: Coordinator> CommitLoop<C> {
         self.coordinator.shut_down(&mut self.node);
     }
 
-    /// Fails every request at once. Entries in flight may still become durable, so their outcome is unknown.
+    /// Fails every request at once. Entries in flight may still become durable, so their outcome is
+    /// unknown.
     fn fail(&mut self, failure: &StoreFailure) {
         self.node.stop(StopReason::Failed, failure.to_string());
         self.node.abort(&EngineError::outcome_unknown());
     }
 
-    /// Stops the member, whose next start loads the timeline's base. The entries in flight are void in that timeline.
+    /// Stops the member, whose next start loads the timeline's base. The entries in flight are void
+    /// in that timeline.
     fn make_way_for(&mut self, timeline: Timeline) {
         let (last, first) = (self.node.state().revision(), timeline.first);
         tracing::warn!(last_revision = %last, revision = %first, "a new timeline replaces the store");
@@ -128,7 +133,8 @@ impl<C: Coordinator> CommitLoop<C> {
             && (node.stopped || (node.queries.is_empty() && node.backlog.pending() == 0))
     }
 
-    /// Acts on the outcome of the oldest append. An unknown outcome never gets here: see `append_until_known`.
+    /// Acts on the outcome of the oldest append. An unknown outcome never gets here: see
+    /// `append_until_known`.
     async fn complete(&mut self, append: InFlight, outcome: AppendOutcome) {
         match outcome {
             AppendOutcome::Committed => self.committed(append).await,

@@ -20,17 +20,19 @@ use crate::options::Options;
 use crate::readers::Readers;
 use crate::status::Status;
 
-/// The way into the commit loop and everything that it publishes. Readers use it without waiting for the loop.
+/// The way into the commit loop and everything that it publishes. Readers use it without waiting
+/// for the loop.
 pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) leases: LeaseClock,
     pub(crate) status: Mutex<Status>,
-    /// The newest view, sent after its entries are durable and before any response about them. Receivers are
-    /// notified only if the watch hub has work.
+    /// The newest view, sent after its entries are durable and before any response about them.
+    /// Receivers are notified only if the watch hub has work.
     pub(crate) published: watch::Sender<Arc<View>>,
     /// Users and roles. Sent before the view, so they are never older than it.
     pub(crate) auth: watch::Sender<Arc<Auth>>,
-    /// The slot after the newest append. Any append to it or beyond starts after the value was read.
+    /// The slot after the newest append. Any append to it or beyond starts after the value was
+    /// read.
     pub(crate) next_append: AtomicU64,
     /// Held by the one request that raises the NOSPACE alarm.
     pub(super) alarm_gate: tokio::sync::Mutex<()>,
@@ -38,11 +40,12 @@ pub(crate) struct Shared {
     pub(super) raising_alarm: AtomicBool,
     /// Set once the journal is known to have lost applied entries. No read is served afterwards.
     pub(crate) diverged: OnceLock<String>,
-    /// Set once the entry of a timeline with a base is applied. The published view is out of date from then on.
+    /// Set once the entry of a timeline with a base is applied. The published view is out of date
+    /// from then on.
     pub(crate) superseded: AtomicBool,
     pub(crate) continuity: Mutex<Continuity>,
-    /// Set if the replay has stopped at a command that needs a damaged value. The state lacks acknowledged writes then,
-    /// so only serializable reads are served.
+    /// Set if the replay has stopped at a command that needs a damaged value. The state lacks
+    /// acknowledged writes then, so only serializable reads are served.
     halted: Option<String>,
     pub(super) admission: Admission,
     pub(crate) journal_room: JournalRoom,
@@ -92,8 +95,9 @@ impl Shared {
         Arc::clone(&self.published.borrow())
     }
 
-    /// Adds the view that the response needs to an outcome. Call it after the outcome's entry is published and before
-    /// the next step of a compaction, which could remove the records: the same entry may have compacted them.
+    /// Adds the view that the response needs to an outcome. Call it after the outcome's entry is
+    /// published and before the next step of a compaction, which could remove the records: the same
+    /// entry may have compacted them.
     pub(crate) fn with_view(&self, outcome: Outcome) -> Committed {
         Committed { view: outcome.selects_records().then(|| self.view()), outcome }
     }

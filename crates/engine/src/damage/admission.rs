@@ -21,7 +21,8 @@ const JOBS: usize = 4;
 
 /// Reads the values on disk that a command may need in apply, before the command is queued.
 ///
-/// It does not evaluate the command, so it also reads values that only the other branch of a transaction needs.
+/// It does not evaluate the command, so it also reads values that only the other branch of a
+/// transaction needs.
 pub(crate) struct Admission {
     spawner: Arc<dyn Spawner>,
     jobs: Arc<Semaphore>,
@@ -52,7 +53,8 @@ impl Admission {
         ranges
     }
 
-    /// Returns the first damaged value in `ranges`. `applied` is the newest slot in `view`, or a later one.
+    /// Returns the first damaged value in `ranges`. `applied` is the newest slot in `view`, or a
+    /// later one.
     pub(crate) async fn check(
         &self,
         ranges: Vec<KeyRange>,
@@ -74,7 +76,8 @@ impl Admission {
             drop(permit);
             drop(done.send(damaged));
         };
-        // A failed spawn drops `done`. The command has not been queued, so the client can safely try again.
+        // A failed spawn drops `done`. The command has not been queued, so the client can safely
+        // try again.
         drop(self.spawner.run("admit", Box::new(work)));
         result.await.map_err(|_| EngineError::TooManyRequests)
     }

@@ -1,6 +1,7 @@
 //! Rebuilds a member's state without its own files, and takes good values from the result.
 //!
-//! A value is identified by its revision, and only a replay assigns revisions. So even one value takes a whole state.
+//! A value is identified by its revision, and only a replay assigns revisions. So even one value
+//! takes a whole state.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -19,10 +20,12 @@ use crate::values::{ValueFolder, ValueOptions};
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 4 << 20;
 
-/// The places other than a member's value files from which its state can be rebuilt. All methods block.
+/// The places other than a member's value files from which its state can be rebuilt. All methods
+/// block.
 #[derive(Clone)]
 pub(crate) struct Copies {
-    /// Weak, so that a long download does not keep the journal's files locked after the member has stopped.
+    /// Weak, so that a long download does not keep the journal's files locked after the member has
+    /// stopped.
     journal: Weak<dyn Journal>,
     objects: Option<Arc<dyn Objects>>,
     /// The member's checkpoints.
@@ -45,10 +48,11 @@ impl Copies {
         }
     }
 
-    /// Writes good copies over the `damaged` values of `view`. After an error, some may have been written.
+    /// Writes good copies over the `damaged` values of `view`. After an error, some may have been
+    /// written.
     ///
-    /// Damage seldom comes alone, and reading all values costs less than the copy has. So once there is a copy,
-    /// `find_all` replaces `damaged` by all damaged values.
+    /// Damage seldom comes alone, and reading all values costs less than the copy has. So once
+    /// there is a copy, `find_all` replaces `damaged` by all damaged values.
     pub(super) fn heal(
         &self,
         view: &View,
@@ -58,7 +62,8 @@ impl Copies {
         // Enough for a second set of keys, and for temporary files that are not too many.
         let sizes = view.sizes();
         let memory = ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.on_disk / 32;
-        // The copy goes as far as the value files, but no further: it could compact values that `view` still has.
+        // The copy goes as far as the value files, but no further: it could compact values that
+        // `view` still has.
         let stored = StoredValues::of(view);
         let newest = stored.files().flat_map(|file| stored.in_file(file)).last();
         let copy = self.rebuild(None, newest.map(|kv| kv.mod_revision), Some(memory))?.view();
@@ -75,7 +80,8 @@ impl Copies {
         result
     }
 
-    /// Replaces the checkpoint of a member that has not started yet by one of the state at the journal's end.
+    /// Replaces the checkpoint of a member that has not started yet by one of the state at the
+    /// journal's end.
     pub(crate) fn replace_checkpoint(&self) -> Result<(), OpenError> {
         let listing = checkpoint::list(&self.folder).map_err(|error| {
             OpenError::Io(format!("cannot list {}: {error}", self.folder.display()))
@@ -90,7 +96,8 @@ impl Copies {
             return Err(OpenError::Io("the journal ends before the checkpoint".to_owned()));
         }
 
-        // The damaged files go only after the new checkpoint is durable, the value files as orphans.
+        // The damaged files go only after the new checkpoint is durable, the value files as
+        // orphans.
         let encryption = &self.options.encryption;
         checkpoint::write_at_once(&self.folder, &state.checkpoint(), &mut |_| {}, encryption)
             .and_then(|_| {
@@ -112,8 +119,9 @@ impl Copies {
         self.folder.with_extension("healing")
     }
 
-    /// A state that has reached the revision `needed`, or else the end of the journal. The sources are tried from the
-    /// nearest on: the member's own checkpoint `base`, the journal and the archive.
+    /// A state that has reached the revision `needed`, or else the end of the journal. The sources
+    /// are tried from the nearest on: the member's own checkpoint `base`, the journal and the
+    /// archive.
     fn rebuild(
         &self,
         base: Option<&Path>,
@@ -158,7 +166,8 @@ impl Copies {
         newest.map_or_else(|| Ok(State::new()), |path| self.load(&path, values))
     }
 
-    /// The state before the first entry of a single server, unless it is known to have been restored.
+    /// The state before the first entry of a single server, unless it is known to have been
+    /// restored.
     fn empty_state(&self) -> Result<State, OpenError> {
         let oldest =
             checkpoint::list(&self.folder).unwrap_or_default().checkpoints.into_iter().next();
@@ -211,8 +220,9 @@ impl Copies {
 
 /// Writes the value of `good` over that of `own`.
 ///
-/// An encrypted block has its offset as its nonce, so no other content may ever be written to the same place. The copy
-/// comes from the same history, which gives a revision one content; the comparison is a second line of defence.
+/// An encrypted block has its offset as its nonce, so no other content may ever be written to the
+/// same place. The copy comes from the same history, which gives a revision one content; the
+/// comparison is a second line of defence.
 fn repair(own: &KvRef<'_>, good: &KvRef<'_>) -> Result<(), OpenError> {
     let Value::OnDisk { file, offset, .. } = own.value else { return Ok(()) };
     let facts = |kv: &KvRef<'_>| (kv.create_revision, kv.version, kv.lease, kv.value.len());

@@ -4,7 +4,8 @@ use state::State;
 
 use crate::values::DamageReport;
 
-/// The first report of a member that has recovered `state`. Logs the remedy if the replay has stopped early.
+/// The first report of a member that has recovered `state`. Logs the remedy if the replay has
+/// stopped early.
 pub(crate) fn report_at_start(state: &State) -> DamageReport {
     let Some(undecided) = state::undecided(state) else { return DamageReport::default() };
     let why = format!(

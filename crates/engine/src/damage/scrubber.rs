@@ -22,7 +22,8 @@ const PASS_PAUSE: Duration = Duration::from_secs(60);
 /// The pause after an attempt to heal has failed. It doubles up to the maximum.
 const MIN_RETRY: Duration = Duration::from_secs(2);
 const MAX_RETRY: Duration = Duration::from_secs(300);
-/// The pause is also at least this many times as long as the attempt, which may have read the whole archive.
+/// The pause is also at least this many times as long as the attempt, which may have read the whole
+/// archive.
 const RETRY_FACTOR: u32 = 4;
 
 /// The result of a job.
@@ -37,8 +38,8 @@ struct Found {
     file: u64,
 }
 
-/// Decides what to verify or heal next, and runs one job at a time. The commit loop owns it and calls it at every tick,
-/// so it has no timer of its own.
+/// Decides what to verify or heal next, and runs one job at a time. The commit loop owns it and
+/// calls it at every tick, so it has no timer of its own.
 pub(crate) struct Scrubber {
     files: Arc<Verifier>,
     /// `None` for a member without a folder, which has no value files.
@@ -82,7 +83,8 @@ impl Scrubber {
         }
     }
 
-    /// Takes the result of a finished job and starts the next that is due. Returns a new report if it has changed.
+    /// Takes the result of a finished job and starts the next that is due. Returns a new report if
+    /// it has changed.
     pub(crate) fn tick(&mut self, view: &Arc<View>, now: Duration) -> Option<DamageReport> {
         let done = match self.job.as_mut().map(oneshot::Receiver::try_recv) {
             Some(Err(TryRecvError::Empty)) => return None,
@@ -198,7 +200,8 @@ impl Scrubber {
     }
 
     fn begin_next(&mut self, view: &Arc<View>, now: Duration) {
-        // Suspects go before healing, so that one download serves all values that were damaged together.
+        // Suspects go before healing, so that one download serves all values that were damaged
+        // together.
         let suspects = self.files.failed.suspects();
         if !suspects.is_empty() {
             return self.verify(view, suspects, now);
@@ -281,7 +284,8 @@ impl Verifier {
                     found => damaged.extend(found),
                 }
             }
-            // The failures of this very job have made the file a suspect, so this comes after the reads.
+            // The failures of this very job have made the file a suspect, so this comes after the
+            // reads.
             self.failed.examined(file);
 
             if stored.files().any(|current| current == file)
@@ -300,14 +304,16 @@ impl Verifier {
         let is_readable = |at| view.record(at).is_some_and(|kv| kv.read_value().is_ok());
         let mut all: BTreeSet<ModRevision> = damaged.iter().map(|value| value.at).collect();
         let find_all = || {
-            // Any other failure is a lack of descriptors, for which each further read would wait too.
+            // Any other failure is a lack of descriptors, for which each further read would wait
+            // too.
             let is_damage = |value: &DamagedValue| {
                 view.record(value.at).is_some_and(|kv| self.failed.is_damage(&kv))
             };
             StoredValues::of(view).damaged().take_while(is_damage).collect()
         };
 
-        // A read can also fail for a reason that passes, such as a file that has been put back since.
+        // A read can also fail for a reason that passes, such as a file that has been put back
+        // since.
         damaged.retain(|value| !is_readable(value.at));
         let error =
             if damaged.is_empty() { None } else { copies.heal(view, &mut damaged, find_all).err() };

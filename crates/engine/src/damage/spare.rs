@@ -1,8 +1,9 @@
 //! Spare copies of the values on disk that commands since the last checkpoint depend on.
 //!
-//! A replay has to decide those commands again. A member with a file journal has no other copy of the values, so it
-//! appends them to a file beside its checkpoints. The files are not synced: a missing copy does harm only if the value
-//! is damaged as well. A record, with little-endian numbers:
+//! A replay has to decide those commands again. A member with a file journal has no other copy of
+//! the values, so it appends them to a file beside its checkpoints. The files are not synced: a
+//! missing copy does harm only if the value is damaged as well. A record, with little-endian
+//! numbers:
 //!
 //! ```text
 //! 4, 4    length and CRC-32C of the rest
@@ -26,7 +27,8 @@ use crate::checkpoint::SPARE;
 
 /// No further copies are kept until the next checkpoint once a file has this size.
 const MAX_FILE: usize = 64 << 20;
-/// Nor does a file take more than this part of the free space, which the checkpoint that ends it may need.
+/// Nor does a file take more than this part of the free space, which the checkpoint that ends it
+/// may need.
 const FREE_SPACE_DIVISOR: u64 = 8;
 
 /// Writes a member's spare copies, and removes them once a checkpoint has made them unnecessary.
@@ -104,7 +106,8 @@ pub(crate) struct Spare {
     value: Bytes,
 }
 
-/// Reads the spare copies in `folder`, one file at a time. Those that are damaged or lack their key are left out.
+/// Reads the spare copies in `folder`, one file at a time. Those that are damaged or lack their key
+/// are left out.
 pub(crate) fn read(folder: &Path, encryption: &Encryption) -> impl Iterator<Item = Spare> {
     let records = list(folder).into_iter().flat_map(|path| {
         let mut rest = Bytes::from(fs::read(path).unwrap_or_default());
@@ -163,7 +166,8 @@ fn encode(kv: &KvRef<'_>, value: &[u8], encryption: &Encryption) -> Vec<u8> {
     [&length.to_le_bytes()[..], &checksum.to_le_bytes(), &revision, &sealed].concat()
 }
 
-/// Takes the first record from `bytes` and returns what its checksum covers; `None` if it is torn or damaged.
+/// Takes the first record from `bytes` and returns what its checksum covers; `None` if it is torn
+/// or damaged.
 fn split_record(bytes: &mut Bytes) -> Option<Bytes> {
     let (length, rest) = bytes.split_first_chunk()?;
     let (checksum, rest) = rest.split_first_chunk()?;

@@ -45,7 +45,8 @@ impl Export {
     /// Writes the database page by page and returns `sink`.
     ///
     /// # Errors
-    /// If writing to `sink` fails, or with a [`DamagedValue`](state::DamagedValue) as the inner error.
+    /// If writing to `sink` fails, or with a [`DamagedValue`](state::DamagedValue) as the inner
+    /// error.
     pub fn write<W: Write>(&self, sink: W) -> io::Result<W> {
         let mut writer = Writer::new(self.plan, sink)?;
         visit(&self.checkpoint, &self.member, &mut writer)?;

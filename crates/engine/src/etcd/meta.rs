@@ -38,8 +38,8 @@ impl Default for Meta {
 }
 
 impl Meta {
-    /// The epoch in which a restored store begins. etcd before 3.5 stores no term, but epoch 0 has to stay the mark of
-    /// a journal that begins with the empty state.
+    /// The epoch in which a restored store begins. etcd before 3.5 stores no term, but epoch 0 has
+    /// to stay the mark of a journal that begins with the empty state.
     pub(crate) fn restored_epoch(&self) -> Epoch {
         self.epoch.max(Epoch(1))
     }

@@ -6,8 +6,8 @@ use state::{MemberId, Position};
 use super::handle::DriverHandle;
 use super::message::Hello;
 
-/// Returns true for a listed member, and for a process that proves that it reads the journal and has
-/// not been removed. A caller that cannot be checked because the journal is away is refused.
+/// Returns true for a listed member, and for a process that proves that it reads the journal and
+/// has not been removed. A caller that cannot be checked because the journal is away is refused.
 pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
     if is_listed(driver, hello.member) {
         return true;

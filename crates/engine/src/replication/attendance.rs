@@ -12,7 +12,8 @@ use crate::commit::Node;
 use crate::entries::is_void;
 use crate::status::{Role, StopReason};
 
-/// Keeps the list of members true while a member runs: for its own process, and as the leader for the others.
+/// Keeps the list of members true while a member runs: for its own process, and as the leader for
+/// the others.
 pub(super) struct Attendance {
     options: ClusterOptions,
     tenure: Tenure,
@@ -28,7 +29,8 @@ impl Attendance {
         Self { options, tenure, silence: Silence::default(), epoch: node.state().epoch() }
     }
 
-    /// Call this before the protocol gets the event, so that a displaced process responds to nothing more.
+    /// Call this before the protocol gets the event, so that a displaced process responds to
+    /// nothing more.
     pub(super) fn observe(&mut self, node: &mut Node, event: &Event<'_>) {
         if node.stopped {
             return;
@@ -76,7 +78,8 @@ impl Attendance {
 
         if node.role == Role::Leader {
             let own = node.shared.options.level;
-            // The backlog drops these if the epoch ends first, and with it the knowledge that they rest on.
+            // The backlog drops these if the epoch ends first, and with it the knowledge that they
+            // rest on.
             for command in self.silence.check(node.state().cluster(), &self.options, own, now) {
                 node.backlog.push(node.shared.internal(command), None);
             }
@@ -89,7 +92,8 @@ fn stops(node: &mut Node, end: Option<(StopReason, String)>) -> bool {
     end.map(|(reason, why)| node.stop(reason, why)).is_some()
 }
 
-/// Commits a command by the way that a client's takes, which works in every role. Its sender repeats it if need be.
+/// Commits a command by the way that a client's takes, which works in every role. Its sender
+/// repeats it if need be.
 fn commit(node: &Node, command: Option<Command>) {
     let Some(command) = command else { return };
     let shared = Arc::clone(&node.shared);

@@ -21,8 +21,9 @@ struct Round {
     arrived: u64,
     /// The last entry of the journal.
     end: Position,
-    /// The request in flight, with its `arrived`. It outlives a read that times out. Otherwise, once reads have queued
-    /// up to their time-out, each would cancel its own request and none would ever finish.
+    /// The request in flight, with its `arrived`. It outlives a read that times out. Otherwise,
+    /// once reads have queued up to their time-out, each would cancel its own request and none
+    /// would ever finish.
     next: Option<(u64, BoxFuture<'static, Result<Slot, JournalError>>)>,
 }
 

@@ -10,13 +10,13 @@ use super::handle::{DriverHandle, Input};
 use super::message::{FollowerMessage, Hello};
 use super::options::{PeerConnection, Peers};
 
-/// One attempt tries several times, because a new leader may not have applied its claim yet. The pause doubles from
-/// the minimum until it reaches the maximum.
+/// One attempt tries several times, because a new leader may not have applied its claim yet. The
+/// pause doubles from the minimum until it reaches the maximum.
 const MIN_BACKOFF: Duration = Duration::from_millis(2);
 const MAX_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The driver's one connection to the leader. Its tasks tag their inputs with a generation, so that inputs of an
-/// earlier connection can be dropped.
+/// The driver's one connection to the leader. Its tasks tag their inputs with a generation, so that
+/// inputs of an earlier connection can be dropped.
 pub(super) struct LeaderConnection {
     driver: Arc<DriverHandle>,
     peers: Arc<dyn Peers>,

@@ -1,4 +1,5 @@
-//! Runs the replication protocol in the commit loop: turns inputs into events and carries out the actions.
+//! Runs the replication protocol in the commit loop: turns inputs into events and carries out the
+//! actions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +26,8 @@ const FOLLOWER_BUFFER: usize = 256;
 /// The bytes of entries in one read of the journal.
 const READ_BYTES: usize = 4 << 20;
 
-/// The coordinator of a cluster's member. It owns the protocol, the connection to the leader and the reply channels of
-/// requests that the protocol knows by number.
+/// The coordinator of a cluster's member. It owns the protocol, the connection to the leader and
+/// the reply channels of requests that the protocol knows by number.
 pub(crate) struct Driver {
     protocol: Protocol,
     attendance: Attendance,
@@ -270,7 +271,8 @@ impl Driver {
         outcomes
     }
 
-    /// Returns a function that sends an entry to the present followers, even if that entry ends the epoch.
+    /// Returns a function that sends an entry to the present followers, even if that entry ends the
+    /// epoch.
     fn announcement(&self, stored: Stored<'_>) -> impl FnOnce() + use<> {
         let followers = self.handle.followers.lock().clone();
         let entry = LeaderMessage::Entry {
@@ -284,7 +286,8 @@ impl Driver {
     fn compute_digest(&self, node: &Node) {
         let (state, inputs) = (node.state().checkpoint(), self.handle.inputs.clone());
         let work = move || {
-            // Without a digest this member sits the comparison out. A damaged file is no sign of a different state.
+            // Without a digest this member sits the comparison out. A damaged file is no sign of a
+            // different state.
             match state.try_digest() {
                 Ok(digest) => {
                     let event = Event::DigestComputed(state.position(), digest);
@@ -447,7 +450,8 @@ impl Coordinator for Driver {
     }
 
     fn shut_down(&mut self, node: &mut Node) {
-        // A reader may just have found lost entries. Only a member that knows of them keeps its state for the repair.
+        // A reader may just have found lost entries. Only a member that knows of them keeps its
+        // state for the repair.
         self.inputs.close();
         while let Ok(input) = self.inputs.try_recv() {
             if matches!(input, Input::Stop(..)) && !node.stopped {

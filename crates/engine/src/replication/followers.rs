@@ -100,7 +100,8 @@ async fn send(
             Ok(Err(RecvError::Closed)) => return,
         };
 
-        // A removed follower still gets the entry that tells it so. One that lags finds it in the journal.
+        // A removed follower still gets the entry that tells it so. One that lags finds it in the
+        // journal.
         if is_removed(driver, hello.member) {
             if removes(&message, hello.member) {
                 drop(to_follower.send(message).await);

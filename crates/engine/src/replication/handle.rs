@@ -56,11 +56,13 @@ pub(crate) struct DriverHandle {
     pub(super) shared: Arc<Shared>,
     pub(super) journal: Arc<dyn Journal>,
     pub(super) inputs: mpsc::Sender<Input>,
-    /// Present while this member leads and reaches the journal. Dropping it closes the connections of all followers.
+    /// Present while this member leads and reaches the journal. Dropping it closes the connections
+    /// of all followers.
     pub(super) followers: Mutex<Option<broadcast::Sender<Outgoing>>>,
     /// Numbers the connections of followers.
     pub(super) next_connection: AtomicU64,
-    /// Held while the proof of an unknown caller is read, so that strangers cause one read at a time.
+    /// Held while the proof of an unknown caller is read, so that strangers cause one read at a
+    /// time.
     pub(super) checking_proof: tokio::sync::Mutex<()>,
     barrier: Barrier,
     /// The newest published entry.
@@ -104,7 +106,8 @@ impl DriverHandle {
         tokio::spawn(self.shared.options.failure.guard_task("the replication", task));
     }
 
-    /// Asks for the end of the journal. The read barrier is not used, because it may be stuck on an older request.
+    /// Asks for the end of the journal. The read barrier is not used, because it may be stuck on an
+    /// older request.
     pub(super) fn probe_journal(&self, timeout: Duration) {
         let journal = Arc::clone(&self.journal);
         self.spawn(async move {
@@ -135,7 +138,8 @@ impl DriverHandle {
         let caught_up = async {
             tokio::select! {
                 biased;
-                // An append that started after this call and was committed has proved the end of the journal.
+                // An append that started after this call and was committed has proved the end of
+                // the journal.
                 result = wait_for(&self.applied_own, next_append) => result.map(|()| next_append),
                 end = self.end_of_journal() => {
                     let end = end?;

@@ -1,4 +1,5 @@
-//! Makes a starting process a member of the cluster that the journal describes, or creates that cluster.
+//! Makes a starting process a member of the cluster that the journal describes, or creates that
+//! cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,17 +25,19 @@ use crate::level::check_stored;
 
 const READ_BYTES: usize = 8 << 20;
 const READ_PAUSE: Duration = Duration::from_millis(5);
-/// After this many election time-outs the member appends its forwarded commands itself. A duplicate does no harm.
+/// After this many election time-outs the member appends its forwarded commands itself. A duplicate
+/// does no harm.
 const FORWARD_TIMEOUTS: u32 = 5;
-/// A called member has a second to find the call, and this many election time-outs to get its answer ordered.
+/// A called member has a second to find the call, and this many election time-outs to get its
+/// answer ordered.
 const CALL_TIMEOUTS: u32 = 2;
 /// The reads of the journal over which that time is spread.
 const CALL_READS: u32 = 20;
 /// The attempts to register a process whose member is listed as it is.
 const REGISTER_ATTEMPTS: u32 = 2;
 
-/// Adds this member if the cluster lacks it, publishes its attributes if they have changed, and registers its process.
-/// Returns its id.
+/// Adds this member if the cluster lacks it, publishes its attributes if they have changed, and
+/// registers its process. Returns its id.
 pub(crate) async fn join(
     state: &mut State,
     journal: &Arc<dyn Journal>,
@@ -61,8 +64,8 @@ pub(crate) async fn join(
             }
         };
 
-        // A restart must succeed where this process gets no entry in, as when the database is full. If nothing else is
-        // missing, it therefore gives up soon, and registers while it runs.
+        // A restart must succeed where this process gets no entry in, as when the database is full.
+        // If nothing else is missing, it therefore gives up soon, and registers while it runs.
         let only_registers = commands.is_empty();
         let must_register = is_unregistered(joiner.state.cluster(), registration);
         if only_registers && (!must_register || register_attempts.next().is_none()) {
@@ -123,7 +126,8 @@ impl Joiner<'_> {
         member: MemberId,
         mut commands: Vec<Command>,
     ) -> Result<Attempt, OpenError> {
-        // Changing members takes root's rights, and whoever can write to the journal has more than those.
+        // Changing members takes root's rights, and whoever can write to the journal has more than
+        // those.
         if self.state.auth().is_enabled() {
             commands = commands.into_iter().map(|command| command.by(Identity::Server)).collect();
         }
@@ -192,7 +196,8 @@ impl Joiner<'_> {
                 }
                 // Any other message is a reason to read the journal again.
                 Ok(Some(_)) => sleep(READ_PAUSE).await,
-                // An older process of this member ends as soon as it has ordered the commands, so look once more.
+                // An older process of this member ends as soon as it has ordered the commands, so
+                // look once more.
                 _ => is_connected = false,
             }
         }
@@ -213,8 +218,8 @@ impl Joiner<'_> {
         result.inspect_err(|error| tracing::info!(%error, "cannot connect to the leader, joining through the journal")).ok()
     }
 
-    /// Calls `members` through the journal, and waits for their processes to register again. `caller` is an id that
-    /// no member has.
+    /// Calls `members` through the journal, and waits for their processes to register again.
+    /// `caller` is an id that no member has.
     async fn call(
         &mut self,
         caller: MemberId,
@@ -254,7 +259,8 @@ impl Joiner<'_> {
         Ok(starts.into_iter().map(answer).collect())
     }
 
-    /// Applies entries until the journal ends, or until `wanted` has returned true for one that took effect.
+    /// Applies entries until the journal ends, or until `wanted` has returned true for one that
+    /// took effect.
     async fn read(
         &mut self,
         mut wanted: impl FnMut(&Entry, &[Outcome]) -> Result<bool, OpenError>,

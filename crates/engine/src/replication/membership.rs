@@ -13,8 +13,8 @@ use crate::commit::Shared;
 use crate::error::EngineError;
 use crate::status::Role;
 
-/// This member's part in its cluster, from [`Engine::cluster`](crate::Engine::cluster). A standalone member is a leader
-/// without followers.
+/// This member's part in its cluster, from [`Engine::cluster`](crate::Engine::cluster). A
+/// standalone member is a leader without followers.
 #[derive(Clone, Copy)]
 pub struct Membership<'a> {
     pub(crate) shared: &'a Shared,
@@ -41,8 +41,8 @@ impl Membership<'_> {
         self.shared.status.lock().leader.0 != 0
     }
 
-    /// Waits until this member has been without a working leader for about four election time-outs. A standalone member
-    /// never is.
+    /// Waits until this member has been without a working leader for about four election time-outs.
+    /// A standalone member never is.
     pub async fn leader_gone(self) {
         let Some(driver) = self.driver else { return std::future::pending().await };
         drop(driver.leader_gone.subscribe().wait_for(|is_gone| *is_gone).await);
@@ -54,7 +54,8 @@ impl Membership<'_> {
         self.shared.options.level
     }
 
-    /// Makes `to`, or any connected follower, the leader and returns it. Clients see a pause of one append.
+    /// Makes `to`, or any connected follower, the leader and returns it. Clients see a pause of one
+    /// append.
     ///
     /// # Errors
     /// [`EngineError::Unavailable`] if this member does not lead, or no such follower is connected.
@@ -65,14 +66,16 @@ impl Membership<'_> {
         result.await.unwrap_or(Err(EngineError::Stopped))
     }
 
-    /// True if the sender of `hello` is a member, or proves that it may become one. This may read the journal.
+    /// True if the sender of `hello` is a member, or proves that it may become one. This may read
+    /// the journal.
     pub async fn admits(self, hello: Hello) -> bool {
         let Some(driver) = self.driver else { return false };
         admission::admits(driver, hello).await
     }
 
-    /// Serves the leader's end of a peer connection until a channel closes, the epoch ends or the follower is
-    /// removed. An idle connection gets a message every `heartbeat`. Ask [`Membership::admits`] first.
+    /// Serves the leader's end of a peer connection until a channel closes, the epoch ends or the
+    /// follower is removed. An idle connection gets a message every `heartbeat`. Ask
+    /// [`Membership::admits`] first.
     ///
     /// # Errors
     /// [`EngineError::Unavailable`] at the first poll if this member does not lead.

@@ -1,7 +1,7 @@
 //! The messages of a peer connection.
 //!
-//! Safety does not depend on their delivery. A follower learns the outcome of a command by applying its entry, which it
-//! can also read from the journal.
+//! Safety does not depend on their delivery. A follower learns the outcome of a command by applying
+//! its entry, which it can also read from the journal.
 
 use bytes::Bytes;
 use journal::{Nonce, Slot};
@@ -20,8 +20,8 @@ pub struct Hello {
     pub epoch: Epoch,
     /// The follower's newest applied entry.
     pub applied: Position,
-    /// The nonce of that entry, from a process that wants to join. Only the journal and members know
-    /// nonces, so it proves that the caller could as well add itself through the journal.
+    /// The nonce of that entry, from a process that wants to join. Only the journal and members
+    /// know nonces, so it proves that the caller could as well add itself through the journal.
     pub proof: Option<Nonce>,
 }
 
@@ -32,7 +32,8 @@ pub enum FollowerMessage {
     Commands {
         /// The leader ignores them in any other epoch.
         epoch: Epoch,
-        /// The number of the first command; the others follow. The leader skips numbers that it has seen.
+        /// The number of the first command; the others follow. The leader skips numbers that it has
+        /// seen.
         first: u64,
         /// The commands, encoded as an entry without clock and origins.
         body: Bytes,
@@ -101,7 +102,8 @@ pub enum LeaseRequest {
 /// The response to a [`LeaseRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaseResponse {
-    /// The granted TTL after a renewal, otherwise the remaining one; `None` if the lease does not exist.
+    /// The granted TTL after a renewal, otherwise the remaining one; `None` if the lease does not
+    /// exist.
     Seconds(Option<i64>),
     /// All leases, ordered by deadline.
     Leases(Vec<LeaseId>),

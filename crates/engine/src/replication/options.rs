@@ -37,7 +37,8 @@ pub struct Joining {
     pub process: Process,
     /// What the initial members mean for a journal that has members already.
     pub listing: Listing,
-    /// The operator has not given other peer URLs since the last start, so a change by `MemberUpdate` stands.
+    /// The operator has not given other peer URLs since the last start, so a change by
+    /// `MemberUpdate` stands.
     pub keeps_peer_urls: bool,
     /// As the leader, retire a member that has been silent for this long. `None` is never.
     pub retire_after: Option<Duration>,
@@ -92,7 +93,8 @@ pub trait Peers: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<PeerConnection, String>>;
 }
 
-/// A follower's end of a peer connection. Each direction keeps its order; dropping either closes the connection.
+/// A follower's end of a peer connection. Each direction keeps its order; dropping either closes
+/// the connection.
 pub struct PeerConnection {
     /// Messages to the leader.
     pub to_leader: mpsc::Sender<FollowerMessage>,

@@ -16,8 +16,8 @@ pub(super) fn displaced(id: MemberId, member: &Member) -> String {
     )
 }
 
-/// One process of a member. An engine that is closed and opened again gets a clone, so that it neither counts as a
-/// second process nor takes the member back from a newer one.
+/// One process of a member. An engine that is closed and opened again gets a clone, so that it
+/// neither counts as a second process nor takes the member back from a newer one.
 #[derive(Clone, Debug)]
 pub struct Process {
     id: u64,

@@ -1,4 +1,5 @@
-//! Decides which member a starting process is, and what the journal lacks for that. No I/O: `join` carries it out.
+//! Decides which member a starting process is, and what the journal lacks for that. No I/O: `join`
+//! carries it out.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,8 @@ use super::options::{ClusterOptions, Listing, LocalMember};
 use super::process::{Registration, displaced};
 use crate::error::OpenError;
 
-/// The `--name` of a member that was given none. Several members may have it, so it identifies none.
+/// The `--name` of a member that was given none. Several members may have it, so it identifies
+/// none.
 const UNNAMED: &str = "default";
 
 /// The result of calling a member through the journal.
@@ -72,7 +74,8 @@ impl<'a> Seat<'a> {
         }
 
         if is_full {
-            // The last voter cannot be retired, so one of the crowd stays until this member is listed.
+            // The last voter cannot be retired, so one of the crowd stays until this member is
+            // listed.
             crowd.truncate(crowd.len().saturating_sub(1).max(1));
         }
         let mut commands = self.retirements(&crowd);
@@ -149,7 +152,8 @@ impl<'a> Seat<'a> {
         let newest = listed.map(|member| member.start).unwrap_or_default();
         let earlier = process.registration().filter(|_| self.options.local.member.is_some());
 
-        // An engine that opens again may have missed the start of a newer process, which is then in a checkpoint.
+        // An engine that opens again may have missed the start of a newer process, which is then in
+        // a checkpoint.
         if let (Some(earlier), Some(member)) = (earlier, listed) {
             let is_taken = newest != Start::default() && newest.process != process.id();
             if is_taken && (earlier.member != id || earlier.is_displaced(member)) {
@@ -172,13 +176,15 @@ impl<'a> Seat<'a> {
         let differ = member.peer_urls.len() != local.peer_urls.len()
             || member.peer_urls.iter().any(|url| !local.peer_urls.contains(url));
 
-        // `etcdctl member add` and `member update` set URLs too. They stand unless the process is somewhere else.
+        // `etcdctl member add` and `member update` set URLs too. They stand unless the process is
+        // somewhere else.
         let is_as_added = member.version.is_none() && shares_url(local, &member.peer_urls);
         let is_as_before = self.options.joining.keeps_peer_urls && local.is_published_as(member);
         differ && !is_as_added && !is_as_before
     }
 
-    /// The other members that have one of this process's peer URLs. A pod often gets the address of one that is gone.
+    /// The other members that have one of this process's peer URLs. A pod often gets the address of
+    /// one that is gone.
     fn holders_of_urls(&self, cluster: &Cluster, id: MemberId) -> Result<Vec<MemberId>, OpenError> {
         let local = &self.options.local;
         let mut holders = Vec::new();
@@ -205,8 +211,8 @@ impl<'a> Seat<'a> {
         Ok(holders)
     }
 
-    /// The member itself, if only the data directory says that this process is that member. The directory may have
-    /// moved to a new pod, or it may be a copy from a member that still runs.
+    /// The member itself, if only the data directory says that this process is that member. The
+    /// directory may have moved to a new pod, or it may be a copy from a member that still runs.
     fn possible_original(
         &self,
         cluster: &Cluster,
@@ -271,8 +277,8 @@ impl<'a> Seat<'a> {
     }
 }
 
-/// True if the member has added itself, so that nobody will remove it when it is gone. The others were listed by an
-/// operator: with `etcdctl member add`, or together in `--initial-cluster`.
+/// True if the member has added itself, so that nobody will remove it when it is gone. The others
+/// were listed by an operator: with `etcdctl member add`, or together in `--initial-cluster`.
 pub(super) fn may_retire(options: &ClusterOptions, member: &Member) -> bool {
     let initial = &options.initial_members;
     let mut initial_urls = initial.iter().flat_map(|(_, urls)| urls);

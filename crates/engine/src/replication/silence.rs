@@ -1,7 +1,8 @@
-//! The leader's watch over members that it does not hear from. It retires those that nobody else will remove.
+//! The leader's watch over members that it does not hear from. It retires those that nobody else
+//! will remove.
 //!
-//! Silence counts only while this member leads and reaches the journal. So neither an outage of the database nor a
-//! stopped cluster costs a member its place, and a new leader counts from zero.
+//! Silence counts only while this member leads and reaches the journal. So neither an outage of the
+//! database nor a stopped cluster costs a member its place, and a new leader counts from zero.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +12,13 @@ use state::{Cluster, Command, Entry, Level, Member, MemberId, Presence};
 use super::options::ClusterOptions;
 use super::seat::may_retire;
 
-/// The leader reads or appends at least once a second. A longer gap than this is an outage, or a suspended process.
+/// The leader reads or appends at least once a second. A longer gap than this is an outage, or a
+/// suspended process.
 const OUTAGE: Duration = Duration::from_secs(5);
 /// The time between two looks at the members.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// With more members than this, the list is about to fill up, and ten election time-outs of silence are enough.
+/// With more members than this, the list is about to fill up, and ten election time-outs of silence
+/// are enough.
 const CROWDED: usize = Cluster::MAX_MEMBERS * 4 / 5;
 const CROWDED_TIMEOUTS: u32 = 10;
 
@@ -69,7 +72,8 @@ impl Silence {
         }
     }
 
-    /// The commands that deal with the members that have been silent for too long. `own` is this member's level.
+    /// The commands that deal with the members that have been silent for too long. `own` is this
+    /// member's level.
     pub(super) fn check(
         &mut self,
         cluster: &Cluster,
@@ -97,7 +101,8 @@ impl Silence {
         if cluster.members().len() > CROWDED {
             limit = limit.min(options.election_timeout * CROWDED_TIMEOUTS);
         }
-        // The silence must have lasted until the journal last answered: an outage may have begun since.
+        // The silence must have lasted until the journal last answered: an outage may have begun
+        // since.
         let overdue = self
             .since
             .iter()
@@ -108,22 +113,25 @@ impl Silence {
     }
 }
 
-/// The commands that take the `overdue` members off the list, or lead to that. The longest silence comes first.
+/// The commands that take the `overdue` members off the list, or lead to that. The longest silence
+/// comes first.
 fn dismiss(cluster: &Cluster, overdue: &[MemberId], own: Level) -> Vec<Command> {
     let members = overdue.iter().map(|id| (*id, &cluster.members()[id]));
     if cluster.level() >= Presence::LEVEL {
         return members.map(|(id, member)| retire(id, member)).collect();
     }
 
-    // Retiring takes a level that silent members may hold back themselves. If no other member does, the leader
-    // publishes it in their place. One that returns with an older program is then refused like any such program.
+    // Retiring takes a level that silent members may hold back themselves. If no other member does,
+    // the leader publishes it in their place. One that returns with an older program is then
+    // refused like any such program.
     let mut others = cluster.members().iter().filter(|(id, _)| !overdue.contains(id));
     if others.all(|(_, member)| member.level >= Presence::LEVEL) {
         let holders = members.filter(|(_, member)| member.level < Presence::LEVEL);
         return holders.filter_map(|(id, member)| release_level(id, member, own)).collect();
     }
 
-    // Otherwise there is only the removal for good, which is used when nothing else keeps the list from filling up.
+    // Otherwise there is only the removal for good, which is used when nothing else keeps the list
+    // from filling up.
     let excess = cluster.members().len().saturating_sub(CROWDED);
     members.take(excess).map(|(id, member)| remove(id, member)).collect()
 }

@@ -39,16 +39,18 @@ impl Tenure {
             return (!cluster.is_removed(id)).then(|| (StopReason::Overtaken, why.to_owned()));
         };
 
-        // Only a starting process changes name and client URLs, so this shows most of them at any level.
+        // Only a starting process changes name and client URLs, so this shows most of them at any
+        // level.
         let is_displaced =
             self.registration.is_displaced(member) || !self.local.is_published_as(member);
         is_displaced.then(|| (StopReason::Displaced, displaced(id, member)))
     }
 
-    /// Looks at an applied entry for what the state does not show. `foreign` is true if this process did not append it.
+    /// Looks at an applied entry for what the state does not show. `foreign` is true if this
+    /// process did not append it.
     ///
-    /// Below the level at which processes register, a second process of the leader shows itself by its claim: nobody
-    /// else claims an epoch for the member that leads already.
+    /// Below the level at which processes register, a second process of the leader shows itself by
+    /// its claim: nobody else claims an epoch for the member that leads already.
     pub(super) fn applied(
         &mut self,
         cluster: &Cluster,
@@ -78,7 +80,8 @@ impl Tenure {
         entry.commands.iter().any(is_call).then(|| self.registration.command())
     }
 
-    /// The registration, if the cluster lacks it: its level was too low at the start, or the journal was too busy.
+    /// The registration, if the cluster lacks it: its level was too low at the start, or the
+    /// journal was too busy.
     pub(super) fn registration_due(&mut self, cluster: &Cluster, now: Duration) -> Option<Command> {
         let member = cluster.members().get(&self.member())?;
         if cluster.level() < Presence::LEVEL || member.start == self.registration.start {

@@ -1,4 +1,5 @@
-//! Checks an etcd database and reads it into a state, bucket by bucket. One page of the file is in memory at a time.
+//! Checks an etcd database and reads it into a state, bucket by bucket. One page of the file is in
+//! memory at a time.
 
 mod transcribe;
 
@@ -127,7 +128,8 @@ impl Database {
         Ok(())
     }
 
-    /// Calls `each` with every key and value of a bucket and its page number. A missing bucket is empty.
+    /// Calls `each` with every key and value of a bucket and its page number. A missing bucket is
+    /// empty.
     fn each(
         &self,
         bucket: &[u8],
@@ -183,8 +185,8 @@ impl Database {
         Ok(Loaded { state, notes })
     }
 
-    /// Writes the checkpoint of a new data directory. Returns `None` if that needs [`Database::load`], as it does when etcd
-    /// had not finished a compaction.
+    /// Writes the checkpoint of a new data directory. Returns `None` if that needs
+    /// [`Database::load`], as it does when etcd had not finished a compaction.
     ///
     /// # Errors
     /// [`StoreError`] as from loading, or if it cannot be written.

@@ -1,5 +1,5 @@
-//! The directory that a restore creates. It has a marker file until it is complete: no server starts on it, and another
-//! restore may take it over.
+//! The directory that a restore creates. It has a marker file until it is complete: no server
+//! starts on it, and another restore may take it over.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -23,7 +23,8 @@ const MARKER_TEXT: &str = "a restore into this directory is under way, or was in
 /// A file system creates this in an empty volume.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// A locked directory that is being restored. Dropped before it is finished, it is cleared except for downloads.
+/// A locked directory that is being restored. Dropped before it is finished, it is cleared except
+/// for downloads.
 pub struct Destination {
     dir: PathBuf,
     /// Holds the directory's lock.
@@ -73,7 +74,8 @@ impl Destination {
         Ok(made)
     }
 
-    /// Writes the state durably and reports the bytes to `written`. Returns the checkpoint's size and digest.
+    /// Writes the state durably and reports the bytes to `written`. Returns the checkpoint's size
+    /// and digest.
     ///
     /// # Errors
     /// [`StoreError`] if it cannot be written.

@@ -1,4 +1,5 @@
-//! Reads the data directory of a stopped etcd: its database, then the later entries of its write-ahead log.
+//! Reads the data directory of a stopped etcd: its database, then the later entries of its
+//! write-ahead log.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -112,8 +113,8 @@ impl Member {
         Ok(Loaded { state, notes })
     }
 
-    /// The last entry to apply. A sole voter commits its whole log at the next start; with several voters only the recorded
-    /// commit index is certain.
+    /// The last entry to apply. A sole voter commits its whole log at the next start; with several
+    /// voters only the recorded commit index is certain.
     fn upto(&self, notes: &mut Vec<String>) -> Result<u64, StoreError> {
         let (last, committed) = (self.wal.last(), self.wal.committed());
         let mut voters: BTreeSet<u64> = self.database.voters().clone();

@@ -1,5 +1,6 @@
-//! Reads another store into a [`State`](state::State) and writes it as a new data directory or shared journal. The source
-//! is etcd's database and write-ahead log, or a checkpoint or data directory of Meridian.
+//! Reads another store into a [`State`](state::State) and writes it as a new data directory or
+//! shared journal. The source is etcd's database and write-ahead log, or a checkpoint or data
+//! directory of Meridian.
 //!
 //! Sources are checked while they are read. An error names the location of the damage.
 

@@ -43,8 +43,8 @@ pub fn is_directory_of_ours(dir: &Path) -> bool {
     names.map(|file| file.file_name()).any(|name| name.to_string_lossy().ends_with(".journal"))
 }
 
-/// A data directory whose newest checkpoint is loaded. As at a server's start, the directory is locked and an
-/// incomplete last write is removed.
+/// A data directory whose newest checkpoint is loaded. As at a server's start, the directory is
+/// locked and an incomplete last write is removed.
 pub struct Directory {
     journal: Arc<dyn Journal>,
     state: State,
@@ -74,7 +74,8 @@ impl Directory {
         Ok(Self { journal, state, values, checkpoint })
     }
 
-    /// Applies the entries after the checkpoint. The total of `progress` is estimated from those read so far.
+    /// Applies the entries after the checkpoint. The total of `progress` is estimated from those
+    /// read so far.
     ///
     /// # Errors
     /// The journal is damaged.

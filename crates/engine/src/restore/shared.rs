@@ -1,7 +1,8 @@
 //! Restores a state into an empty shared journal.
 //!
-//! The restore appends a marker that no member can decode, stores the state as the shared checkpoint of the marker's slot,
-//! and trims the marker away. No member can start in between, and an interrupted restore can be repeated.
+//! The restore appends a marker that no member can decode, stores the state as the shared
+//! checkpoint of the marker's slot, and trims the marker away. No member can start in between, and
+//! an interrupted restore can be repeated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,7 +92,8 @@ impl ReservedJournal {
         &*self.objects
     }
 
-    /// Makes `state` the one that all members start from. The checkpoint file is prepared in `scratch`.
+    /// Makes `state` the one that all members start from. The checkpoint file is prepared in
+    /// `scratch`.
     ///
     /// # Errors
     /// The file or the journal cannot be written.
@@ -101,7 +103,8 @@ impl ReservedJournal {
         scratch: &Destination,
         progress: Progress<'_>,
     ) -> Result<Digest, StoreError> {
-        // The data directories of the store that this one is restored from must not be taken for its own.
+        // The data directories of the store that this one is restored from must not be taken for
+        // its own.
         StoreId::renew(&*self.objects).await.map_err(failed)?;
 
         state.start_new_journal();

@@ -1,7 +1,8 @@
 //! The small files that let a member get over damage to the file beside them.
 //!
-//! A checkpoint has its parity and a value file a copy of its keys. A store opens without them and each has a checksum,
-//! so they are written in place, are not synced, and are left out on a full disk.
+//! A checkpoint has its parity and a value file a copy of its keys. A store opens without them and
+//! each has a checksum, so they are written in place, are not synced, and are left out on a full
+//! disk.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -1,5 +1,5 @@
-//! Bounds the descriptors that value files hold. A store can have more files than its process may open, so those that
-//! were not read lately are closed, and opened again by name.
+//! Bounds the descriptors that value files hold. A store can have more files than its process may
+//! open, so those that were not read lately are closed, and opened again by name.
 //!
 //! The limit of descriptors belongs to the process, so all of its stores share one table.
 
@@ -89,8 +89,8 @@ impl Table {
         self.0.lock().by_path.contains_key(path)
     }
 
-    /// Keeps the file open for as long as it has readers, so that it can be removed. False if such files have used up
-    /// their half of the limit, or if it cannot be opened.
+    /// Keeps the file open for as long as it has readers, so that it can be removed. False if such
+    /// files have used up their half of the limit, or if it cannot be opened.
     pub(super) fn keep_open(&self, path: &Path) -> bool {
         let mut files = self.0.lock();
         for entry in files.by_path.get(path).cloned().unwrap_or_default() {
@@ -125,7 +125,8 @@ impl Files {
         self.closable.push_back(Arc::clone(entry));
     }
 
-    /// Closes a file, if possible one that was not read since it was last considered. False if none is open.
+    /// Closes a file, if possible one that was not read since it was last considered. False if none
+    /// is open.
     fn close_one(&mut self) -> bool {
         for _ in 0..self.closable.len() {
             if !self.closable[0].was_read.swap(false, Relaxed) {
@@ -156,8 +157,8 @@ impl Descriptor {
         self.table.0.lock().open(&self.entry)
     }
 
-    /// The open file. If the machine has no descriptor to give, this waits some seconds for one, because a member that
-    /// cannot read a value during apply has to start again.
+    /// The open file. If the machine has no descriptor to give, this waits some seconds for one,
+    /// because a member that cannot read a value during apply has to start again.
     pub(crate) fn get(&self) -> io::Result<Arc<File>> {
         self.get_within(PATIENCE)
     }

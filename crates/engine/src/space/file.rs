@@ -8,7 +8,8 @@ use std::path::Path;
 
 use journal::file::{Purpose, Reserve};
 
-/// A file that is written from its start to its end. Until [`ReservedFile::end`] it may be longer than its content.
+/// A file that is written from its start to its end. Until [`ReservedFile::end`] it may be longer
+/// than its content.
 pub(crate) struct ReservedFile {
     file: File,
     reserve: Reserve,
@@ -16,7 +17,8 @@ pub(crate) struct ReservedFile {
 }
 
 impl ReservedFile {
-    /// Creates or replaces `path`, with room for about `bytes`. A missing folder is created durably.
+    /// Creates or replaces `path`, with room for about `bytes`. A missing folder is created
+    /// durably.
     pub(crate) fn create(
         reserve: &Reserve,
         path: &Path,

@@ -13,8 +13,8 @@ use crate::spawner::Spawner;
 /// How often the free space is looked at, and how soon the end of a shortage is noticed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Resizes the reserve as the store changes, ends a shortage once it is over, and removes the value files whose last
-/// reader has left. One job runs at a time. The commit loop owns it.
+/// Resizes the reserve as the store changes, ends a shortage once it is over, and removes the value
+/// files whose last reader has left. One job runs at a time. The commit loop owns it.
 pub(crate) struct Keeper {
     reserve: Reserve,
     retired: Retired,

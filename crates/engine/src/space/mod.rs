@@ -1,8 +1,9 @@
 //! Keeps a member able to free disk space when the disk is full, and within its file descriptors.
 //!
-//! The journal crate's [`Reserve`](journal::file::Reserve) holds the space. `plan` decides how much, and in which order
-//! space is freed; `keeper` maintains it beside the commit loop; `file` writes into it and `removal` gives back to it.
-//! `descriptors` bounds the open value files. `companion` keeps the optional files beside checkpoints and value files.
+//! The journal crate's [`Reserve`](journal::file::Reserve) holds the space. `plan` decides how
+//! much, and in which order space is freed; `keeper` maintains it beside the commit loop; `file`
+//! writes into it and `removal` gives back to it. `descriptors` bounds the open value files.
+//! `companion` keeps the optional files beside checkpoints and value files.
 
 pub(crate) mod companion;
 mod descriptors;

@@ -1,4 +1,5 @@
-//! Decides how much disk space to hold back, and which steps free space with the least room. No I/O.
+//! Decides how much disk space to hold back, and which steps free space with the least room. No
+//! I/O.
 
 use std::ops::Range;
 
@@ -9,13 +10,15 @@ const MIB: u64 = 1 << 20;
 /// A step that frees less than this is not worth the space that it needs meanwhile.
 const MIN_GAIN: u64 = 64 << 10;
 
-/// About the most that a checkpoint of this state takes. An incremental one has the values in memory and the index.
+/// About the most that a checkpoint of this state takes. An incremental one has the values in
+/// memory and the index.
 pub(crate) const fn checkpoint_bytes(sizes: Sizes, is_incremental: bool) -> u64 {
     if is_incremental { sizes.movable + sizes.keys } else { sizes.in_use }
 }
 
-/// The reserve for a store whose next checkpoint takes at most `checkpoint` bytes. The margin is for leases, users, the
-/// writes that are under way when the disk fills, and the tombstones of the deletes that follow.
+/// The reserve for a store whose next checkpoint takes at most `checkpoint` bytes. The margin is
+/// for leases, users, the writes that are under way when the disk fills, and the tombstones of the
+/// deletes that follow.
 pub(crate) const fn needs(checkpoint: u64, largest_value_file: u64) -> Needs {
     Needs {
         checkpoint: checkpoint + checkpoint / 4 + MIB,
@@ -42,7 +45,8 @@ pub(crate) struct Trade {
     pub(crate) last_checkpoint: u64,
     /// The value files that only the last checkpoint needs.
     pub(crate) replaced: u64,
-    /// The entries since the last checkpoint, if they reach back into a segment that is no longer written.
+    /// The entries since the last checkpoint, if they reach back into a segment that is no longer
+    /// written.
     pub(crate) journal: Option<u64>,
     /// The journal writes to a piece of the reserve, and gets its next one by trimming.
     pub(crate) journal_is_small: bool,
@@ -65,7 +69,8 @@ pub(crate) fn dead_files(segments: &[SegmentUsage]) -> Option<Range<usize>> {
     Some(first..first + segments[first..].iter().take_while(|segment| is_dead(segment)).count())
 }
 
-/// The `usable` file whose rewrite frees the most for what it copies. On a full disk a sixteenth is enough.
+/// The `usable` file whose rewrite frees the most for what it copies. On a full disk a sixteenth is
+/// enough.
 pub(crate) fn sparsest_file(
     segments: &[SegmentUsage],
     usable: impl Fn(u64) -> bool,

@@ -22,8 +22,8 @@ fn unlink(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The value files that no checkpoint names any more, but that a pinned view may still have to open. If the member stops
-/// first, its next start removes them.
+/// The value files that no checkpoint names any more, but that a pinned view may still have to
+/// open. If the member stops first, its next start removes them.
 #[derive(Clone)]
 pub(crate) struct Retired {
     reserve: Reserve,

@@ -38,7 +38,8 @@ pub struct SharedStore {
     pub clock: Arc<dyn Clock>,
 }
 
-/// A shared store whose present state has been read. Nothing is changed until [`OpenStore::begin_timeline`].
+/// A shared store whose present state has been read. Nothing is changed until
+/// [`OpenStore::begin_timeline`].
 pub struct OpenStore {
     store: SharedStore,
     state: State,
@@ -46,7 +47,8 @@ pub struct OpenStore {
 }
 
 impl OpenStore {
-    /// Reads the store as a new member would. `scratch` is a folder for temporary files, which is created and removed.
+    /// Reads the store as a new member would. `scratch` is a folder for temporary files, which is
+    /// created and removed.
     ///
     /// # Errors
     /// If the journal or its checkpoints cannot be read.
@@ -71,8 +73,9 @@ impl OpenStore {
         &self.state
     }
 
-    /// Begins a timeline with `content`, or else with what the journal has. `highest_known` is the highest revision that
-    /// clients are known to have seen elsewhere. Can be repeated after an interruption.
+    /// Begins a timeline with `content`, or else with what the journal has. `highest_known` is the
+    /// highest revision that clients are known to have seen elsewhere. Can be repeated after an
+    /// interruption.
     ///
     /// # Errors
     /// If the database does not answer, or running members leave no slot.
@@ -135,7 +138,8 @@ impl OpenStore {
     async fn finish(self, timeline: Timeline, content: Option<State>) -> Result<(), StoreError> {
         let SharedStore { journal, objects, encryption, database, .. } = &self.store;
 
-        // Members of a lower level stop at the entry. They start from a checkpoint that lies behind it.
+        // Members of a lower level stop at the entry. They start from a checkpoint that lies behind
+        // it.
         if self.state.cluster().level() < Command::Timeline(timeline).level() {
             let state = match content {
                 Some(content) => Superseded::of(self.state).map(|rest| rest.continue_with(content)),

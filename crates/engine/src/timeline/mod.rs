@@ -1,8 +1,10 @@
-//! Begins timelines: the one mechanism behind rollback, repair and a restore over a running cluster.
+//! Begins timelines: the one mechanism behind rollback, repair and a restore over a running
+//! cluster.
 //!
-//! Each stores the content to go on with as a *base*, and then appends one [`Timeline`](state::Timeline) entry that names
-//! it. Every member obeys that entry when it reaches it, so safety does not depend on any member being stopped.
-//! `rollback` appends through a running member, `direct` to the journal itself.
+//! Each stores the content to go on with as a *base*, and then appends one
+//! [`Timeline`](state::Timeline) entry that names it. Every member obeys that entry when it reaches
+//! it, so safety does not depend on any member being stopped. `rollback` appends through a running
+//! member, `direct` to the journal itself.
 
 mod difference;
 mod direct;
@@ -28,8 +30,9 @@ pub struct Begun {
     pub before: View,
 }
 
-/// Tells an engine that its archive has a history up to `revision` which its journal does not continue. If the store is
-/// below that, it has gone back, and its leader begins a timeline before it orders anything.
+/// Tells an engine that its archive has a history up to `revision` which its journal does not
+/// continue. If the store is below that, it has gone back, and its leader begins a timeline before
+/// it orders anything.
 ///
 /// Call it before the commit loop runs.
 pub fn stay_above(engine: &Engine, revision: Revision) {

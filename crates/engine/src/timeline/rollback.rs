@@ -11,8 +11,8 @@ use crate::error::EngineError;
 use crate::level::check_command;
 use crate::values::{ValueFolder, ValueOptions};
 
-/// A member holds this many copies of the earlier state for a moment: the base, its own checkpoint of it, and values that
-/// do not fit into memory.
+/// A member holds this many copies of the earlier state for a moment: the base, its own checkpoint
+/// of it, and values that do not fit into memory.
 const COPIES_ON_DISK: u64 = 3;
 
 /// A rollback whose entry is committed.
@@ -31,8 +31,8 @@ pub struct RolledBack {
 pub enum RollbackError {
     /// Nothing has changed. The text has the cause and the remedy.
     Refused(String),
-    /// The entry was offered to the journal, and may or may not be committed. If it is, the store's revision is `first`
-    /// or more.
+    /// The entry was offered to the journal, and may or may not be committed. If it is, the store's
+    /// revision is `first` or more.
     Unknown {
         /// The first revision of the timeline.
         first: Revision,
@@ -67,18 +67,20 @@ pub fn check_rollback(engine: &Engine) -> Result<(), RollbackError> {
     })
 }
 
-/// The place for the values of the earlier state while it is rebuilt. Only a second set of keys stays in memory.
+/// The place for the values of the earlier state while it is rebuilt. Only a second set of keys
+/// stays in memory.
 #[must_use]
 pub fn scratch(engine: &Engine, bases: &Bases) -> ValueFolder {
     let sizes = engine.view().sizes();
     bases.scratch(ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.in_use / 32)
 }
 
-/// Replaces the store's keys and leases by those of `earlier`. Blocks, so the engine must run on other threads.
+/// Replaces the store's keys and leases by those of `earlier`. Blocks, so the engine must run on
+/// other threads.
 ///
 /// Clients are served until the entry is committed. Then every member's engine stops with
-/// [`Overtaken`](crate::StopReason::Overtaken), and has the new timeline when it is opened again. `is_wanted` is asked
-/// just before the entry is appended.
+/// [`Overtaken`](crate::StopReason::Overtaken), and has the new timeline when it is opened again.
+/// `is_wanted` is asked just before the entry is appended.
 ///
 /// # Errors
 /// [`RollbackError`] tells whether the rollback may have taken effect.
@@ -104,7 +106,8 @@ pub fn roll_back(
     };
 
     if let Err(error) = bases.store(first, &earlier.checkpoint()) {
-        // A base of this name may belong to a rollback that another member has begun in the same millisecond.
+        // A base of this name may belong to a rollback that another member has begun in the same
+        // millisecond.
         return Err(RollbackError::Refused(format!("the earlier state cannot be stored: {error}")));
     }
     if !is_wanted() {

@@ -22,7 +22,8 @@ pub struct DamageReport {
     pub named: Vec<DamagedValue>,
     /// Why the last attempt to fetch good copies has failed.
     pub no_copy: Option<String>,
-    /// Set if the replay has ended at a command that needs a damaged value. The text has the remedy.
+    /// Set if the replay has ended at a command that needs a damaged value. The text has the
+    /// remedy.
     pub halted: Option<String>,
     /// The values that were replaced by a good copy.
     pub healed: u64,
@@ -37,8 +38,9 @@ impl DamageReport {
     pub const MAX_NAMED: usize = 100;
 }
 
-/// The failed reads of one store's value files. Every open file has a clone and reports to it, on whichever thread the
-/// read ran. The background check takes the reports from here, so a reader has nothing to do but fail.
+/// The failed reads of one store's value files. Every open file has a clone and reports to it, on
+/// whichever thread the read ran. The background check takes the reports from here, so a reader has
+/// nothing to do but fail.
 #[derive(Clone, Default)]
 pub(crate) struct FailedReads {
     /// Where [`DAMAGED`] is kept; `None` for a command that must not change the directory.
@@ -75,7 +77,8 @@ impl FailedReads {
         }
     }
 
-    /// Takes over the failures of the previous run among `ids`, so that their keys are named again right away.
+    /// Takes over the failures of the previous run among `ids`, so that their keys are named again
+    /// right away.
     pub(super) fn resume(&self, ids: impl Iterator<Item = u64>) {
         let Some(folder) = &self.folder else { return };
         let Ok(listed) = fs::read_to_string(folder.join(DAMAGED)) else { return };
@@ -114,12 +117,14 @@ impl FailedReads {
         self.files.lock().failed.contains_key(&file)
     }
 
-    /// Has a file rewritten while its keys are still known. Returns false if that was requested before.
+    /// Has a file rewritten while its keys are still known. Returns false if that was requested
+    /// before.
     pub(crate) fn mark_frail(&self, file: u64) -> bool {
         self.files.lock().frail.insert(file)
     }
 
-    /// Notes that a file was loaded without any keys of its own. Its values are verified first, and then it is rewritten.
+    /// Notes that a file was loaded without any keys of its own. Its values are verified first, and
+    /// then it is rewritten.
     pub(super) fn mark_broken(&self, file: u64, fault: &str) {
         let mut files = self.files.lock();
         files.broken.insert(file, fault.to_owned());
@@ -132,7 +137,8 @@ impl FailedReads {
         self.files.lock().broken.clone()
     }
 
-    /// True if the failed read of this value was the fault of its file, and not of a lack of descriptors.
+    /// True if the failed read of this value was the fault of its file, and not of a lack of
+    /// descriptors.
     pub(crate) fn is_damage(&self, kv: &KvRef<'_>) -> bool {
         let Value::OnDisk { file, offset, .. } = kv.value else { return false };
         self.files.lock().failed.get(&file.id()).is_some_and(|offsets| offsets.contains(&offset))
@@ -142,7 +148,8 @@ impl FailedReads {
         self.files.lock().frail.contains(&file)
     }
 
-    /// Writes or removes [`DAMAGED`]. It is only a hint: without it, the background check finds the damage again.
+    /// Writes or removes [`DAMAGED`]. It is only a hint: without it, the background check finds the
+    /// damage again.
     fn save(&self, files: &Files) {
         let Some(folder) = &self.folder else { return };
         let marker = folder.join(DAMAGED);

@@ -1,7 +1,7 @@
 //! Reads the two ends of a value file: the header before the values, and the key table after them.
 //!
-//! Without these no key of the file is known and the store cannot be loaded, so each file has a second copy of both,
-//! and its companion a third.
+//! Without these no key of the file is known and the store cannot be loaded, so each file has a
+//! second copy of both, and its companion a third.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -18,7 +18,8 @@ use super::format::{self, BlockCodec, MAX_START, TRAILER};
 use crate::error::{OpenError, REPLACE};
 use crate::space::companion;
 
-/// The bytes at the end of a file in which the search for the second copy begins. It doubles them until it succeeds.
+/// The bytes at the end of a file in which the search for the second copy begins. It doubles them
+/// until it succeeds.
 const FIRST_SEARCH: u64 = 64 << 10;
 
 /// The verified header and key table of a value file.
@@ -58,8 +59,8 @@ pub(super) struct EndsReader<'a> {
 }
 
 impl EndsReader<'_> {
-    /// Opens the file, unless it is missing, and reads the first copy that is intact. If none is, the error describes
-    /// the first.
+    /// Opens the file, unless it is missing, and reads the first copy that is intact. If none is,
+    /// the error describes the first.
     pub(super) fn read(&self) -> Result<(Option<File>, Ends), OpenError> {
         let name = self.path.display();
         let file = match File::open(self.path) {
@@ -73,7 +74,8 @@ impl EndsReader<'_> {
         };
 
         let first = locate(&file).map_err(|error| self.damaged(&error));
-        // Any error may come from damage: a changed byte in the header looks like the name of an unknown key.
+        // Any error may come from damage: a changed byte in the header looks like the name of an
+        // unknown key.
         let ends = match first.and_then(|(start, table)| self.read_copy(&file, &start, table)) {
             Ok(ends) => ends,
             Err(fault) => match self.second_copy(&file) {
@@ -84,7 +86,8 @@ impl EndsReader<'_> {
         Ok((Some(file), ends))
     }
 
-    /// Searches for the second copy from the end, since the trailer that leads to it may be what is damaged.
+    /// Searches for the second copy from the end, since the trailer that leads to it may be what is
+    /// damaged.
     fn second_copy(&self, file: &File) -> Option<Ends> {
         let size = file.metadata().ok()?.len().min(u32::MAX.into());
         let mut length = FIRST_SEARCH;
@@ -93,7 +96,8 @@ impl EndsReader<'_> {
             let mut tail = vec![0; (size - from) as usize];
             file.read_exact_at(&mut tail, from).ok()?;
 
-            // A key or a value may look like the mark. Only the real one leads to a block with a valid checksum.
+            // A key or a value may look like the mark. Only the real one leads to a block with a
+            // valid checksum.
             let found = (0..tail.len()).rev().find_map(|at| {
                 let (table, start) = format::parse_second_copy(&tail[at..])?;
                 self.read_copy(file, start, table..from as u32 + at as u32).ok()

@@ -23,7 +23,8 @@ use super::format::{self, BlockCodec};
 use crate::error::{OpenError, without_remedy};
 use crate::space::Descriptor;
 
-/// The prefetches that follow one miss of the page cache. For a cached file they would only cost time.
+/// The prefetches that follow one miss of the page cache. For a cached file they would only cost
+/// time.
 const PREFETCHES_PER_MISS: u32 = 4096;
 /// Linux reads no more than its read-ahead window for one hint; this is the default.
 const PREFETCH_STEP: usize = 128 << 10;
@@ -52,7 +53,8 @@ impl Named {
     }
 }
 
-/// An open value file. The segments that refer to it own it, so a pinned view can read it after its removal.
+/// An open value file. The segments that refer to it own it, so a pinned view can read it after its
+/// removal.
 pub(super) struct OpenFile {
     path: PathBuf,
     file: Descriptor,
@@ -120,7 +122,8 @@ impl OpenFile {
         self.damage.record(self.codec.id, offset);
     }
 
-    /// Reads from the page cache if possible. Otherwise the other tasks of this thread move to another one first.
+    /// Reads from the page cache if possible. Otherwise the other tasks of this thread move to
+    /// another one first.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let file = self.file.get()?;
         match preadv2(&*file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
@@ -192,8 +195,9 @@ impl ValueFile for OpenFile {
     fn repair(&self, offset: u32, value: &[u8]) -> io::Result<()> {
         self.is_suspect.store(false, Relaxed);
 
-        // Encoding is deterministic, so these are the bytes that were there before, and an interrupted repair does no
-        // further harm. A file that was removed gets its values back this way, and is then rewritten for its keys.
+        // Encoding is deterministic, so these are the bytes that were there before, and an
+        // interrupted repair does no further harm. A file that was removed gets its values back
+        // this way, and is then rewritten for its keys.
         let mut block = Vec::new();
         self.codec.encode(offset, value, &mut block);
 

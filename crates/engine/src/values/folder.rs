@@ -21,8 +21,8 @@ use crate::space::{self, companion};
 /// The threads that load key tables. They keep the disk busy while others decode.
 const LOAD_THREADS: usize = 8;
 
-/// Opens, adds and retires the value files of one state. The code that builds the state calls it between steps, so that a
-/// store larger than memory can be loaded.
+/// Opens, adds and retires the value files of one state. The code that builds the state calls it
+/// between steps, so that a store larger than memory can be loaded.
 #[derive(Clone)]
 pub struct ValueFolder {
     pub(super) destination: Destination,
@@ -38,7 +38,8 @@ pub struct ValueFolder {
 }
 
 impl ValueFolder {
-    /// The files of a member, in the folder of its checkpoints. Without a folder, all values stay in memory.
+    /// The files of a member, in the folder of its checkpoints. Without a folder, all values stay
+    /// in memory.
     pub(crate) fn of_member(
         folder: Option<&Path>,
         options: ValueOptions,
@@ -60,14 +61,15 @@ impl ValueFolder {
         }
     }
 
-    /// For a subcommand. Values that do not fit into memory go to encrypted files without a name in `$TMPDIR` or
-    /// `/var/tmp`.
+    /// For a subcommand. Values that do not fit into memory go to encrypted files without a name in
+    /// `$TMPDIR` or `/var/tmp`.
     #[must_use]
     pub fn temporary() -> Self {
         Self::scratch(std::env::var_os("TMPDIR").map_or("/var/tmp".into(), PathBuf::from), None)
     }
 
-    /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a name in `folder`.
+    /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a
+    /// name in `folder`.
     #[must_use]
     pub fn scratch(folder: PathBuf, memory_limit: Option<u64>) -> Self {
         Self {
@@ -99,10 +101,11 @@ impl ValueFolder {
         self.failed_reads().resume(self.files.keys().copied());
     }
 
-    /// Reads the header and key table of a file by its name, as the next start will. Returns the damage, if any. If
-    /// there is none, a companion that is missing or damaged is written again.
+    /// Reads the header and key table of a file by its name, as the next start will. Returns the
+    /// damage, if any. If there is none, a companion that is missing or damaged is written again.
     pub(crate) fn verify_ends(&self, id: u64, encryption: &Encryption) -> Option<OpenError> {
-        // The files of a store that returns to full checkpoints are removed while they are still read.
+        // The files of a store that returns to full checkpoints are removed while they are still
+        // read.
         if !self.options.on_disk {
             return None;
         }
@@ -134,7 +137,8 @@ impl ValueFolder {
         &self.destination.reserve
     }
 
-    /// Opens the files that a checkpoint in `folder` names, and returns their key tables in the same order.
+    /// Opens the files that a checkpoint in `folder` names, and returns their key tables in the
+    /// same order.
     pub(crate) fn load(
         &mut self,
         folder: &Path,
@@ -160,8 +164,8 @@ impl ValueFolder {
         Ok(tables)
     }
 
-    /// Moves values to disk on this thread, but only once memory runs short: a store that fits is served first and
-    /// converted afterwards.
+    /// Moves values to disk on this thread, but only once memory runs short: a store that fits is
+    /// served first and converted afterwards.
     ///
     /// # Errors
     /// If a file cannot be written.
@@ -232,7 +236,8 @@ impl ValueFolder {
                 .filter(|path| format::id_of(path).is_some_and(|id| !self.files.contains_key(&id)))
                 .collect();
             if !orphans.is_empty() {
-                // If the loaded checkpoint's name is not durable yet, an older one may still need them.
+                // If the loaded checkpoint's name is not durable yet, an older one may still need
+                // them.
                 RealDisk.sync_dir(folder)?;
             }
             orphans.iter().try_for_each(|path| space::remove(self.reserve(), path))

@@ -9,11 +9,11 @@
 //! 4       offset of the key table
 //! ```
 //!
-//! A block is its content and a CRC-32C, or its ciphertext and tag. Both cover the file's id and the block's offset.
-//! Nothing refers to the second copy, and files of earlier versions have none.
+//! A block is its content and a CRC-32C, or its ciphertext and tag. Both cover the file's id and
+//! the block's offset. Nothing refers to the second copy, and files of earlier versions have none.
 //!
-//! The companion `<id>.keys` has a third copy, for a file that is missing or cut off: MRDNVAL2, the offset of the last
-//! key table (4), the first two rows, and the block with that table.
+//! The companion `<id>.keys` has a third copy, for a file that is missing or cut off: MRDNVAL2, the
+//! offset of the last key table (4), the first two rows, and the block with that table.
 
 use std::path::{Path, PathBuf};
 
@@ -46,13 +46,15 @@ pub(super) fn second_copy(table: u32, header: &[u8]) -> Vec<u8> {
     [SECOND_COPY, &table.to_le_bytes()[..], &start(header)].concat()
 }
 
-/// Reverses [`second_copy`]: the table's offset, and bytes that begin like the file. `None` for other bytes.
+/// Reverses [`second_copy`]: the table's offset, and bytes that begin like the file. `None` for
+/// other bytes.
 pub(super) fn parse_second_copy(bytes: &[u8]) -> Option<(u32, &[u8])> {
     let (table, start) = bytes.strip_prefix(SECOND_COPY)?.split_first_chunk()?;
     Some((u32::from_le_bytes(*table), start))
 }
 
-/// The content of a file's companion. `table` is at `offset` of the file, so that its block is the same in both.
+/// The content of a file's companion. `table` is at `offset` of the file, so that its block is the
+/// same in both.
 pub(super) fn companion(header: &[u8], codec: &BlockCodec, offset: u32, table: &[u8]) -> Vec<u8> {
     let mut bytes = second_copy(offset, header);
     codec.encode(offset, table, &mut bytes);

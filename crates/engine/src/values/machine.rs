@@ -12,8 +12,9 @@ const GROUPS: &str = "/sys/fs/cgroup";
 pub(super) static MEMORY: LazyLock<u64> =
     LazyLock::new(|| own_group_limit().into_iter().chain(physical()).min().unwrap_or(u64::MAX));
 
-/// The memory limit for a process in a container that has one. The kernel ends a process at the container's limit, and a
-/// memory limit may be exceeded by a quarter, so it is four fifths of that.
+/// The memory limit for a process in a container that has one. The kernel ends a process at the
+/// container's limit, and a memory limit may be exceeded by a quarter, so it is four fifths of
+/// that.
 #[must_use]
 pub fn container_memory_limit() -> Option<u64> {
     within_container(own_group_limit()?, physical())

@@ -1,8 +1,9 @@
 //! Keeps the values of a large store on disk.
 //!
-//! Keys and the newest values are in memory. `plan` decides which segments go to a new value file, `mover` has `writer`
-//! write it beside the commit loop, and `file` reads it. A value file counts once a checkpoint names it, and is removed
-//! after the first checkpoint that no longer does; until then the journal has everything.
+//! Keys and the newest values are in memory. `plan` decides which segments go to a new value file,
+//! `mover` has `writer` write it beside the commit loop, and `file` reads it. A value file counts
+//! once a checkpoint names it, and is removed after the first checkpoint that no longer does; until
+//! then the journal has everything.
 
 mod damage;
 mod ends;

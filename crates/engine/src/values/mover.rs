@@ -30,8 +30,8 @@ const MIN_REPLACED: u64 = 8 << 20;
 /// The result of the job that writes a file.
 pub(crate) struct MoveResult(Result<(Move, NewFile), WriteError>);
 
-/// Moves values from memory to disk, and rewrites files with many dead values or an old encryption key. The commit
-/// loop owns it.
+/// Moves values from memory to disk, and rewrites files with many dead values or an old encryption
+/// key. The commit loop owns it.
 pub(crate) struct Mover {
     folder: ValueFolder,
     spawner: Arc<dyn Spawner>,
@@ -71,7 +71,8 @@ impl Mover {
         }
     }
 
-    /// Starts to move the oldest values to disk if too many are in memory. Cheap enough for every entry.
+    /// Starts to move the oldest values to disk if too many are in memory. Cheap enough for every
+    /// entry.
     pub(crate) fn free_memory(&mut self, state: &mut State, now: Duration) {
         let budget = self.budget(state.sizes());
         if budget.excess() == 0 {
@@ -90,7 +91,8 @@ impl Mover {
         let files = &self.folder.files;
         let failed = self.folder.failed_reads();
         let is_outdated = |id| files[&id].key != key.name() || failed.is_frail(id);
-        // A damaged file counts too: it cannot be rewritten, and the store cannot start without its key.
+        // A damaged file counts too: it cannot be rewritten, and the store cannot start without its
+        // key.
         let outdated = files.values().filter(|file| file.key != key.name());
         self.encryption.set_values_to_rewrite(outdated.map(|file| file.bytes).sum());
         self.largest_file = files.values().map(|file| file.bytes).max().unwrap_or(0);
@@ -110,8 +112,9 @@ impl Mover {
         }
     }
 
-    /// Takes the next step on a full disk: dead files go first, because that writes nothing. Then one file is rewritten
-    /// into the reserve, and the next only after a checkpoint has given back the space of the old one.
+    /// Takes the next step on a full disk: dead files go first, because that writes nothing. Then
+    /// one file is rewritten into the reserve, and the next only after a checkpoint has given back
+    /// the space of the old one.
     fn free_disk(&mut self, layout: Layout<'_>, now: Duration) {
         if self.job.is_none() {
             let segments = layout.segments();
@@ -203,7 +206,8 @@ impl Mover {
         self.folder.replaced.iter().map(|file| file.bytes).sum()
     }
 
-    /// True if no file is rewritten until a checkpoint has removed the replaced ones. That bounds the extra space.
+    /// True if no file is rewritten until a checkpoint has removed the replaced ones. That bounds
+    /// the extra space.
     pub(crate) fn waits_for_removal(&self, sizes: Sizes) -> bool {
         self.replaced_bytes() >= MIN_REPLACED.max(sizes.on_disk / 8)
     }
@@ -217,7 +221,8 @@ impl Mover {
             .collect()
     }
 
-    /// Those of [`Mover::replaced`] that no checkpoint has ever named, so that a recovery does not need them either.
+    /// Those of [`Mover::replaced`] that no checkpoint has ever named, so that a recovery does not
+    /// need them either.
     pub(crate) fn never_named(&self) -> Vec<PathBuf> {
         let files = self.folder.replaced.iter().filter(|file| !file.named.is_set());
         files.map(|file| format::path_of(&self.folder.destination.folder, file.id)).collect()
@@ -232,7 +237,8 @@ impl Mover {
     pub(crate) fn removed(&mut self, count: usize) {
         self.folder.replaced.drain(..count);
         if self.folder.reserve().is_disk_full() {
-            // The checkpoint has returned space to the reserve, so a rewrite that found none may fit now.
+            // The checkpoint has returned space to the reserve, so a rewrite that found none may
+            // fit now.
             self.retry_at = None;
         }
     }

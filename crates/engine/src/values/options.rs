@@ -5,10 +5,11 @@
 pub struct ValueOptions {
     /// If false, all values stay in memory and every checkpoint is a full one.
     pub on_disk: bool,
-    /// The limit for keys and values in memory, and a reserve for the rest of the process. Without one, only the
-    /// values are bounded.
+    /// The limit for keys and values in memory, and a reserve for the rest of the process. Without
+    /// one, only the values are bounded.
     pub memory_limit: Option<u64>,
-    /// Overrides the bytes of recent records that stay in memory, so that tests get value files from small stores.
+    /// Overrides the bytes of recent records that stay in memory, so that tests get value files
+    /// from small stores.
     pub recent_bytes: Option<u64>,
 }
 

@@ -73,15 +73,16 @@ impl Budget {
         self.sizes.movable.saturating_sub(self.recent)
     }
 
-    /// True if the values have used up their half of the spare memory. The other half is for those that a checkpoint
-    /// or a reader has pinned.
+    /// True if the values have used up their half of the spare memory. The other half is for those
+    /// that a checkpoint or a reader has pinned.
     pub(super) fn is_exhausted(&self) -> bool {
         self.spare.is_some_and(|spare| self.sizes.movable > spare.max(MIN_SPARE) / 2)
     }
 
     pub(super) fn pressure(&self, is_failing: bool) -> Pressure {
-        // Deletions at the compacted revision go with the next compaction, which needs a later revision. If they
-        // counted, the write that makes one would be refused, and an emptied store would stay full for ever.
+        // Deletions at the compacted revision go with the next compaction, which needs a later
+        // revision. If they counted, the write that makes one would be refused, and an emptied
+        // store would stay full for ever.
         let keys = self.sizes.keys.saturating_sub(self.sizes.kept_deletions);
         match self.limit {
             Some(limit) if RESERVE + keys + MIN_SPARE > limit => Pressure::TooManyKeys,
@@ -101,16 +102,16 @@ impl Budget {
         self.extend(segments, first, |_| true)
     }
 
-    /// The first file that is sparse or `outdated`, with neighbours that are worth merging into it. Only `usable`
-    /// files count.
+    /// The first file that is sparse or `outdated`, with neighbours that are worth merging into it.
+    /// Only `usable` files count.
     pub(super) fn files_to_rewrite(
         &self,
         segments: &[SegmentUsage],
         usable: impl Fn(u64) -> bool,
         outdated: impl Fn(u64) -> bool,
     ) -> Option<Range<usize>> {
-        // With a quarter dead, at most three bytes are copied to free one. When the keys fill the memory limit, the
-        // key of every dead record is worth a rewrite.
+        // With a quarter dead, at most three bytes are copied to free one. When the keys fill the
+        // memory limit, the key of every dead record is worth a rewrite.
         let is_sparse = |segment: &SegmentUsage| {
             segment.dead * 3 >= segment.live || (segment.dead > 0 && self.is_crowded())
         };
@@ -146,7 +147,8 @@ impl Budget {
     }
 }
 
-/// True if the keys, with the deletions that a compaction has kept, leave too little of the memory limit for values.
+/// True if the keys, with the deletions that a compaction has kept, leave too little of the memory
+/// limit for values.
 pub(crate) fn keys_fill_limit(options: &ValueOptions, sizes: Sizes) -> bool {
     Budget::new(options, sizes).is_crowded()
 }

@@ -1,9 +1,10 @@
 //! Divides the memory beyond the data among those who ask for it.
 //!
-//! The limit itself covers keys, values and the program (`plan.rs`). The process may exceed it by a quarter. Requests,
-//! watchers and slow readers get a sixteenth each, and the last one is left for what the allocator has not returned yet.
-//! The deletions of a large range may take all four, since no other way leads out of a full store. Requests that
-//! arrive or wait for the journal count as part of the program, and borrow from the spare half of the values' memory.
+//! The limit itself covers keys, values and the program (`plan.rs`). The process may exceed it by a
+//! quarter. Requests, watchers and slow readers get a sixteenth each, and the last one is left for
+//! what the allocator has not returned yet. The deletions of a large range may take all four, since
+//! no other way leads out of a full store. Requests that arrive or wait for the journal count as
+//! part of the program, and borrow from the spare half of the values' memory.
 
 use state::Sizes;
 
@@ -37,8 +38,8 @@ impl MemoryShares {
         usize::try_from(self.sixteenth()).unwrap_or(usize::MAX)
     }
 
-    /// For large requests, from their arrival until they are answered. They fit into what may wait for the journal, so
-    /// that they take turns instead of being refused there.
+    /// For large requests, from their arrival until they are answered. They fit into what may wait
+    /// for the journal, so that they take turns instead of being refused there.
     #[must_use]
     pub fn large_requests(self) -> Option<u32> {
         self.limit.map(|limit| (limit / 32).clamp(4 * MIB, 64 * MIB) as u32)
@@ -61,8 +62,9 @@ impl MemoryShares {
         self.limit.map(|_| self.requests())
     }
 
-    /// For the records that only the views of slow readers still need. They also have the half of the spare memory that
-    /// values leave. Without a limit they may keep a whole copy of the store, so that a snapshot outlasts a compaction.
+    /// For the records that only the views of slow readers still need. They also have the half of
+    /// the spare memory that values leave. Without a limit they may keep a whole copy of the store,
+    /// so that a snapshot outlasts a compaction.
     pub(crate) fn held_views(self, sizes: Sizes) -> u64 {
         match self.limit {
             Some(limit) => {
@@ -79,7 +81,8 @@ impl MemoryShares {
         self.limit.map(|_| self.sixteenth() / OPERATION_BYTES)
     }
 
-    /// The memory that the tombstones of one request may take, when keys and values in memory take `used`.
+    /// The memory that the tombstones of one request may take, when keys and values in memory take
+    /// `used`.
     #[must_use]
     pub fn deletions(self, used: u64) -> Option<u64> {
         self.beyond(used)

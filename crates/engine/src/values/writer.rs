@@ -67,7 +67,8 @@ impl Destination {
         let bytes = if self.reserve.is_enabled() { file_bytes(moved) } else { 0 };
         let file = ReservedFile::create(&self.reserve, &path, bytes, purpose)?;
 
-        // On a full disk the journal needs the space. If the removal fails, the next start repeats it.
+        // On a full disk the journal needs the space. If the removal fails, the next start repeats
+        // it.
         self.fill(file, &path, id, moved)
             .map(Some)
             .inspect_err(|_| drop(space::remove(&self.reserve, &path)))

@@ -1,5 +1,5 @@
-//! The changes that form one response. A batch says where they are in history and copies none, so its size does not
-//! depend on theirs, and making one reads no value.
+//! The changes that form one response. A batch says where they are in history and copies none, so
+//! its size does not depend on theirs, and making one reads no value.
 
 use std::sync::OnceLock;
 
@@ -14,8 +14,8 @@ const EVENT_BYTES: usize = 200;
 /// Each watcher encodes a larger batch by itself, piece by piece.
 const MAX_SHARED_BYTES: usize = 16 << 10;
 
-/// Changes that follow each other in history. A range delete or the end of a lease is one run for each watched range,
-/// because both delete in the order of the keys.
+/// Changes that follow each other in history. A range delete or the end of a lease is one run for
+/// each watched range, because both delete in the order of the keys.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     pub(super) first: ModRevision,
@@ -40,8 +40,8 @@ impl Changes {
         self.runs.is_empty()
     }
 
-    /// Adds a record. The caller numbers all records of history that it visits, so that neighbours have neighbouring
-    /// numbers.
+    /// Adds a record. The caller numbers all records of history that it visits, so that neighbours
+    /// have neighbouring numbers.
     pub(super) fn push(&mut self, record: &KvRef<'_>, number: u64, size: usize) {
         match self.runs.last_mut() {
             Some(run) if number == self.next_number => run.count += 1,

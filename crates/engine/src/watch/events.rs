@@ -59,7 +59,8 @@ impl fmt::Display for EventsLost {
 
 impl std::error::Error for EventsLost {}
 
-/// A reader of the events of one response, of which there is at least one. A clone goes on from the same place.
+/// A reader of the events of one response, of which there is at least one. A clone goes on from the
+/// same place.
 #[derive(Clone, Debug)]
 pub struct Events {
     batch: Arc<Batch>,
@@ -84,13 +85,15 @@ impl Events {
         self.batch.len_for(&self.spec)
     }
 
-    /// The size below which the response must stay by being split into fragments, if the watcher allows that.
+    /// The size below which the response must stay by being split into fragments, if the watcher
+    /// allows that.
     #[must_use]
     pub const fn fragment_bytes(&self) -> Option<usize> {
         self.fragment_bytes
     }
 
-    /// The place for the encoding of all events, if they are few and other watchers get exactly the same.
+    /// The place for the encoding of all events, if they are few and other watchers get exactly the
+    /// same.
     #[must_use]
     pub fn shared_encoding(&self) -> Option<&OnceLock<Bytes>> {
         let encodings = self.batch.encodings.as_ref()?;
@@ -107,8 +110,8 @@ impl Events {
         &self.batch.view
     }
 
-    /// Passes the remaining events to `take`, in their order. An event for which `take` fails is the first of the next
-    /// call.
+    /// Passes the remaining events to `take`, in their order. An event for which `take` fails is
+    /// the first of the next call.
     ///
     /// # Errors
     /// The error of `take`, or [`Pause::TurnOver`].

@@ -95,8 +95,8 @@ impl Index {
         self.groups.iter().flat_map(|(_, group)| &group.watchers)
     }
 
-    /// Adds a record to the groups that watch its key. Between two drains the caller must pass all records of a stretch of
-    /// history, in their order.
+    /// Adds a record to the groups that watch its key. Between two drains the caller must pass all
+    /// records of a stretch of history, in their order.
     pub(super) fn collect(&mut self, view: &View, record: &KvRef<'_>) -> Collected {
         self.collected += 1;
         self.hits.clear();
@@ -127,7 +127,8 @@ impl Index {
         !self.touched.is_empty()
     }
 
-    /// Calls `deliver` once per group with its pending changes, which are in `view`, and its watchers.
+    /// Calls `deliver` once per group with its pending changes, which are in `view`, and its
+    /// watchers.
     pub(super) fn drain_batches(
         &mut self,
         revision: Revision,

@@ -1,10 +1,11 @@
 //! Watches: live events from each published view, and catch-up from history.
 //!
-//! The hub reads the new revisions of a view once and queues, for each *synced* watcher, where its events are. It reads
-//! no value and never waits for a client: the stream reads the events when it sends them. A watcher that starts in the
-//! past, or whose stream's queue is full, is *unsynced*: its stream searches history for it, at the client's pace, until
-//! it has caught up. The memory of a stream is bounded. A watcher is never cancelled for being slow, only when its next
-//! revision is compacted.
+//! The hub reads the new revisions of a view once and queues, for each *synced* watcher, where its
+//! events are. It reads no value and never waits for a client: the stream reads the events when it
+//! sends them. A watcher that starts in the past, or whose stream's queue is full, is *unsynced*:
+//! its stream searches history for it, at the client's pace, until it has caught up. The memory of
+//! a stream is bounded. A watcher is never cancelled for being slow, only when its next revision is
+//! compacted.
 
 use std::borrow::Cow;
 use std::time::Duration;

@@ -199,7 +199,8 @@ impl Registry {
 
     /// Dispatches a bounded number of new changes. Returns true if none are left.
     pub(super) fn advance(&mut self, published: &Arc<View>) -> bool {
-        // A later view may be compacted, so a revision is finished in the view in which it was begun.
+        // A later view may be compacted, so a revision is finished in the view in which it was
+        // begun.
         if let Some(view) = self.unfinished.as_ref().map(|revision| Arc::clone(&revision.view)) {
             self.advance_to(&view);
             return false;

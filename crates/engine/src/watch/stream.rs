@@ -128,8 +128,8 @@ impl Stream {
         }
     }
 
-    /// Cancels the watcher of a response that was taken and cannot be sent. Its later events are discarded even if its
-    /// client has cancelled it already, because they would follow a gap.
+    /// Cancels the watcher of a response that was taken and cannot be sent. Its later events are
+    /// discarded even if its client has cancelled it already, because they would follow a gap.
     pub fn abandon(&mut self, watch_id: i64, reason: impl Into<Cow<'static, str>>) {
         self.output.mute(watch_id);
         self.remove_watcher(watch_id, reason.into());

@@ -113,8 +113,8 @@ impl UnsyncedGroup {
         Some(UnsyncedWatcher { watcher, range })
     }
 
-    /// Returns the watchers that have received all events up to `revision`, or more: a scan may end on a newer view
-    /// than it has begun on.
+    /// Returns the watchers that have received all events up to `revision`, or more: a scan may end
+    /// on a newer view than it has begun on.
     pub(super) fn caught_up(&self, revision: Revision) -> Vec<Watcher> {
         let caught_up = self.order.range((revision.next(), WatcherHandle(0))..);
         caught_up.map(|(_, handle)| self.entries[handle].watcher).collect()
@@ -126,7 +126,8 @@ impl UnsyncedGroup {
         let scan = self.scan.take().or_else(|| {
             round.compacted = self.take_compacted(newest);
             let from = self.choose_start(newest)?;
-            // A change needs the revision before it for its previous version, unless that is compacted.
+            // A change needs the revision before it for its previous version, unless that is
+            // compacted.
             let current = Revision(from.0 - 1);
             let view = views.hold(Arc::clone(newest), current.max(newest.compact_revision()));
             let next = ModRevision { main: from, sub: 0 };
@@ -187,7 +188,8 @@ impl UnsyncedGroup {
         chosen.map(|(from, _)| *from)
     }
 
-    /// Collects the events of one round. At the end of the scan, returns the last revision that it has read.
+    /// Collects the events of one round. At the end of the scan, returns the last revision that it
+    /// has read.
     fn continue_scan(&mut self, scan: &mut Scan, view: &View, bytes: usize) -> Option<Revision> {
         for (records, record) in view.events_starting_at(scan.next).enumerate() {
             if records == RECORDS_PER_ROUND {

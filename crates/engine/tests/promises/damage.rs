@@ -1,4 +1,5 @@
-//! A damaged value on a standalone member: it is found, named and refused, and never keeps the store from starting.
+//! A damaged value on a standalone member: it is found, named and refused, and never keeps the
+//! store from starting.
 
 use std::fs;
 use std::time::Duration;
@@ -39,7 +40,8 @@ async fn eventually(node: &Node, what: &str, mut condition: impl FnMut() -> bool
     until(what, advanced).await;
 }
 
-/// A store whose only checkpoint is the one that it has now, so that later commands are replayed at each start.
+/// A store whose only checkpoint is the one that it has now, so that later commands are replayed at
+/// each start.
 async fn without_further_checkpoints() -> (Store, Node, Options) {
     let (store, node) = Store::filled(200).await;
     node.stop().await;

@@ -1,4 +1,5 @@
-//! A full disk and a lack of descriptors: deletes and compaction go on and free space, and writes return by themselves.
+//! A full disk and a lack of descriptors: deletes and compaction go on and free space, and writes
+//! return by themselves.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -311,7 +312,8 @@ impl DiskFaults for SyncedNames {
     }
 }
 
-/// Otherwise a power loss could take the folder away after the journal has been trimmed behind its checkpoint.
+/// Otherwise a power loss could take the folder away after the journal has been trimmed behind its
+/// checkpoint.
 #[tokio::test]
 async fn the_folder_of_the_first_checkpoint_has_a_durable_name() {
     let dir = tempfile::tempdir().unwrap();

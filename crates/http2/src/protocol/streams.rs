@@ -208,8 +208,8 @@ impl Streams {
             let setting = [&INITIAL_WINDOW_SIZE.to_be_bytes()[..], &size.to_be_bytes()].concat();
             self.output.frame(SETTINGS, 0, StreamId::CONNECTION, &setting);
 
-            // The credit that a stream has collected may exceed a narrow window. Its client would then
-            // wait for ever, because the handler has nothing more to read.
+            // The credit that a stream has collected may exceed a narrow window. Its client would
+            // then wait for ever, because the handler has nothing more to read.
             for (_, stream) in &mut self.open {
                 stream.receive_window.update(stream.id, &self.intake, &mut self.output);
             }
@@ -218,7 +218,8 @@ impl Streams {
             return Vec::new();
         }
 
-        // The streams that have waited longest go first: a healthy one also has unread data for a moment.
+        // The streams that have waited longest go first: a healthy one also has unread data for a
+        // moment.
         let mut waiting: Vec<_> =
             self.open.iter().filter(|(_, stream)| stream.receive_window.unread > 0).collect();
         waiting.sort_unstable_by_key(|(_, stream)| stream.receive_window.waiting_since);

@@ -19,7 +19,8 @@ pub(super) const CONNECTION_WINDOW: u32 = 4 << 20;
 /// Smaller increments are collected, unless the client is about to run out of credit.
 const MIN_INCREMENT: usize = 256 << 10;
 
-/// The unread bytes at which windows become narrow, and wide again. The gap keeps them from flapping.
+/// The unread bytes at which windows become narrow, and wide again. The gap keeps them from
+/// flapping.
 const NARROW_ABOVE: usize = 4 << 20;
 const WIDEN_BELOW: usize = 1 << 20;
 /// The unread bytes at which streams are reset, and how many remain then. Finding those streams
@@ -81,8 +82,8 @@ pub(super) struct ReceiveWindow {
 }
 
 impl ReceiveWindow {
-    /// Returns false, and changes nothing, if the bytes exceed the window. That is always the largest
-    /// one, because the client may have sent them before it learned of a smaller one.
+    /// Returns false, and changes nothing, if the bytes exceed the window. That is always the
+    /// largest one, because the client may have sent them before it learned of a smaller one.
     pub(super) fn take(&mut self, bytes: usize, intake: &mut Intake) -> bool {
         if self.unread + self.released + bytes > MAX_STREAM_WINDOW as usize {
             return false;

@@ -30,7 +30,8 @@ const MAX_OUTPUT: usize = 384 << 10;
 const ROUNDS_PER_POLL: usize = 4;
 /// Time for the client to read the last frames, which an earlier close could discard.
 const LINGER: Duration = Duration::from_secs(1);
-/// Time in a shutdown for the client to confirm GOAWAY, and for endless bodies to end by themselves.
+/// Time in a shutdown for the client to confirm GOAWAY, and for endless bodies to end by
+/// themselves.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// Serves a connection, starting with its preface, until it closes. When `shutdown` completes,

@@ -64,7 +64,8 @@ impl RequestBody {
         (Self(Source::Streamed(Arc::clone(&pipe))), BodyWriter(pipe))
     }
 
-    /// Lets the client send as much at a time as any stream may, so that a large request needs few round trips.
+    /// Lets the client send as much at a time as any stream may, so that a large request needs few
+    /// round trips.
     pub fn widen_window(&self) {
         if let Source::Streamed(pipe) = &self.0 {
             pipe.mailbox.post(Notice::Widen(pipe.key, pipe.id));

@@ -40,12 +40,13 @@ pub enum Part {
 pub trait Body {
     /// Produces the next part. Called only after the previous part has passed flow control.
     ///
-    /// A call should take well under a millisecond, because the connection does nothing else meanwhile.
-    /// After a slice of work without a result, return empty data, or wake the waker and return
-    /// `Pending`. Trailers may follow any data.
+    /// A call should take well under a millisecond, because the connection does nothing else
+    /// meanwhile. After a slice of work without a result, return empty data, or wake the waker and
+    /// return `Pending`. Trailers may follow any data.
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Part>;
 
-    /// Returns true if the body goes on for as long as the client likes. A shutdown does not wait for it.
+    /// Returns true if the body goes on for as long as the client likes. A shutdown does not wait
+    /// for it.
     fn is_endless(&self) -> bool {
         false
     }

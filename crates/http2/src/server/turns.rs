@@ -1,8 +1,8 @@
 //! Decides which call of a connection runs next.
 //!
 //! Calls wait in one of two lanes, by what their last turn cost. A new request and a small response
-//! are in the short lane, which goes first, so they wait for one long turn at most and not for one of
-//! every large response. Within a lane the calls take turns.
+//! are in the short lane, which goes first, so they wait for one long turn at most and not for one
+//! of every large response. Within a lane the calls take turns.
 
 use super::queue::Queue;
 use crate::protocol::{Blocked, Key, Streams};

@@ -119,7 +119,8 @@ async fn an_unread_request_is_bounded_by_its_window() {
 
 #[tokio::test(start_paused = true)]
 async fn headers_are_limited_to_64_kib() {
-    // Each of these fields counts 128 bytes, and the method, scheme and path about as much together.
+    // Each of these fields counts 128 bytes, and the method, scheme and path about as much
+    // together.
     let field = [vec![0x40, 1, b'a', 95], vec![b'x'; 95]].concat();
     for (count, is_accepted) in [(510, true), (512, false)] {
         let (server, mut client) = connect(LIMITS).await;

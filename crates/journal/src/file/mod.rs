@@ -392,8 +392,8 @@ pub fn refuse_etcd(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
     )))
 }
 
-/// Refuses a directory with etcd's files that Meridian has used too. Meridian never writes into etcd's directory, so it
-/// was there first, and etcd knew nothing of its data.
+/// Refuses a directory with etcd's files that Meridian has used too. Meridian never writes into
+/// etcd's directory, so it was there first, and etcd knew nothing of its data.
 ///
 /// # Errors
 /// [`JournalError::Occupied`].

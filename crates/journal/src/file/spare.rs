@@ -172,8 +172,8 @@ impl Spares {
         }
     }
 
-    /// Returns a spare of `size` bytes: the requested one, or else one prepared now. With a reserve,
-    /// a disk that lacks the space yields a smaller one of at least `least` bytes.
+    /// Returns a spare of `size` bytes: the requested one, or else one prepared now. With a
+    /// reserve, a disk that lacks the space yields a smaller one of at least `least` bytes.
     pub(crate) fn take(&mut self, size: u64, least: u64) -> Result<Spare, JournalError> {
         if let Some(worker) = &self.manual {
             while worker.step() {}
@@ -318,7 +318,8 @@ pub(crate) fn activate(
     };
     let page = header.encode();
     spare.file.write_at(0, &page).and_then(|()| spare.file.sync()).map_err(refused)?;
-    // After the rename, every error ends the journal. A lack of descriptors must not be one of them.
+    // After the rename, every error ends the journal. A lack of descriptors must not be one of
+    // them.
     let sync_dir = disk.prepare_sync_dir(dir).map_err(refused)?;
     disk.rename(&spare.path, &path).map_err(refused)?;
     sync_dir().map_err(|error| {

@@ -318,8 +318,9 @@ impl Writer {
         let is_in_reserve = self.size <= JOURNAL_PIECE && reserve.is_disk_full();
         let may_borrow = is_small && reserve.is_enabled();
         if used + need <= self.size && (is_small || !is_in_reserve) {
-            // An empty segment is already new, and its successor would have the same name. A new segment that the
-            // journal can do without must not take the last room from the checkpoint.
+            // An empty segment is already new, and its successor would have the same name. A new
+            // segment that the journal can do without must not take the last room from the
+            // checkpoint.
             let has_room = || !reserve.is_disk_full() || reserve.has_piece_for_journal();
             if roll_requested && used > HEADER && has_room() {
                 // On failure the frame still fits in the current segment.
@@ -359,7 +360,8 @@ impl Writer {
                 self.buffer.clear();
                 self.parts.declared = self.durable;
                 let segments = &mut self.parts.layout.write().segments;
-                // An empty segment had the same name, so its file was just replaced. A trim must not remove that name.
+                // An empty segment had the same name, so its file was just replaced. A trim must
+                // not remove that name.
                 segments.pop_back_if(|last| last.path == segment.path);
                 segments.push_back(segment);
                 layout::close_older(segments, &self.parts.disk);

@@ -48,7 +48,8 @@ pub(super) struct Pending {
     pub(super) entry: Stored,
     pub(super) since: Instant,
     pub(super) reply: oneshot::Sender<Append>,
-    /// The entry in the slot before, if it was read for this append. Without a nonce if it was trimmed.
+    /// The entry in the slot before, if it was read for this append. Without a nonce if it was
+    /// trimmed.
     before: Option<Mark>,
     /// How often its slot was read and found free.
     free: u32,
@@ -177,8 +178,9 @@ impl Appender {
         }
     }
 
-    /// The time that the oldest sent append may take. Once the backend has been slow, that includes the time which the
-    /// entry needs on a slow link; otherwise a large one would be abandoned and sent again for ever.
+    /// The time that the oldest sent append may take. Once the backend has been slow, that includes
+    /// the time which the entry needs on a slow link; otherwise a large one would be abandoned and
+    /// sent again for ever.
     fn patience(&self) -> Duration {
         let timeout = self.timeout.get();
         if timeout <= SOON || !self.log.backend.detects_stalls() {

@@ -1,7 +1,9 @@
-//! The primitives that a database gives to the shared client: one request each, where the database can do that.
+//! The primitives that a database gives to the shared client: one request each, where the database
+//! can do that.
 //!
-//! [`Session`] is for databases that create a slot only if the entry before it is the expected one, as an SQL
-//! statement can. Databases that create single items and nothing else implement [`Items`](super::items::Items).
+//! [`Session`] is for databases that create a slot only if the entry before it is the expected one,
+//! as an SQL statement can. Databases that create single items and nothing else implement
+//! [`Items`](super::items::Items).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,8 +36,8 @@ pub trait Backend: Send + Sync + 'static {
     /// The limits and timeouts of this backend.
     fn limits(&self) -> Limits;
 
-    /// True if the backend itself ends a request that makes no progress. Chunks then have no time limit and large
-    /// entries a longer one, so that they arrive over a slow link.
+    /// True if the backend itself ends a request that makes no progress. Chunks then have no time
+    /// limit and large entries a longer one, so that they arrive over a slow link.
     fn detects_stalls(&self) -> bool {
         false
     }
@@ -72,8 +74,8 @@ pub struct Limits {
     pub appends: usize,
     /// The initial timeout of an append.
     pub append_within: Duration,
-    /// True if a [`ReadBatch`] sees the log at one instant, at the cost of a barrier. All waiting reads
-    /// then share one; otherwise each read is its own request.
+    /// True if a [`ReadBatch`] sees the log at one instant, at the cost of a barrier. All waiting
+    /// reads then share one; otherwise each read is its own request.
     pub one_instant: bool,
     /// The minimum interval between two shared [`ReadBatch`]s.
     pub look_interval: Duration,
@@ -116,7 +118,8 @@ pub struct Stored {
 pub enum Created {
     /// The slot holds the entry, and is durable.
     New,
-    /// The request changed nothing: the slot is taken or trimmed, or the entry before it is not the expected one.
+    /// The request changed nothing: the slot is taken or trimmed, or the entry before it is not the
+    /// expected one.
     Nothing,
 }
 
@@ -209,7 +212,8 @@ pub enum Note {
     },
 }
 
-/// One connection to a database. Its requests may overlap; it repeats none whose outcome is unknown.
+/// One connection to a database. Its requests may overlap; it repeats none whose outcome is
+/// unknown.
 pub trait Session: Send + Sync + 'static {
     /// Returns false once the session is unusable, for example after an ambiguous response.
     fn is_open(&self) -> bool;

@@ -38,7 +38,8 @@ impl Background {
         self.log.limits.retry.run(|within| self.once(within, send)).await
     }
 
-    /// As [`request`](Self::request), for a request that carries a chunk and so may take minutes on a slow link.
+    /// As [`request`](Self::request), for a request that carries a chunk and so may take minutes on
+    /// a slow link.
     pub(super) async fn transfer<T>(
         &self,
         send: impl Fn(&dyn Session) -> Response<T>,
@@ -52,7 +53,8 @@ impl Background {
             let session = self.connection.session().await?;
             send(&*session).await
         };
-        // The time for retries begins at the first failure. The first attempt alone may have used it up.
+        // The time for retries begins at the first failure. The first attempt alone may have used
+        // it up.
         match attempt().await {
             Err(Failure::Unknown(_) | Failure::Busy(..)) => {
                 self.log.limits.retry.run(|_| attempt()).await

@@ -1,4 +1,5 @@
-//! Bodies that are too long for a slot: stored in chunks first, the slot then holds a [`Pointer`] to them.
+//! Bodies that are too long for a slot: stored in chunks first, the slot then holds a [`Pointer`]
+//! to them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::stream::{self, StreamExt, TryStreamExt};

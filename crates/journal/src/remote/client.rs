@@ -1,4 +1,5 @@
-//! The client that all remote journals share: [`Journal`] and [`Objects`] over the primitives of a [`Backend`].
+//! The client that all remote journals share: [`Journal`] and [`Objects`] over the primitives of a
+//! [`Backend`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,8 +43,8 @@ pub struct Options {
     pub failure: FailureSignal,
 }
 
-/// A journal in a remote database. Its tasks run on the runtime on which it was opened and end when it is dropped; its
-/// futures may be awaited anywhere.
+/// A journal in a remote database. Its tasks run on the runtime on which it was opened and end when
+/// it is dropped; its futures may be awaited anywhere.
 pub struct Client {
     log: Arc<Log>,
     reads: Reads,

@@ -27,8 +27,9 @@ pub struct Found {
 
 /// Remembers the newest [`Mark`] of one client, and that the database was found to contradict it.
 ///
-/// The rule: the journal may neither end before the mark nor hold another nonce there. Entries are only appended
-/// behind an entry whose nonce the client knows, so equal nonces in one slot mean equal entries in all before it.
+/// The rule: the journal may neither end before the mark nor hold another nonce there. Entries are
+/// only appended behind an entry whose nonce the client knows, so equal nonces in one slot mean
+/// equal entries in all before it.
 #[derive(Debug, Default)]
 pub struct Known(Mutex<State>);
 
@@ -41,7 +42,8 @@ struct State {
 }
 
 impl Known {
-    /// Notes an entry that was shown to the member or acknowledged. Older ones than the newest change nothing.
+    /// Notes an entry that was shown to the member or acknowledged. Older ones than the newest
+    /// change nothing.
     pub fn note(&self, slot: Slot, nonce: Option<Nonce>) {
         let mut state = self.0.lock();
         let learns_nonce = slot == state.last.slot && state.last.nonce.is_none();
@@ -53,13 +55,14 @@ impl Known {
         }
     }
 
-    /// The newest entry. To be taken before the database is asked, and given to [`compare`](Self::compare).
+    /// The newest entry. To be taken before the database is asked, and given to
+    /// [`compare`](Self::compare).
     pub fn last(&self) -> Mark {
         self.0.lock().last
     }
 
-    /// The newest entry, and the one that was the newest before it. To be compared both where an append does not
-    /// depend on the entry before: that one may be lost while the append lands.
+    /// The newest entry, and the one that was the newest before it. To be compared both where an
+    /// append does not depend on the entry before: that one may be lost while the append lands.
     pub fn last_two(&self) -> [Mark; 2] {
         let state = self.0.lock();
         [state.before, state.last]
@@ -82,8 +85,8 @@ impl Known {
     /// Compares an entry with what the database was found to hold.
     ///
     /// # Errors
-    /// [`JournalError::Diverged`] if the database contradicts it. Nothing is concluded yet: an answer may come from
-    /// a server that is not the current one.
+    /// [`JournalError::Diverged`] if the database contradicts it. Nothing is concluded yet: an
+    /// answer may come from a server that is not the current one.
     pub fn compare(&self, mark: Mark, found: Found) -> Result<(), JournalError> {
         // Nothing was relied on, or it was trimmed and cannot be compared any more.
         if mark.slot == Slot(0) || mark.slot < found.first {

@@ -97,8 +97,8 @@ impl Log {
         self.unchecked.load(Ordering::SeqCst)
     }
 
-    /// The entries that an answer of the database has to be compared with: none if the backend loses none, unless
-    /// `always` asks for them.
+    /// The entries that an answer of the database has to be compared with: none if the backend
+    /// loses none, unless `always` asks for them.
     pub(super) fn relied_on(&self, always: bool) -> Vec<Mark> {
         if !always && !self.backend.can_lose() && !self.is_unchecked() {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! The read barrier. Concurrent requests share one round trip to the database, a [`ReadBatch`], which
-//! also verifies the newest entry that the member relies on.
+//! The read barrier. Concurrent requests share one round trip to the database, a [`ReadBatch`],
+//! which also verifies the newest entry that the member relies on.
 
 use std::sync::Arc;
 
@@ -106,7 +106,8 @@ impl Reads {
         task.map(|read| read.unwrap_or_else(|_| Err(stopped()))).boxed()
     }
 
-    /// Compares the newest entries that the member relies on with those in the database, whatever the backend promises.
+    /// Compares the newest entries that the member relies on with those in the database, whatever
+    /// the backend promises.
     pub(super) async fn compare(&self) -> Result<(), JournalError> {
         self.reader.read_batch(ReadBatch::default(), true).await.map(drop)
     }
@@ -188,8 +189,8 @@ impl Reader {
         self.bodies(self.entries(&result.state, from, limit, stored)?).await
     }
 
-    /// Executes a [`ReadBatch`] and verifies the known entries; with `always`, even if the backend loses
-    /// none.
+    /// Executes a [`ReadBatch`] and verifies the known entries; with `always`, even if the backend
+    /// loses none.
     ///
     /// A loss must be seen on two sessions, because the first may be connected to a former primary.
     async fn read_batch(
@@ -254,7 +255,8 @@ impl Reader {
         Err(Failure::Unknown(format!("no answer within {within:?}; {advice}")))
     }
 
-    /// Checks that entries follow each other from `from` on, and notes that the member relies on them.
+    /// Checks that entries follow each other from `from` on, and notes that the member relies on
+    /// them.
     fn entries(
         &self,
         state: &State,

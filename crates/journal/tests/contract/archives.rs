@@ -1,4 +1,5 @@
-//! The places for objects that the suite runs over, and what an archive does when it is not the right one.
+//! The places for objects that the suite runs over, and what an archive does when it is not the
+//! right one.
 
 use std::path::Path;
 use std::sync::Arc;

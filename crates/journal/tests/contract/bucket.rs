@@ -1,5 +1,5 @@
-//! A journal in an object store: a bucket in memory that knows what all of them know, conditional writes, and has their
-//! faults. Everything else is the shared client's.
+//! A journal in an object store: a bucket in memory that knows what all of them know, conditional
+//! writes, and has their faults. Everything else is the shared client's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

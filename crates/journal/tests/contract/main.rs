@@ -1,5 +1,5 @@
-//! The contracts of [`journal::Journal`] and [`journal::Objects`]: a suite each, run over every backend
-//! and wrapper.
+//! The contracts of [`journal::Journal`] and [`journal::Objects`]: a suite each, run over every
+//! backend and wrapper.
 
 mod archives;
 mod backends;

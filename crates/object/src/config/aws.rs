@@ -1,4 +1,5 @@
-//! Settings for S3: `AWS_*` variables, and the profiles in `~/.aws/credentials` and `~/.aws/config`.
+//! Settings for S3: `AWS_*` variables, and the profiles in `~/.aws/credentials` and
+//! `~/.aws/config`.
 
 use std::sync::Arc;
 
@@ -44,7 +45,8 @@ pub(super) fn resolve(address: &Address, env: &Environment) -> Result<Settings, 
         KEYS.iter().for_each(|name| drop(settings.take(name)));
     }
     if managed {
-        // The library would go on to the role of the machine, which is not the one that the pod was given.
+        // The library would go on to the role of the machine, which is not the one that the pod was
+        // given.
         if settings.has("web_identity_token_file") && !settings.has("role_arn") {
             return Err(
                 "AWS_WEB_IDENTITY_TOKEN_FILE is set without a role: set AWS_ROLE_ARN".into()
@@ -141,7 +143,8 @@ pub(super) fn build(
     LibraryStore::s3(builder, transport).map_err(|error| error.to_string())
 }
 
-/// The source for a container's address without a token file, unless a source that the AWS SDKs prefer is set.
+/// The source for a container's address without a token file, unless a source that the AWS SDKs
+/// prefer is set.
 fn container_credentials(
     settings: &Settings,
     env: &Environment,

@@ -1,4 +1,5 @@
-//! Settings for Azure Blob Storage: `AZURE_*` variables, a connection string, and `[storage]` in `~/.azure/config`.
+//! Settings for Azure Blob Storage: `AZURE_*` variables, a connection string, and `[storage]` in
+//! `~/.azure/config`.
 
 use std::path::Path;
 
@@ -106,8 +107,8 @@ fn add_cli_defaults(settings: &mut Settings, env: &Environment) -> Result<(), St
     Ok(())
 }
 
-/// The account is the first label of the endpoint's host, or the path if the host is an IP address or has one label.
-/// Derives the account from the endpoint, or adds it to the endpoint.
+/// The account is the first label of the endpoint's host, or the path if the host is an IP address
+/// or has one label. Derives the account from the endpoint, or adds it to the endpoint.
 fn complete_account(settings: &mut Settings) -> Result<(), String> {
     if let Some(url) = settings.get("endpoint").and_then(|text| url::Url::parse(text).ok()) {
         let in_path = Some(url.path().trim_matches('/')).filter(|path| !path.is_empty());

@@ -1,8 +1,9 @@
-//! Finds the endpoint and the credentials of a bucket: in the URL first, then in the environment, then in the files of
-//! the cloud's command-line tool. No request is sent.
+//! Finds the endpoint and the credentials of a bucket: in the URL first, then in the environment,
+//! then in the files of the cloud's command-line tool. No request is sent.
 //!
-//! Without credentials `object_store` asks the cloud's metadata address. Each module therefore fails before it builds
-//! a client, unless it has found credentials or the operator has asked for a managed identity.
+//! Without credentials `object_store` asks the cloud's metadata address. Each module therefore
+//! fails before it builds a client, unless it has found credentials or the operator has asked for a
+//! managed identity.
 
 mod aws;
 mod azure;
@@ -24,7 +25,8 @@ use crate::address::{Address, Service};
 use crate::store::Store;
 use crate::store::transport::Transport;
 
-/// Builds a client from the settings and the files as they are now. All its requests go to `network`.
+/// Builds a client from the settings and the files as they are now. All its requests go to
+/// `network`.
 pub(crate) fn build(
     address: &Address,
     env: &Environment,

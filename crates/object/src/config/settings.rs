@@ -32,7 +32,8 @@ impl Environment {
     }
 }
 
-/// Settings by `object_store` key; any alias of a key names the same setting. Holds secrets, so it is not `Debug`.
+/// Settings by `object_store` key; any alias of a key names the same setting. Holds secrets, so it
+/// is not `Debug`.
 pub(super) struct Settings {
     service: Service,
     values: BTreeMap<String, String>,
@@ -83,7 +84,8 @@ impl Settings {
         self.values.remove(&self.service.library_key(name)?)
     }
 
-    /// Validates the endpoint under `name`. An `http://` endpoint permits plain HTTP unless that is switched off.
+    /// Validates the endpoint under `name`. An `http://` endpoint permits plain HTTP unless that is
+    /// switched off.
     pub(super) fn check_endpoint(&mut self, name: &str) -> Result<(), String> {
         let Some(endpoint) = self.take(name) else { return Ok(()) };
         self.set(name, Some(check_endpoint(&endpoint)?));
@@ -96,8 +98,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Rejects values that become part of a header or a host name, where `object_store` panics on other characters
-    /// than letters, digits and `punctuation`.
+    /// Rejects values that become part of a header or a host name, where `object_store` panics on
+    /// other characters than letters, digits and `punctuation`.
     pub(super) fn check_characters(&self, name: &str, punctuation: &str) -> Result<(), String> {
         let valid = |c: char| c.is_ascii_alphanumeric() || punctuation.contains(c);
         if self.get(name).unwrap_or_default().chars().all(valid) {

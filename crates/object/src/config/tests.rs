@@ -1,4 +1,5 @@
-//! The sources of settings and their precedence. These tests build no client, so they cannot send a request.
+//! The sources of settings and their precedence. These tests build no client, so they cannot send a
+//! request.
 
 use super::settings::{Environment, Settings};
 use super::{aws, azure, google};

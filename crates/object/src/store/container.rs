@@ -1,5 +1,6 @@
-//! AWS credentials from `AWS_CONTAINER_CREDENTIALS_FULL_URI` without a token file, as Greengrass, CloudShell and local
-//! credential servers provide them. `object_store` ignores the address in that case and uses the role of the machine.
+//! AWS credentials from `AWS_CONTAINER_CREDENTIALS_FULL_URI` without a token file, as Greengrass,
+//! CloudShell and local credential servers provide them. `object_store` ignores the address in that
+//! case and uses the role of the machine.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ use crate::error::{Error, Kind};
 /// The lifetime of credentials that name none.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(30 * 60);
 
-/// The least time between two requests, for a server that hands out credentials shortly before they expire.
+/// The least time between two requests, for a server that hands out credentials shortly before they
+/// expire.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Fetches credentials, and again after half of their remaining lifetime.

@@ -1,7 +1,8 @@
 //! Google Cloud Storage through its JSON API, with access tokens from `object_store`.
 //!
-//! The library's own client uses the XML API, for which fake-gcs-server, the usual emulator, implements neither
-//! uploads nor conditions. The JSON API works with both the emulator and the service.
+//! The library's own client uses the XML API, for which fake-gcs-server, the usual emulator,
+//! implements neither uploads nor conditions. The JSON API works with both the emulator and the
+//! service.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -31,8 +32,8 @@ fn encode(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, RESERVED)
 }
 
-/// Google has one error code for a missing object and a missing bucket, so only the text tells them apart. The
-/// emulator's text is "Not Found".
+/// Google has one error code for a missing object and a missing bucket, so only the text tells them
+/// apart. The emulator's text is "Not Found".
 fn detect_missing_key(error: Error) -> Error {
     let response = error.message.split_once("(HTTP 404 ").map_or("", |(_, response)| response);
     let missing = response.contains("No such object") || response.ends_with("Not Found)");
@@ -83,7 +84,8 @@ impl Store for GoogleStore {
             self.endpoint, self.bucket
         );
         let boundary = format!("{:032x}", rand::random::<u128>());
-        // Google's caches may serve an old version of a publicly readable object unless it says `no-store`.
+        // Google's caches may serve an old version of a publicly readable object unless it says
+        // `no-store`.
         let metadata = json!({ "name": key, "cacheControl": "no-store" });
         let head = format!(
             "--{boundary}\r\nContent-Type: application/json; charset=UTF-8\r\n\r\n{metadata}\r\n\

@@ -22,8 +22,9 @@ pub(crate) struct LibraryStore {
 }
 
 enum Client {
-    /// A bucket with Object Lock refuses writes without a checksum header, and some other stores refuse writes with one.
-    /// So `with_checksums` is built from `builder` when the store demands it, and used from then on.
+    /// A bucket with Object Lock refuses writes without a checksum header, and some other stores
+    /// refuse writes with one. So `with_checksums` is built from `builder` when the store demands
+    /// it, and used from then on.
     S3 {
         plain: AmazonS3,
         builder: Box<AmazonS3Builder>,
@@ -79,8 +80,9 @@ impl From<object_store::Error> for Error {
     }
 }
 
-/// Azure reports a failed delete inside the successful response to a batch, which the transport does not see. The
-/// library keeps only the status line, as `... failed for key KEY: REASON (code: STATUS)`.
+/// Azure reports a failed delete inside the successful response to a batch, which the transport
+/// does not see. The library keeps only the status line, as `... failed for key KEY: REASON (code:
+/// STATUS)`.
 fn failed_delete(error: object_store::Error, key: &str) -> Error {
     if matches!(error, object_store::Error::NotFound { .. }) {
         return Error::new(Kind::NoKey, error.to_string());

@@ -1,5 +1,5 @@
-//! The four requests that Meridian sends to an object store. An implementation never repeats one that may have had an
-//! effect.
+//! The four requests that Meridian sends to an object store. An implementation never repeats one
+//! that may have had an effect.
 
 pub(crate) mod container;
 pub(crate) mod google;
@@ -52,7 +52,8 @@ pub(crate) trait Store: Send + Sync + 'static {
     /// Reads an object, or its first `limit` bytes, or fails with `Kind::NoKey`.
     async fn get(&self, key: &str, limit: Option<u64>) -> Result<Blob, Error>;
 
-    /// The objects directly below `prefix`, which is empty or ends with a slash, with full keys and in any order.
+    /// The objects directly below `prefix`, which is empty or ends with a slash, with full keys and
+    /// in any order.
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error>;
 
     /// Deletes an object. May fail with `Kind::NoKey`.

@@ -1,5 +1,5 @@
-//! Decides how long a request may wait. No request has a limit on its total time: on a slow link a transfer can take
-//! minutes, and one that is abandoned only starts again from its first byte.
+//! Decides how long a request may wait. No request has a limit on its total time: on a slow link a
+//! transfer can take minutes, and one that is abandoned only starts again from its first byte.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -7,7 +7,8 @@ use std::time::Duration;
 /// A request fails if nothing arrives for this long.
 pub(crate) const STALL: Duration = Duration::from_secs(30);
 
-/// The range of the assumed rate of an upload, in bytes per second. The highest is a quarter of 1 Mbit/s.
+/// The range of the assumed rate of an upload, in bytes per second. The highest is a quarter of 1
+/// Mbit/s.
 const HIGHEST_RATE: u64 = 32 << 10;
 const LOWEST_RATE: u64 = 2 << 10;
 
@@ -16,10 +17,11 @@ const TELLING_SIZE: usize = 256 << 10;
 
 /// The wait for the response to an upload.
 ///
-/// Only the kernel sees an upload's progress, because socket buffers take megabytes at once. It ends a connection whose
-/// data is not acknowledged for 30 s (`reqwest` sets `TCP_USER_TIMEOUT` on Linux). What remains is a server that takes
-/// everything and never answers. That is told from a slow link by the time which the bytes need at a low rate. The rate
-/// is halved whenever it was not reached, so that a repeated upload finishes on a slower link too.
+/// Only the kernel sees an upload's progress, because socket buffers take megabytes at once. It
+/// ends a connection whose data is not acknowledged for 30 s (`reqwest` sets `TCP_USER_TIMEOUT` on
+/// Linux). What remains is a server that takes everything and never answers. That is told from a
+/// slow link by the time which the bytes need at a low rate. The rate is halved whenever it was not
+/// reached, so that a repeated upload finishes on a slower link too.
 #[derive(Debug)]
 pub(crate) struct Patience {
     rate: AtomicU64,

@@ -23,9 +23,9 @@ type Source<T> = Arc<dyn CredentialProvider<Credential = T>>;
 
 /// Returns the last credentials of a source when it fails or is slow.
 ///
-/// The library's sources renew credentials some minutes before they expire, but they fail or delay every request
-/// until the renewal succeeds. They do not tell the time of expiry, so the store decides whether the old credentials are
-/// still valid.
+/// The library's sources renew credentials some minutes before they expire, but they fail or delay
+/// every request until the renewal succeeds. They do not tell the time of expiry, so the store
+/// decides whether the old credentials are still valid.
 pub(crate) struct Renewing<T> {
     source: Source<T>,
     /// `None` until the source has succeeded once.
@@ -39,7 +39,8 @@ struct Held<T> {
     paused_until: Instant,
 }
 
-/// A renewal runs in a task of its own, so that it finishes although no request waits for it that long.
+/// A renewal runs in a task of its own, so that it finishes although no request waits for it that
+/// long.
 struct Renewal<T> {
     task: JoinHandle<object_store::Result<Arc<T>>>,
     wait_until: Instant,

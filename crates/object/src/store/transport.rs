@@ -1,5 +1,6 @@
-//! The HTTP client below `object_store`. It ends requests that make no progress, and it judges responses itself,
-//! because the library's errors expose neither the status nor the store's error code.
+//! The HTTP client below `object_store`. It ends requests that make no progress, and it judges
+//! responses itself, because the library's errors expose neither the status nor the store's error
+//! code.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +26,8 @@ use crate::refusal::Refusal;
 /// Bytes of an error response after which the rest is ignored.
 const MAX_ERROR_BODY: usize = 16 << 10;
 
-/// A body is slow once it has been arriving for this long. It counts as still arriving for the second duration after
-/// each piece, which covers the turns of many transfers on one link.
+/// A body is slow once it has been arriving for this long. It counts as still arriving for the
+/// second duration after each piece, which covers the turns of many transfers on one link.
 const SLOW_AFTER: Duration = Duration::from_millis(200);
 const ARRIVING_FOR: Duration = Duration::from_secs(5);
 
@@ -61,7 +62,8 @@ impl Transport {
         Self { network, authorities, peer: Peer::Store, seen: Arc::default() }
     }
 
-    /// The options to start from: the library's, without its limit of 30 s on a request's total time.
+    /// The options to start from: the library's, without its limit of 30 s on a request's total
+    /// time.
     pub(crate) fn options() -> ClientOptions {
         ClientOptions::new().with_timeout_disabled()
     }
@@ -96,7 +98,8 @@ impl HttpConnector for Transport {
     }
 }
 
-/// Returns only complete and successful responses. Every other outcome is an [`Error`] among the causes.
+/// Returns only complete and successful responses. Every other outcome is an [`Error`] among the
+/// causes.
 #[derive(Debug)]
 struct JudgingClient {
     inner: HttpClient,
@@ -212,8 +215,8 @@ impl Intent {
     }
 }
 
-/// Refuses a 2xx response that does not say that the object is stored: a 202 only promises it, some gateways put an
-/// error into a 200, and a redirect can end at a proxy's login page.
+/// Refuses a 2xx response that does not say that the object is stored: a 202 only promises it, some
+/// gateways put an error into a 200, and a redirect can end at a proxy's login page.
 fn check_write(head: &Parts, body: &str) -> Result<(), Error> {
     let is_page = body.to_ascii_lowercase().contains("<html");
     if head.status != StatusCode::ACCEPTED && !is_page && !body.contains("<Error>") {

@@ -1,5 +1,6 @@
-//! S3 at the level of HTTP, in memory and in simulated time. The real clients run on it in place of the network, so no
-//! request leaves the process, whatever its address. Responses of other services are scripted with [`Fake::intercept`].
+//! S3 at the level of HTTP, in memory and in simulated time. The real clients run on it in place of
+//! the network, so no request leaves the process, whatever its address. Responses of other services
+//! are scripted with [`Fake::intercept`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,5 +1,5 @@
-//! Tests on a store in memory. With `MERIDIAN_TEST_BUCKET=URL` the contract suites run on that bucket instead, which is
-//! how `conformance/judge bucket` runs them on real servers.
+//! Tests on a store in memory. With `MERIDIAN_TEST_BUCKET=URL` the contract suites run on that
+//! bucket instead, which is how `conformance/judge bucket` runs them on real servers.
 
 mod answers;
 mod contract;

@@ -61,7 +61,8 @@ async fn a_deleted_entry_is_never_taken_for_the_end() {
         let store = MemoryStore::new(0.0);
         fill(&store, 12).await;
         store.0.lock().objects.remove(&format!("p/journal/0/{deleted:020}")).unwrap();
-        // If the search steps over the gap, the engine refuses the slot that is missing below the tail.
+        // If the search steps over the gap, the engine refuses the slot that is missing below the
+        // tail.
         let tail = async { open(&store, "c").await?.tail().await }.await;
         assert!(
             matches!(tail, Ok(Slot(13)) | Err(JournalError::Damaged(_))),

@@ -1,4 +1,5 @@
-//! Buckets as operators configure them: locks, versions, storage classes, and stores without conditional writes.
+//! Buckets as operators configure them: locks, versions, storage classes, and stores without
+//! conditional writes.
 
 use std::sync::Arc;
 use std::time::Duration;

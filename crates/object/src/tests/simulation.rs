@@ -1,5 +1,6 @@
-//! Three clients race for slots in simulated time while the journal is trimmed and deleted behind them. Creates are
-//! lost, answered with an error after their effect, or arrive up to two hours late.
+//! Three clients race for slots in simulated time while the journal is trimmed and deleted behind
+//! them. Creates are lost, answered with an error after their effect, or arrive up to two hours
+//! late.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -128,7 +129,8 @@ async fn append(world: &World, journal: &BucketJournal, slot: Slot) {
     panic!("the outcome of slot {slot} stays unknown");
 }
 
-/// `MERIDIAN_TEST_SEEDS` sets the number of seeds. A seed does not fix the time of the client's periodic removal.
+/// `MERIDIAN_TEST_SEEDS` sets the number of seeds. A seed does not fix the time of the client's
+/// periodic removal.
 #[test]
 fn every_slot_has_one_entry_and_the_tail_is_never_stale() {
     let seeds = std::env::var("MERIDIAN_TEST_SEEDS").map_or(10, |seeds| seeds.parse().unwrap());

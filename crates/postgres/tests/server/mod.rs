@@ -1,4 +1,5 @@
-//! The server that `MERIDIAN_TEST_POSTGRES` names; without it these tests say that they did not run.
+//! The server that `MERIDIAN_TEST_POSTGRES` names; without it these tests say that they did not
+//! run.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -116,7 +117,8 @@ pub(crate) fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// Changes a setting of the server (`SET name = value` or `RESET name`), and returns when new sessions have it.
+/// Changes a setting of the server (`SET name = value` or `RESET name`), and returns when new
+/// sessions have it.
 pub(crate) fn set(setting: &str) {
     let loaded: String = ask("SELECT pg_conf_load_time()::text");
     run(&format!("ALTER SYSTEM {setting}"));

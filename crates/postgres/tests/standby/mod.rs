@@ -1,5 +1,5 @@
-//! A primary and an asynchronous standby of it, made for one test from the PostgreSQL that is installed here. Without
-//! one these tests say that they did not run.
+//! A primary and an asynchronous standby of it, made for one test from the PostgreSQL that is
+//! installed here. Without one these tests say that they did not run.
 
 use std::fs;
 use std::net::TcpListener;

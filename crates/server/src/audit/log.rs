@@ -1,8 +1,8 @@
 //! The queue between request handlers and the writer thread, and the `when-full` behaviour.
 //!
-//! A request is admitted before it runs, because afterwards it can no longer be refused. With `wait`
-//! and `refuse` the record of an admitted request is always queued, so the queue can exceed its
-//! limit by the records of the requests that were in progress.
+//! A request is admitted before it runs, because afterwards it can no longer be refused. With
+//! `wait` and `refuse` the record of an admitted request is always queued, so the queue can exceed
+//! its limit by the records of the requests that were in progress.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! `--archive` and its companions: where backups are kept, for how long, and how often they are tested.
+//! `--archive` and its companions: where backups are kept, for how long, and how often they are
+//! tested.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,5 +1,5 @@
-//! `--journal`: where the journal is kept. A password or key in it is refused, since the place is shown in logs, in
-//! `/debug/vars` and to every user of the machine.
+//! `--journal`: where the journal is kept. A password or key in it is refused, since the place is
+//! shown in logs, in `/debug/vars` and to every user of the machine.
 
 use cosmos_journal::Address as Container;
 use object_journal::Address as Bucket;

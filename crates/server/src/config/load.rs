@@ -1,4 +1,5 @@
-//! Combines the sources of settings: the command line and the environment, or the configuration file.
+//! Combines the sources of settings: the command line and the environment, or the configuration
+//! file.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,8 @@ use super::notice::Notice;
 use super::table::{self, CONFIG_FILE, Flag};
 use super::{Config, environment, file, resolve};
 
-/// Completes the command-line `flags` from `env` or the configuration file, and validates the result.
+/// Completes the command-line `flags` from `env` or the configuration file, and validates the
+/// result.
 pub(crate) fn load(
     mut flags: Flags,
     env: &[(OsString, OsString)],

@@ -72,8 +72,9 @@ fn listing(flags: &Flags, state: InitialClusterState, listed: usize) -> Listing 
         return Listing::Binding;
     }
 
-    // The member lists only itself. So does the first of each cluster that kubeadm makes, all with the default token.
-    // Only a token that somebody chose shows that an existing cluster may be meant.
+    // The member lists only itself. So does the first of each cluster that kubeadm makes, all with
+    // the default token. Only a token that somebody chose shows that an existing cluster may be
+    // meant.
     let has_own_token = flags.text("initial-cluster-token") != DEFAULT_TOKEN;
     match state {
         InitialClusterState::Existing => Listing::Open,

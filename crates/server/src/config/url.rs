@@ -67,7 +67,8 @@ impl Url {
             }
         };
         if scheme.is_unix() {
-            // gRPC writes unix:/run/etcd.sock, and unix:etcd.sock for a path relative to this directory.
+            // gRPC writes unix:/run/etcd.sock, and unix:etcd.sock for a path relative to this
+            // directory.
             let path = authority.unwrap_or(rest);
             if path.is_empty() {
                 return Err(format!("URL names no socket file: {input}"));

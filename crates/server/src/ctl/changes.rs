@@ -5,7 +5,8 @@ use engine::timeline::{Changes, Difference};
 /// The rows of the table. The rest is summed up in one more.
 const MAX_ROWS: usize = 40;
 
-/// A table with the largest changes first, or a sentence if there are none. Ends without a line break.
+/// A table with the largest changes first, or a sentence if there are none. Ends without a line
+/// break.
 pub(super) fn table(difference: &Difference) -> String {
     if difference.total.sum() == 0 {
         return "  no key changes".to_owned();

@@ -1,5 +1,5 @@
-//! `meridian cosmos init`: creates the database and the container of a journal in Azure Cosmos DB unless they
-//! exist. It prints its plan first.
+//! `meridian cosmos init`: creates the database and the container of a journal in Azure Cosmos DB
+//! unless they exist. It prints its plan first.
 
 use std::io::Write;
 

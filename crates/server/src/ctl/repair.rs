@@ -1,5 +1,5 @@
-//! `meridian repair`: after the journal's database has lost entries, says what it still has and what a stopped member
-//! has, and makes one of the two the state that all members begin with.
+//! `meridian repair`: after the journal's database has lost entries, says what it still has and
+//! what a stopped member has, and makes one of the two the state that all members begin with.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -47,7 +47,8 @@ pub struct Options {
 /// The value of `--keep`, and the member's own flags.
 pub type Arguments = (Option<Keep>, Vec<OsString>);
 
-/// Takes `--keep` out of the arguments behind `repair`; the others are the member's. `None` if the help was asked for.
+/// Takes `--keep` out of the arguments behind `repair`; the others are the member's. `None` if the
+/// help was asked for.
 ///
 /// # Errors
 /// If the value of `--keep` is invalid.

@@ -1,4 +1,5 @@
-//! `meridian salvage`: lists the damaged values of a stopped server, and gives them up. See `docs/damage.md`.
+//! `meridian salvage`: lists the damaged values of a stopped server, and gives them up. See
+//! `docs/damage.md`.
 
 use std::ffi::{OsStr, OsString};
 use std::io;

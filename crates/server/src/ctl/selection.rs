@@ -1,4 +1,5 @@
-//! The flags that choose a state in an archive, and its rebuilding: shared by `restore` and `backup export`.
+//! The flags that choose a state in an archive, and its rebuilding: shared by `restore` and `backup
+//! export`.
 
 use backup::{Error, Restored, Selection, Store, Target, TimelineId, timestamp};
 use engine::{Clock, SystemClock};

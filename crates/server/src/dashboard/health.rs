@@ -110,7 +110,8 @@ fn archive(services: &Services, status: &Status) -> Option<Value> {
     Some(if lag < MAX_ARCHIVE_LAG { ok(&text) } else { warning(&text, "The log has the cause.") })
 }
 
-/// A proof that is missing is a problem only once an attempt has failed: a new leader may not have got to it yet.
+/// A proof that is missing is a problem only once an attempt has failed: a new leader may not have
+/// got to it yet.
 fn proof(services: &Services, status: &Status) -> Option<Value> {
     let archiver = services.metrics.archive.archiver()?;
     if status.leader != status.member {

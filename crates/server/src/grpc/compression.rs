@@ -1,5 +1,5 @@
-//! Messages compressed with gzip, the encoding that gRPC's clients have in common. As in etcd, the responses to a compressed
-//! request are compressed too.
+//! Messages compressed with gzip, the encoding that gRPC's clients have in common. As in etcd, the
+//! responses to a compressed request are compressed too.
 
 use std::io::{Read, Write};
 

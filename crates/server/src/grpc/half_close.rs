@@ -19,8 +19,8 @@ impl HalfClose {
     }
 }
 
-/// A stream that hides its end while [`HalfClose`] ignores it. The task that changes that setting is the one that reads, so
-/// it needs no waker.
+/// A stream that hides its end while [`HalfClose`] ignores it. The task that changes that setting
+/// is the one that reads, so it needs no waker.
 pub(super) struct HalfCloseStream<IO> {
     io: IO,
     half_close: HalfClose,

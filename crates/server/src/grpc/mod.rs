@@ -46,8 +46,8 @@ use crate::observe::metrics::Meter;
 use crate::observe::spans::CallSpan;
 use crate::security::ClientCertificate;
 
-/// A response stream. Each message has its five-byte prefix, and a large one may come in several pieces: see
-/// [`Boundaries`].
+/// A response stream. Each message has its five-byte prefix, and a large one may come in several
+/// pieces: see [`Boundaries`].
 pub type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
 /// A request stream, without prefixes. Ends when the client half-closes.
@@ -104,8 +104,8 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Counts the start of a call. Dropping the meter records its result.
     fn meter(&self, method: Self::Method) -> Meter;
 
-    /// Returns true if the method's responses go on for as long as the client likes. A shutdown does
-    /// not wait for a client that has stopped reading them.
+    /// Returns true if the method's responses go on for as long as the client likes. A shutdown
+    /// does not wait for a client that has stopped reading them.
     fn is_endless(&self, _: Self::Method) -> bool {
         false
     }
@@ -115,8 +115,8 @@ pub trait Service: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Returns true if a call of the method may wait for another client without limit. It must not keep a seat in the
-    /// [`RequestRoom`] meanwhile, because that client may need it.
+    /// Returns true if a call of the method may wait for another client without limit. It must not
+    /// keep a seat in the [`RequestRoom`] meanwhile, because that client may need it.
     fn waits_for_others(&self, _: Self::Method) -> bool {
         false
     }

@@ -7,7 +7,8 @@ use crate::wire::grpc::PREFIX;
 
 /// A large unary response.
 pub struct Pieces {
-    /// The same response without its records, with a prefix. It has all that logs say about a response.
+    /// The same response without its records, with a prefix. It has all that logs say about a
+    /// response.
     pub outline: Bytes,
     /// The pieces of the response.
     pub stream: Messages,

@@ -64,7 +64,8 @@ impl Receiver {
         let Some(room) = &self.room else { return Ok(()) };
         self.seat = Some(room.enter(size).await?);
 
-        // A window cannot be narrowed again, so a stream with further messages keeps its narrow one.
+        // A window cannot be narrowed again, so a stream with further messages keeps its narrow
+        // one.
         if self.is_single {
             self.body.widen_window();
         }

@@ -1,7 +1,8 @@
 //! Bounds the memory of large requests, from their first bytes until they are answered.
 //!
-//! A request that is larger than the [window](RequestRoom::window) needs a [`Seat`] before the rest of it is read. While
-//! it waits, flow control keeps that rest with the client. Small requests need no seat, so large ones never delay them.
+//! A request that is larger than the [window](RequestRoom::window) needs a [`Seat`] before the rest
+//! of it is read. While it waits, flow control keeps that rest with the client. Small requests need
+//! no seat, so large ones never delay them.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -36,8 +37,8 @@ pub struct RequestRoom(Arc<Door>);
 
 struct Door {
     room: Arc<Room>,
-    /// Lets one request of the connection queue at a time. Otherwise a client that died with a hundred requests would
-    /// be given a hundred seats, one after the other, before anybody else.
+    /// Lets one request of the connection queue at a time. Otherwise a client that died with a
+    /// hundred requests would be given a hundred seats, one after the other, before anybody else.
     first_in_line: Mutex<()>,
 }
 
@@ -121,8 +122,8 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
-    /// Waits for `more` of a request of which `received` bytes are there. Fails if the client has all but stopped
-    /// sending and others wait, since it could hold them up for ever.
+    /// Waits for `more` of a request of which `received` bytes are there. Fails if the client has
+    /// all but stopped sending and others wait, since it could hold them up for ever.
     pub(crate) async fn receive<T>(
         &mut self,
         received: usize,

@@ -1,4 +1,5 @@
-//! HTTP/2 response bodies. For gRPC: the messages as they become ready, then the status in trailers.
+//! HTTP/2 response bodies. For gRPC: the messages as they become ready, then the status in
+//! trailers.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -29,7 +29,8 @@ pub(super) fn metrics(services: &Services) -> String {
     out.finish()
 }
 
-/// The metrics of a member that has no store yet. Those of the store are left out, because zeros would be untrue.
+/// The metrics of a member that has no store yet. Those of the store are left out, because zeros
+/// would be untrue.
 pub(super) fn while_starting(started: process::Started) -> String {
     let mut out = Exposition::default();
     versions(&mut out);

@@ -103,8 +103,8 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
         return error(StatusCode::SERVICE_UNAVAILABLE, &report);
     }
     if checks.kind == "readyz" && !checks.single {
-        // No check fails for this: the deletes that end it need a member that is ready, and not restarted.
-        // The alarm exists in etcd too, whose page does not mention it.
+        // No check fails for this: the deletes that end it need a member that is ready, and not
+        // restarted. The alarm exists in etcd too, whose page does not mention it.
         if let Some(refused) = WritesRefused::of(&services.engine.status())
             && refused != WritesRefused::Quota
         {
@@ -184,7 +184,8 @@ async fn reason(services: &Services, query: &Query<'_>) -> Option<String> {
             return Some(format!("ALARM {name}"));
         }
     }
-    // Clients get the error of the NOSPACE alarm, so a probe that excludes the alarm excludes this too.
+    // Clients get the error of the NOSPACE alarm, so a probe that excludes the alarm excludes this
+    // too.
     if let Some(refused) = WritesRefused::of(&status)
         && !query.contains("exclude", "NOSPACE")
     {

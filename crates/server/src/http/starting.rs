@@ -34,7 +34,8 @@ impl WaitsFor {
     }
 }
 
-/// The pages of a member that is starting: it is alive, not ready, and has no leader. Clones share the step.
+/// The pages of a member that is starting: it is alive, not ready, and has no leader. Clones share
+/// the step.
 #[derive(Clone)]
 pub(crate) struct StartingPages {
     waits_for: Arc<Mutex<WaitsFor>>,
@@ -58,7 +59,8 @@ impl StartingPages {
         matches!(path, "/metrics" | "/health") || health::find(path).is_some()
     }
 
-    /// Responds to a request that [is a probe](Self::is_probe). `access` is given where the host must be checked.
+    /// Responds to a request that [is a probe](Self::is_probe). `access` is given where the host
+    /// must be checked.
     pub(crate) fn respond<B>(
         &self,
         request: &Request<B>,

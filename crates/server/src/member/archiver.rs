@@ -1,4 +1,5 @@
-//! Runs the archiver on a thread of its own, so that a hanging mount blocks nothing else, and its proofs on another.
+//! Runs the archiver on a thread of its own, so that a hanging mount blocks nothing else, and its
+//! proofs on another.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,7 +15,8 @@ use tokio::time::timeout;
 const PIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for an archive that has not answered yet.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How much longer it waits for one that has. The whole stop still fits into the 30 seconds that Kubernetes allows.
+/// How much longer it waits for one that has. The whole stop still fits into the 30 seconds that
+/// Kubernetes allows.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(12);
 /// A proof gets the processor only as far as clients leave it.
 const PROOF_NICE: i32 = 15;
@@ -70,7 +72,8 @@ impl ArchiverThread {
         drop(timeout(PIN_TIMEOUT, self.archiver.prepare_flush()).await);
     }
 
-    /// Copies the last entries of a stopped engine, within a time limit, or says what the archive lacks.
+    /// Copies the last entries of a stopped engine, within a time limit, or says what the archive
+    /// lacks.
     pub(super) async fn finish(self) {
         let Self { archiver, stop, stop_proofs, answered, flushed } = self;
         drop((stop, stop_proofs));
@@ -112,7 +115,8 @@ async fn prove(prover: Prover, stopped: oneshot::Receiver<()>) {
     }
 }
 
-/// Runs a future on a new thread with a runtime of its own. If it panics, the member stops and names `part`.
+/// Runs a future on a new thread with a runtime of its own. If it panics, the member stops and
+/// names `part`.
 fn spawn<F: Future<Output = ()>>(
     name: &str,
     part: &'static str,

@@ -8,7 +8,8 @@ use journal::{JournalError, StoreFailure};
 /// Exit code: the journal's database has lost entries that this member applied. A restart does not
 /// help.
 pub const DIVERGED: u8 = 3;
-/// Exit code after a panic: the one that shells and container runtimes report for a program that aborts.
+/// Exit code after a panic: the one that shells and container runtimes report for a program that
+/// aborts.
 pub const PANICKED: u8 = 134;
 
 /// The reason why a member stopped without an error.
@@ -18,12 +19,13 @@ pub enum Stopped {
     Requested(&'static str),
     /// It was removed from the cluster.
     Removed,
-    /// The journal was trimmed past it, or an entry needs a value that is damaged here. Its owner starts it again, and
-    /// it then loads a shared checkpoint.
+    /// The journal was trimmed past it, or an entry needs a value that is damaged here. Its owner
+    /// starts it again, and it then loads a shared checkpoint.
     Overtaken,
 }
 
-/// The reason why a member did not start or could not go on. The message gives the cause and the remedy.
+/// The reason why a member did not start or could not go on. The message gives the cause and the
+/// remedy.
 #[derive(Debug)]
 pub enum MemberError {
     /// It did not start, because a setting, a file or an address is wrong.
@@ -89,7 +91,8 @@ impl From<OpenError> for MemberError {
     }
 }
 
-/// Tells why a member ended, once its commit loop has. `requested` is the reason of its owner, if that asked first.
+/// Tells why a member ended, once its commit loop has. `requested` is the reason of its owner, if
+/// that asked first.
 pub(super) fn of(engine: &Engine, requested: Option<&'static str>) -> Result<Stopped, MemberError> {
     let reason = engine.status().stop_reason;
 

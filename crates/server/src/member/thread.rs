@@ -40,7 +40,8 @@ impl CommitThread {
         self.handle.clone()
     }
 
-    /// Runs the commit loop on the thread, and waits until the loop and the thread's other tasks are gone.
+    /// Runs the commit loop on the thread, and waits until the loop and the thread's other tasks
+    /// are gone.
     pub(super) async fn run(self, commit_loop: BoxFuture<'static, ()>) {
         // If the thread has died, `ended` reports it.
         drop(self.work.send(commit_loop));

@@ -7,7 +7,8 @@ use backup::Archiver;
 use super::exposition::Exposition;
 use super::exposition::Type::{Counter, Gauge};
 
-/// Reads the archiver's numbers at each scrape. A member without an archive has none of these series.
+/// Reads the archiver's numbers at each scrape. A member without an archive has none of these
+/// series.
 #[derive(Debug, Default)]
 pub struct ArchiveMetrics(OnceLock<Weak<Archiver>>);
 

@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use super::exposition::{Exposition, Type};
 use super::histogram::Histogram;
 
-/// Limit on tracked members. Traffic of further members is not counted while all of these are connected.
+/// Limit on tracked members. Traffic of further members is not counted while all of these are
+/// connected.
 const MAX_PEERS: usize = 256;
 
 /// The counters of all remote members. Clones share them.

@@ -256,7 +256,8 @@ impl MessageReader {
         Ok(Self { body, decoder: Decoder::new(MAX_MESSAGE_BYTES, false), idle_timeout, peer })
     }
 
-    /// The next message; none at the end. Any bytes count as a sign of life: a large entry takes its time.
+    /// The next message; none at the end. Any bytes count as a sign of life: a large entry takes
+    /// its time.
     async fn next(&mut self) -> Result<Option<Bytes>, String> {
         loop {
             let message = self.decoder.message();
@@ -292,7 +293,8 @@ fn check_status(headers: &HeaderMap) -> Result<(), String> {
     Err(format!("{text} (gRPC code {})", code.to_str().unwrap_or("?")))
 }
 
-/// The follower's messages. The body ends when their sender is dropped, and fails when the other direction ends.
+/// The follower's messages. The body ends when their sender is dropped, and fails when the other
+/// direction ends.
 struct RequestBody {
     hello: Option<Bytes>,
     to_leader: mpsc::Receiver<FollowerMessage>,

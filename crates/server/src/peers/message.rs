@@ -18,7 +18,8 @@ use pb::fault::Kind;
 use pb::follow_request::Says as Request;
 use pb::follow_response::Says as Response;
 
-/// What a follower expects that names no interval: earlier versions close a connection after one silent second.
+/// What a follower expects that names no interval: earlier versions close a connection after one
+/// silent second.
 const UNSTATED_HEARTBEAT: Duration = Duration::from_millis(100);
 
 pub(super) fn unknown_message(what: &str) -> String {
@@ -208,7 +209,8 @@ fn kind(fault: EngineError) -> Kind {
         EngineError::Timeout => Kind::Timeout(pb::Nothing {}),
         EngineError::NoSpace => Kind::NoSpace(pb::Nothing {}),
         EngineError::HeldBack(why) => Kind::HeldBack(why),
-        // A member checks its own values before it forwards a command, so a leader never sends this error.
+        // A member checks its own values before it forwards a command, so a leader never sends this
+        // error.
         EngineError::Damaged(why) | EngineError::Unavailable(why) => Kind::Unavailable(why),
     }
 }

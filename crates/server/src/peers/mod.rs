@@ -1,7 +1,8 @@
-//! Peer connections: the gRPC service on the peer port and its client. They carry the engine's replication messages.
+//! Peer connections: the gRPC service on the peer port and its client. They carry the engine's
+//! replication messages.
 //!
-//! Each is one bidirectional call on a TCP connection of its own. Both ends drop it after [`Timing::idle_timeout`];
-//! the engine then connects again or elects another leader.
+//! Each is one bidirectional call on a TCP connection of its own. Both ends drop it after
+//! [`Timing::idle_timeout`]; the engine then connects again or elects another leader.
 
 mod client;
 mod dial;

@@ -22,7 +22,8 @@ use crate::grpc::{Code, Context, Kind, Messages, Payload, Requests, Service, Set
 use crate::observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
 use crate::observe::peers::{ActiveConnection, Peer, PeerMetrics};
 
-/// The one answer to every stranger. It names no id, and does not tell which of the caller's was wrong.
+/// The one answer to every stranger. It names no id, and does not tell which of the caller's was
+/// wrong.
 const NOT_A_MEMBER: Status = Status::fixed(
     Code::FailedPrecondition,
     "the caller is not a member of this cluster: check the peer URLs, --initial-cluster-token and --journal of both",
@@ -127,7 +128,8 @@ impl PeerService {
             return Err(NOT_A_MEMBER);
         }
 
-        // The follower judges the leader by its own flags, which may differ while they are being changed.
+        // The follower judges the leader by its own flags, which may differ while they are being
+        // changed.
         let heartbeat = heartbeat.min(self.timing.heartbeat);
         let (queue, from_follower) = Queue::new(MAX_QUEUED_MESSAGES, MAX_QUEUED_BYTES);
         let mut following =

@@ -1,13 +1,15 @@
 //! The store's identity on peer connections.
 //!
-//! Cluster id and member ids follow from the token and the URLs, so a store and the one that is restored from it can
-//! have the same. Only the identity keeps a member of one from taking entries from the leader of the other.
+//! Cluster id and member ids follow from the token and the URLs, so a store and the one that is
+//! restored from it can have the same. Only the identity keeps a member of one from taking entries
+//! from the leader of the other.
 
 use std::sync::{Arc, OnceLock};
 
 use engine::StoreId;
 
-/// The identity of a member's store, once it is known. The member that creates a store learns it after it has joined.
+/// The identity of a member's store, once it is known. The member that creates a store learns it
+/// after it has joined.
 #[derive(Clone, Debug, Default)]
 pub struct KnownStore(Arc<OnceLock<StoreId>>);
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// A short election time-out replaces a silent leader sooner. It is no reason to close connections sooner.
+/// A short election time-out replaces a silent leader sooner. It is no reason to close connections
+/// sooner.
 const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The two flags from which all times of a peer connection follow.
@@ -21,13 +22,15 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// A connection that delivers nothing for this long, not even the response to a ping, is closed.
+    /// A connection that delivers nothing for this long, not even the response to a ping, is
+    /// closed.
     #[must_use]
     pub fn idle_timeout(self) -> Duration {
         self.election_timeout.max(MIN_TIMEOUT)
     }
 
-    /// The time to open a connection to one URL. A long election time-out leaves room for a second URL.
+    /// The time to open a connection to one URL. A long election time-out leaves room for a second
+    /// URL.
     pub(super) fn open_timeout(self) -> Duration {
         (self.election_timeout / 2).max(MIN_TIMEOUT)
     }

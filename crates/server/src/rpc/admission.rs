@@ -1,7 +1,7 @@
 //! Refuses the requests that would by themselves take the process past its memory limit.
 //!
-//! That has to happen before the journal: once such a request is in an entry, every member runs out of memory when it
-//! applies it, and again at every start.
+//! That has to happen before the journal: once such a request is in an entry, every member runs out
+//! of memory when it applies it, and again at every start.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use state::{
@@ -13,7 +13,8 @@ use super::ServerState;
 use super::response::{Halt, Reader};
 use crate::grpc::{Code, Status};
 
-/// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its part of the index.
+/// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its
+/// part of the index.
 const TOMBSTONE_BYTES: u64 = 42;
 /// Deletions up to this size are always admitted, so that a full store can be emptied.
 const ALWAYS_ADMITTED: u64 = 4 << 20;
@@ -24,8 +25,8 @@ const TOO_MANY_DELETIONS: Status = Status::fixed(
      part of the range and compact, or raise the limit",
 );
 
-/// Checks that an encoded `TxnRequest` fits into memory once it is decoded. An operation may take two bytes before that,
-/// and hundreds afterwards.
+/// Checks that an encoded `TxnRequest` fits into memory once it is decoded. An operation may take
+/// two bytes before that, and hundreds afterwards.
 pub(super) fn check_operations(server: &ServerState, request: &[u8]) -> Result<(), Status> {
     let Some(most) = server.engine.readers().shares.operations() else { return Ok(()) };
     if request.len() as u64 <= 2 * most || count_operations(request, most) <= most {
@@ -37,8 +38,8 @@ pub(super) fn check_operations(server: &ServerState, request: &[u8]) -> Result<(
     Err(Status::new(Code::ResourceExhausted, text))
 }
 
-/// The number of operations and conditions, nested ones included. Stops above `most`, and skips what is malformed, which
-/// the decoder reports.
+/// The number of operations and conditions, nested ones included. Stops above `most`, and skips
+/// what is malformed, which the decoder reports.
 fn count_operations(request: &[u8], most: u64) -> u64 {
     const COMPARE: u32 = 1;
     const NESTED_TXN: u32 = 4;
@@ -77,8 +78,9 @@ fn nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     })
 }
 
-/// Sets memory aside for the values that a command keeps with `ignore_value`. Apply writes each of them again, so a
-/// request of a few bytes adds as much data as a put of those values. Hold the result until the command is applied.
+/// Sets memory aside for the values that a command keeps with `ignore_value`. Apply writes each of
+/// them again, so a request of a few bytes adds as much data as a put of those values. Hold the
+/// result until the command is applied.
 pub(super) async fn reserve_copies<'a>(
     server: &'a ServerState,
     command: &Command,
@@ -164,7 +166,8 @@ async fn check_ranges(server: &ServerState, mut ranges: Vec<&KeyRange>) -> Resul
     let readers = server.engine.readers();
     let view = server.engine.view();
     let used = view.sizes().keys + view.sizes().movable;
-    // A tombstone is about as large as the key that it deletes, so there is usually room for deleting everything.
+    // A tombstone is about as large as the key that it deletes, so there is usually room for
+    // deleting everything.
     let Some(room) = readers.shares.deletions(used).filter(|room| *room < used) else {
         return Ok(());
     };

@@ -16,12 +16,13 @@ use crate::grpc::{Code, Messages, Status, frame};
 use crate::wire::timeline::rollback_response::Step;
 use crate::wire::timeline::{self as pb, rollback_request};
 
-/// How long a rollback waits until the archive has the store's present state, and how often it looks.
+/// How long a rollback waits until the archive has the store's present state, and how often it
+/// looks.
 const ARCHIVE_WAIT: Duration = Duration::from_secs(15);
 const ARCHIVE_POLL: Duration = Duration::from_millis(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// Progress reports take one place at most. The others are for the preview and the result, which must never wait for a
-/// client that does not read.
+/// Progress reports take one place at most. The others are for the preview and the result, which
+/// must never wait for a client that does not read.
 const QUEUE: usize = 4;
 
 /// What a member needs for rollbacks.
@@ -87,7 +88,8 @@ fn selection(request: &pb::RollbackRequest) -> Result<Selection, Status> {
     Ok(Selection { target, timeline })
 }
 
-/// Waits until the archive has `revision`. It then has every earlier state, and a rollback can be undone.
+/// Waits until the archive has `revision`. It then has every earlier state, and a rollback can be
+/// undone.
 async fn wait_for_archive(archiver: &Archiver, revision: Revision) -> Result<(), Status> {
     let has_it = async {
         loop {
@@ -155,7 +157,8 @@ impl Job {
         });
         let mut restored = restored?;
 
-        // A time after the last entry of the present timeline only means that nothing was written since.
+        // A time after the last entry of the present timeline only means that nothing was written
+        // since.
         if restored.state.revision() >= self.archived {
             restored.doubts.retain(|doubt| !matches!(doubt, Doubt::PastEnd { .. }));
         }

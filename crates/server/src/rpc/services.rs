@@ -85,12 +85,14 @@ impl Services {
 
     /// Ends the calls that would never finish, now and from now on.
     pub(crate) fn begin_shutdown(&self) {
-        // Clients cannot renew their leases here any more, so none may expire while other calls finish.
+        // Clients cannot renew their leases here any more, so none may expire while other calls
+        // finish.
         self.engine.leases().stop_expiry();
         self.shutdown.begin();
     }
 
-    /// Writes the remaining audit records, within a time limit. Call it after connections have closed.
+    /// Writes the remaining audit records, within a time limit. Call it after connections have
+    /// closed.
     pub(crate) async fn flush_audit_log(&self) {
         if let Some(auditor) = &self.auditor {
             auditor.flush().await;

@@ -1,5 +1,5 @@
-//! Ends the calls that have no end of their own when the server shuts down: watches, keep-alives, and
-//! waiting for a lock or an election. The server then waits only for calls that will finish.
+//! Ends the calls that have no end of their own when the server shuts down: watches, keep-alives,
+//! and waiting for a lock or an election. The server then waits only for calls that will finish.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -55,7 +55,8 @@ impl Shutdown {
         Box::pin(stream::poll_fn(move |cx| {
             let Some(responses) = &mut open else { return Poll::Ready(None) };
 
-            // Polling `begins` takes a lock that all streams share, so it is done once for each waker.
+            // Polling `begins` takes a lock that all streams share, so it is done once for each
+            // waker.
             let mut is_over = has_begun.load(Ordering::SeqCst);
             if !is_over && !registered.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
                 registered = Some(cx.waker().clone());

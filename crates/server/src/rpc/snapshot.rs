@@ -74,8 +74,8 @@ pub(super) async fn snapshot(
     Ok(stream)
 }
 
-/// The messages of a snapshot, unless its client reads so slowly that the state it pins takes too much room. Dropping
-/// the receiver then ends the thread, which has the state.
+/// The messages of a snapshot, unless its client reads so slowly that the state it pins takes too
+/// much room. Dropping the receiver then ends the thread, which has the state.
 fn unless_too_slow(
     server: &ServerState,
     checkpoint: &Checkpoint,

@@ -1,5 +1,5 @@
-//! Throttles snapshots and large lists while clients write, so that their requests find a free core.
-//! Without writes both run at full speed.
+//! Throttles snapshots and large lists while clients write, so that their requests find a free
+//! core. Without writes both run at full speed.
 
 use std::sync::Arc;
 use std::thread;

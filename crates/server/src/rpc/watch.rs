@@ -123,8 +123,8 @@ impl WatchCall {
         }
     }
 
-    /// Makes a piece and keeps what remains. Returns `None` if the response is dropped, which is possible only between
-    /// two messages.
+    /// Makes a piece and keeps what remains. Returns `None` if the response is dropped, which is
+    /// possible only between two messages.
     async fn next_piece(&mut self, sending: Sending) -> Result<Option<Bytes>, Status> {
         let Sending { watch_id, mut reader, messages, remainder } = sending;
         let is_between_messages = remainder == Remainder::Messages;
@@ -152,8 +152,8 @@ impl WatchCall {
         }
     }
 
-    /// Applies a change of permissions, and returns true if that has ended this watcher. Call it before each message
-    /// with events: a change is published before the events that follow it.
+    /// Applies a change of permissions, and returns true if that has ended this watcher. Call it
+    /// before each message with events: a change is published before the events that follow it.
     fn was_revoked(&mut self, watch_id: i64) -> bool {
         self.permissions.changes.has_changed().unwrap_or(false)
             && self.reauthorize().contains(&watch_id)

@@ -1,5 +1,5 @@
-//! Compares the certificate of a member that connects to the peer port with the address that it connects from, as etcd does.
-//! DNS names are looked up; wildcards cannot be.
+//! Compares the certificate of a member that connects to the peer port with the address that it
+//! connects from, as etcd does. DNS names are looked up; wildcards cannot be.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,7 +1,8 @@
 //! Authentication: TLS certificates, passwords, and the tokens that clients get for them.
 //!
-//! A [`config::Tls`](crate::config::Tls) has the settings; [`Credentials`] holds the present contents of its files and makes
-//! the rustls configuration of new connections. Authorization is part of the state machine.
+//! A [`config::Tls`](crate::config::Tls) has the settings; [`Credentials`] holds the present
+//! contents of its files and makes the rustls configuration of new connections. Authorization is
+//! part of the state machine.
 
 mod addresses;
 mod client_certificate;

@@ -1,5 +1,5 @@
-//! A fair queue for a few threads: each caller has a queue of its own, and the queues are served in turn, so that no caller
-//! delays the others.
+//! A fair queue for a few threads: each caller has a queue of its own, and the queues are served in
+//! turn, so that no caller delays the others.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

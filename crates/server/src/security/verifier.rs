@@ -1,4 +1,5 @@
-//! Checks the certificates of clients in etcd's order: a trusted CA, the allowed names, the revocation list.
+//! Checks the certificates of clients in etcd's order: a trusted CA, the allowed names, the
+//! revocation list.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -1,8 +1,10 @@
-//! Holds the listeners of a member that is still starting, which can take as long as its database is away.
+//! Holds the listeners of a member that is still starting, which can take as long as its database
+//! is away.
 //!
-//! Probes are answered, so that a supervisor does not kill the member for its silence. Every other connection waits
-//! without a response and is served once the member runs. A gRPC client therefore sees a connection that is not ready
-//! yet, and uses its other endpoints. After an error it would instead go on sending a share of its calls here.
+//! Probes are answered, so that a supervisor does not kill the member for its silence. Every other
+//! connection waits without a response and is served once the member runs. A gRPC client therefore
+//! sees a connection that is not ready yet, and uses its other endpoints. After an error it would
+//! instead go on sending a share of its calls here.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -25,21 +27,24 @@ use super::{Listener, Traffic};
 use crate::grpc::ReplyBody;
 use crate::http::{Access, StartingPages, WaitsFor};
 
-/// A start that takes less than this answers all requests itself. It is half of the kubelet's default time-out.
+/// A start that takes less than this answers all requests itself. It is half of the kubelet's
+/// default time-out.
 const QUICK_START: Duration = Duration::from_millis(500);
 /// The time limit for the rest of a probe's request, and for its response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The bytes that are read from a waiting connection. The rest stays in the socket.
 const MAX_READ: usize = 16 << 10;
 
-/// A listener with the connections that it has accepted already. A task yields `None` if its connection has ended.
+/// A listener with the connections that it has accepted already. A task yields `None` if its
+/// connection has ended.
 pub(super) struct Handover {
     pub(super) socket: Socket,
     pub(super) entrance: Entrance,
     pub(super) waiting: JoinSet<Option<Opened>>,
 }
 
-/// The listeners of one start. Its tasks run on the current runtime, so the start may block its own thread.
+/// The listeners of one start. Its tasks run on the current runtime, so the start may block its own
+/// thread.
 pub(crate) struct Lobby {
     limits: Arc<Limits>,
     pages: StartingPages,
@@ -78,7 +83,8 @@ impl Lobby {
         self.listeners.spawn(greeter.accept(socket, self.opens_at));
     }
 
-    /// Closes the sockets after a start has failed. Dropping the lobby closes them too, but a moment later.
+    /// Closes the sockets after a start has failed. Dropping the lobby closes them too, but a
+    /// moment later.
     pub(crate) async fn abandon(mut self) {
         self.listeners.shutdown().await;
     }
@@ -112,7 +118,8 @@ impl Greeter {
             tokio::select! {
                 biased;
                 () = self.closed() => break,
-                // A task returns its connection only after the lobby has closed, which may be this very moment.
+                // A task returns its connection only after the lobby has closed, which may be this
+                // very moment.
                 Some(ended) = waiting.join_next() => {
                     if let Ok(Some(opened)) = ended {
                         waiting.spawn(ready(Some(opened)));
@@ -130,10 +137,11 @@ impl Greeter {
         drop(self.closed.clone().wait_for(|closed| *closed).await);
     }
 
-    /// Answers a probe. Any other connection is returned when the lobby closes, unless its client has left by then.
+    /// Answers a probe. Any other connection is returned when the lobby closes, unless its client
+    /// has left by then.
     async fn greet(self, accepted: Accepted) -> Option<Opened> {
-        // Over TLS, curl and Prometheus would choose HTTP/2, in which a probe cannot be told from a gRPC client
-        // without answering first.
+        // Over TLS, curl and Prometheus would choose HTTP/2, in which a probe cannot be told from a
+        // gRPC client without answering first.
         let mut opened = self.entrance.open(accepted, Http2::LastChoice).await?;
 
         let mut received = BytesMut::new();
@@ -156,7 +164,8 @@ impl Greeter {
         None
     }
 
-    /// The connection ends with the response, so that the next probe reaches the member once that serves.
+    /// The connection ends with the response, so that the next probe reaches the member once that
+    /// serves.
     async fn answer(&self, stream: Stream) {
         let checks_host = !stream.is_secure() && self.entrance.traffic != Traffic::Metrics;
         let access = checks_host.then_some(&*self.access);

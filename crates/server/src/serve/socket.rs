@@ -1,4 +1,5 @@
-//! Bound sockets, and the streams of accepted connections: TCP, unix sockets and those of a simulation, with TLS or without.
+//! Bound sockets, and the streams of accepted connections: TCP, unix sockets and those of a
+//! simulation, with TLS or without.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -18,7 +19,8 @@ use tokio_rustls::server::TlsStream;
 
 use crate::grpc::{ByteStream, PrefixedStream};
 
-/// TCP probes a silent connection after this time, as on etcd's listeners, and closes it after nine unanswered probes.
+/// TCP probes a silent connection after this time, as on etcd's listeners, and closes it after nine
+/// unanswered probes.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(15);
 

@@ -23,7 +23,8 @@ use crate::observe::metrics::Metrics;
 /// How long a start waits to learn whether the store is behind its archive.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Refuses a wrong archive before a file journal is created, so that the data directory stays empty for a restore.
+/// Refuses a wrong archive before a file journal is created, so that the data directory stays empty
+/// for a restore.
 pub(super) async fn check(config: &Config) -> Result<(), StartError> {
     let Some(settings) = &config.archive else { return Ok(()) };
     if config.journal.is_shared() || config.data_dir.join(ARCHIVE).exists() {
@@ -52,7 +53,8 @@ pub(super) struct BoundArchive {
 }
 
 impl BoundArchive {
-    /// Binds the configured archive, if there is one, and wraps the journal so that it is not trimmed past the archive.
+    /// Binds the configured archive, if there is one, and wraps the journal so that it is not
+    /// trimmed past the archive.
     pub(super) async fn bind(
         config: &Config,
         opened: &mut Opened,
@@ -66,7 +68,8 @@ impl BoundArchive {
                 None => Arc::new(FolderObjects::open(&config.data_dir, ARCHIVE)?),
             };
             let location = archive::location(url, token);
-            // A subfolder that disappears later indicates a missing mount, and is not created again on the local disk.
+            // A subfolder that disappears later indicates a missing mount, and is not created again
+            // on the local disk.
             let was_bound = owner::is_bound(&*local, &location).await?;
             if !was_bound {
                 archive::create(url, token)?;
@@ -95,9 +98,9 @@ impl BoundArchive {
         }))
     }
 
-    /// The highest revision in the archive, if it has history that the journal does not continue. A store that recovers to a
-    /// lower one has gone back without a restore. The key rotation must exist already: before that, reading an old entry
-    /// changes the write key.
+    /// The highest revision in the archive, if it has history that the journal does not continue. A
+    /// store that recovers to a lower one has gone back without a restore. The key rotation must
+    /// exist already: before that, reading an old entry changes the write key.
     ///
     /// The first start after a restore gets `None`, because the restore has chosen the revision.
     pub(super) async fn lost_revision(&self) -> Option<Revision> {
@@ -105,7 +108,8 @@ impl BoundArchive {
             return None;
         }
 
-        // A hanging mount blocks the thread that asks. That thread must not keep the journal locked.
+        // A hanging mount blocks the thread that asks. That thread must not keep the journal
+        // locked.
         let (store, owner) = (self.store.clone(), self.owner.clone());
         let runtime = tokio::runtime::Handle::current();
         let (sender, listed) = tokio::sync::oneshot::channel();
@@ -138,8 +142,8 @@ impl BoundArchive {
         Arc::new(KeyInventory::new(self.store.clone(), self.options.retention))
     }
 
-    /// Starts the archiver and registers it with the metrics. The key rotation must exist already: before that, reading an
-    /// old entry changes the write key.
+    /// Starts the archiver and registers it with the metrics. The key rotation must exist already:
+    /// before that, reading an old entry changes the write key.
     pub(super) fn start(
         self,
         engine: &Engine,
@@ -158,7 +162,8 @@ impl BoundArchive {
     }
 }
 
-/// Copying, a checkpoint and a proof each hold a few objects in memory, so a small limit needs small objects.
+/// Copying, a checkpoint and a proof each hold a few objects in memory, so a small limit needs
+/// small objects.
 fn object_bytes(config: &Config) -> usize {
     let usual = Options::default().object_bytes;
     let Some(limit) = super::values::options(config).memory_limit else { return usual };

@@ -18,7 +18,8 @@ pub(super) async fn open(
     context: Context,
 ) -> Result<Opened, StartError> {
     tracing::info!(journal = %address, "opening the journal");
-    // Opening reserves an unused prefix for this token, which would lock the right one out if this one is mistyped.
+    // Opening reserves an unused prefix for this token, which would lock the right one out if this
+    // one is mistyped.
     if directory::must_join(config) {
         let exists = BucketJournal::exists(address).await;
         if !exists.map_err(|error| StartError(format!("--journal={address}: {error}")))? {

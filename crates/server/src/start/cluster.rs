@@ -24,8 +24,8 @@ pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, S
     Ok(opened.map_err(|error| StartError(error.to_string()))?.map(Arc::new))
 }
 
-/// This process as the member of each data directory. It outlives a start, because a member that starts again within
-/// the process, as after a rollback, is not a second process.
+/// This process as the member of each data directory. It outlives a start, because a member that
+/// starts again within the process, as after a rollback, is not a second process.
 static PROCESSES: Mutex<BTreeMap<PathBuf, Process>> = Mutex::new(BTreeMap::new());
 
 pub(super) fn options(

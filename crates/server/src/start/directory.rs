@@ -11,8 +11,8 @@ use crate::config::{Config, Identity as Ids, InitialClusterState};
 
 /// The file that stores the member and cluster ids.
 pub(crate) const IDENTITY: &str = "identity";
-/// etcd keeps its data in a folder of this name, and refuses a directory in which it is a file. Without the file it
-/// would serve an empty store.
+/// etcd keeps its data in a folder of this name, and refuses a directory in which it is a file.
+/// Without the file it would serve an empty store.
 const ETCD_GUARD: &str = "member";
 const ETCD_GUARD_TEXT: &str = "This is a data directory of Meridian. This file keeps etcd from starting here with an \
                                empty store.\n";
@@ -77,10 +77,12 @@ pub(super) fn must_join(config: &Config) -> bool {
         && !config.data_dir.join(IDENTITY).exists()
 }
 
-/// Puts a file where etcd wants its folder. A failure is only logged, because a restart must not need a free block.
+/// Puts a file where etcd wants its folder. A failure is only logged, because a restart must not
+/// need a free block.
 fn keep_etcd_out(dir: &Path) {
     let guard = dir.join(ETCD_GUARD);
-    // This removes only an empty folder. One with etcd's data stays, and opening the journal reports it.
+    // This removes only an empty folder. One with etcd's data stays, and opening the journal
+    // reports it.
     drop(fs::remove_dir(&guard));
     if guard.exists() {
         return;

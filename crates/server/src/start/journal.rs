@@ -96,8 +96,9 @@ pub(super) async fn archive(
     Ok(Arc::new(archive))
 }
 
-/// The subfolder for the contents of shared checkpoints. Only a cluster's first start with the folder creates it. Later
-/// its absence means a missing mount, in which the member must start, and must put nothing on the local disk.
+/// The subfolder for the contents of shared checkpoints. Only a cluster's first start with the
+/// folder creates it. Later its absence means a missing mount, in which the member must start, and
+/// must put nothing on the local disk.
 async fn checkpoint_folder(
     config: &Config,
     url: &ArchiveUrl,

@@ -39,7 +39,8 @@ impl Bound<'_> {
     }
 }
 
-/// The sockets of a start on their way into the lobby. Each goes there as soon as its TLS files can be read.
+/// The sockets of a start on their way into the lobby. Each goes there as soon as its TLS files can
+/// be read.
 pub(super) struct Sockets<'a> {
     config: &'a Config,
     /// Those that are not in the lobby yet.
@@ -48,7 +49,8 @@ pub(super) struct Sockets<'a> {
 }
 
 impl<'a> Sockets<'a> {
-    /// Binds all listeners in configuration order, and adds those to `lobby` that need no write to the data directory.
+    /// Binds all listeners in configuration order, and adds those to `lobby` that need no write to
+    /// the data directory.
     pub(super) fn bind(config: &'a Config, lobby: &mut Lobby) -> Result<Self, StartError> {
         let mut bound = Vec::new();
         for endpoint in endpoints(config)? {
@@ -57,7 +59,8 @@ impl<'a> Sockets<'a> {
         }
         let mut sockets = Self { config, bound: Vec::new(), credentials: None };
 
-        // --auto-tls writes its certificate to the data directory, which may still be refused at a first start.
+        // --auto-tls writes its certificate to the data directory, which may still be refused at a
+        // first start.
         let generates = config.tls.as_ref().is_some_and(|tls| tls.self_signed.is_some());
         if !generates || config.data_dir.join(IDENTITY).exists() {
             sockets.load_credentials()?;

@@ -15,8 +15,8 @@ use crate::config::Config;
 use crate::keys;
 use crate::observe::store::StoreMetrics;
 
-/// Opens the journal and the data directory of a stopped member for `meridian repair`. The returned lock file prevents
-/// that member from starting.
+/// Opens the journal and the data directory of a stopped member for `meridian repair`. The returned
+/// lock file prevents that member from starting.
 ///
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
@@ -43,7 +43,8 @@ pub(crate) async fn shared_store(
     let metrics = Arc::new(StoreMetrics::new(config.warning_apply_duration));
     let opened = backend::open(config, Context::of_command(metrics)).await?;
 
-    // Members may run, and may lack the first key of this command's list. They can read the key of the newest entry.
+    // Members may run, and may lack the first key of this command's list. They can read the key of
+    // the newest entry.
     let encryption = keys.for_other_store();
     encryption.adopt_stored_key();
     Ok(SharedStore {

@@ -1,7 +1,7 @@
 //! Confirms that a shared journal holds the store that this process is meant for.
 //!
-//! The check comes before anything is written to the journal, the archive or the data directory, so a start with a
-//! wrong address or token leaves nothing behind that the corrected one trips over.
+//! The check comes before anything is written to the journal, the archive or the data directory, so
+//! a start with a wrong address or token leaves nothing behind that the corrected one trips over.
 
 use std::fs;
 use std::io;
@@ -18,8 +18,8 @@ use crate::config::{Config, InitialClusterState};
 use crate::member::MemberError;
 use crate::peers::KnownStore;
 
-/// The file in the data directory that names the store. It is not part of the identity file, because earlier versions
-/// write that one anew without the lines that they do not know.
+/// The file in the data directory that names the store. It is not part of the identity file,
+/// because earlier versions write that one anew without the lines that they do not know.
 const FILE: &str = "store";
 
 /// What a data directory remembers of the last start.
@@ -69,8 +69,9 @@ pub struct ConfirmedStore {
 }
 
 impl ConfirmedStore {
-    /// Compares the journal with the flags and the data directory. `member` is the id in that directory. Returns `None`
-    /// for a file journal, which lies in the data directory and cannot be mistaken.
+    /// Compares the journal with the flags and the data directory. `member` is the id in that
+    /// directory. Returns `None` for a file journal, which lies in the data directory and cannot be
+    /// mistaken.
     pub(super) async fn check(
         config: &Config,
         opened: &Opened,
@@ -117,8 +118,9 @@ impl ConfirmedStore {
 
     /// Gives the store an identity if it has none, and records that in the data directory.
     ///
-    /// Call this only after the engine has opened. By then it has compared the journal with what this directory had
-    /// applied, so a directory of another store cannot pass its identity on to one that has none.
+    /// Call this only after the engine has opened. By then it has compared the journal with what
+    /// this directory had applied, so a directory of another store cannot pass its identity on to
+    /// one that has none.
     ///
     /// # Errors
     /// If the journal has meanwhile got the identity of another store.
@@ -126,7 +128,8 @@ impl ConfirmedStore {
         let store = match self.contents {
             JournalContents::Store(id) => id,
             JournalContents::Empty | JournalContents::Unidentified => {
-                // A database that is restored from an old backup may have lost the identity, but not the store.
+                // A database that is restored from an old backup may have lost the identity, but
+                // not the store.
                 let wanted = self.remembered.as_ref().map_or_else(StoreId::random, |it| it.store);
                 match wanted.assign(&*self.objects).await {
                     Ok(id) => id,
@@ -158,7 +161,8 @@ impl ConfirmedStore {
     }
 }
 
-/// Refuses a journal that holds another store than the data directory, for a command that would change it.
+/// Refuses a journal that holds another store than the data directory, for a command that would
+/// change it.
 pub(super) async fn check_directory(
     config: &Config,
     store: &SharedStore,

@@ -1,7 +1,8 @@
 //! The two messages that can contain themselves: a transaction and its response.
 //!
-//! prost decodes 100 nested messages, which are 50 transactions, and its limit can only be switched off
-//! for the whole program. These types count their own levels and leave all other fields to prost.
+//! prost decodes 100 nested messages, which are 50 transactions, and its limit can only be switched
+//! off for the whole program. These types count their own levels and leave all other fields to
+//! prost.
 
 use bytes::{Buf, BufMut};
 use prost::encoding::{
@@ -14,14 +15,15 @@ use super::etcdserverpb::request_op::Request;
 use super::etcdserverpb::response_op::Response;
 use super::etcdserverpb::{Compare, RequestOp, ResponseHeader, ResponseOp};
 
-/// The depth of the deepest valid message: two for each transaction, a range's response and its keys.
+/// The depth of the deepest valid message: two for each transaction, a range's response and its
+/// keys.
 pub(crate) const MAX_MESSAGE_DEPTH: usize = 2 * MAX_TXN_DEPTH + 2;
 
 /// The field of `RequestOp` and `ResponseOp` that holds a transaction.
 const NESTED: u32 = 4;
 
-/// A transaction. One level more than [`MAX_TXN_DEPTH`] is decoded as an empty transaction, so that the check
-/// of the request refuses it with etcd's error.
+/// A transaction. One level more than [`MAX_TXN_DEPTH`] is decoded as an empty transaction, so that
+/// the check of the request refuses it with etcd's error.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TxnRequest {
     /// The conditions.

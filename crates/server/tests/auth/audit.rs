@@ -1,5 +1,5 @@
-//! `--audit-policy` on the `meridian` binary. The default `when-full: wait` writes each record before
-//! the response, so these tests read the log without waiting.
+//! `--audit-policy` on the `meridian` binary. The default `when-full: wait` writes each record
+//! before the response, so these tests read the log without waiting.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};

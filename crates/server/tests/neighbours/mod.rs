@@ -65,7 +65,8 @@ impl Place {
             loop {
                 let disk = self.breaker.disk();
                 match start_on(disk, &self.config, &Default::default()).await {
-                    // A child that another test is starting holds copies of the socket and the lock until it calls exec.
+                    // A child that another test is starting holds copies of the socket and the lock
+                    // until it calls exec.
                     Err(MemberError::Refused(why)) if why.contains("in use") => {}
                     started => return started,
                 }
@@ -126,8 +127,9 @@ impl Running {
     }
 }
 
-/// Runs two stores, has `fault` break one of them, and returns the reason that it gives. Checks that the other goes on,
-/// and that the broken one starts again on its directory and its port with what it had acknowledged.
+/// Runs two stores, has `fault` break one of them, and returns the reason that it gives. Checks
+/// that the other goes on, and that the broken one starts again on its directory and its port with
+/// what it had acknowledged.
 async fn fail_one_of_two(
     prepare: impl FnOnce(&mut Member),
     fault: impl AsyncFnOnce(&Place, &mut Running),

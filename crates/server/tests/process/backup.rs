@@ -1,4 +1,5 @@
-//! `--archive` on a file journal and a folder. `conformance/judge backup` covers clusters, buckets and etcd.
+//! `--archive` on a file journal and a folder. `conformance/judge backup` covers clusters, buckets
+//! and etcd.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -68,7 +69,8 @@ impl Site {
             .await;
     }
 
-    /// Starts a server that must have `keys` keys and archive a checkpoint, adds a key, and waits until that is archived.
+    /// Starts a server that must have `keys` keys and archive a checkpoint, adds a key, and waits
+    /// until that is archived.
     async fn add_key(&self, data: &str, flags: &[&str], keys: usize) -> i64 {
         let process = self.spawn(data, flags);
         process.says(&["archived a checkpoint"]);

@@ -25,8 +25,8 @@ resources:
 /// The length of each value.
 const LENGTH: usize = 20_000;
 
-/// A working directory with a stopped store in `data`. The keys `/k/0` to `/k/9` have the revisions 2 to 11, and the
-/// first ones are in one value file. `/k/1` is written again at revision 12.
+/// A working directory with a stopped store in `data`. The keys `/k/0` to `/k/9` have the revisions
+/// 2 to 11, and the first ones are in one value file. `/k/1` is written again at revision 12.
 struct Site {
     dir: TempDir,
     /// The flags of the server and of subcommands.
@@ -52,7 +52,8 @@ async fn until(mut condition: impl FnMut() -> bool) {
 }
 
 impl Site {
-    /// An engine with small limits writes the store, because the program needs 64 MiB before it trims its journal.
+    /// An engine with small limits writes the store, because the program needs 64 MiB before it
+    /// trims its journal.
     async fn new(flags: &[&'static str]) -> Self {
         let site = Self { dir: tempfile::tempdir().unwrap(), flags: flags.to_vec() };
         fs::create_dir(site.path("archive")).unwrap();
@@ -82,7 +83,8 @@ impl Site {
         let encryption: Encryption = meridian::keys::load(keys.as_deref()).unwrap();
         let small = FileOptions { segment_bytes: 128 << 10, ..FileOptions::default() };
         fs::create_dir_all(self.path("data")).unwrap();
-        // A child that another test is starting holds a copy of the previous lock until it calls exec.
+        // A child that another test is starting holds a copy of the previous lock until it calls
+        // exec.
         let mut opened = None;
         until(|| {
             opened = FileJournal::open(&self.path("data"), small.clone()).ok();
@@ -385,7 +387,8 @@ async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start
     let before: Vec<_> = before.into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
     site.run("salvage /var/lib/meridian --assume=true --yes", 0);
 
-    // Takes back the last steps: the trim, and the checkpoint's move from the folder in which it was written.
+    // Takes back the last steps: the trim, and the checkpoint's move from the folder in which it
+    // was written.
     let salvaged = site.files("checkpoint").remove(0);
     let waiting = site.path("data/checkpoints/salvaged");
     fs::create_dir(&waiting).unwrap();

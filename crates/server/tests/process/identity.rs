@@ -1,4 +1,5 @@
-//! Starts that would found, merge or mix stores by mistake, and the remedies that their messages give.
+//! Starts that would found, merge or mix stores by mistake, and the remedies that their messages
+//! give.
 
 use std::fs;
 use std::path::PathBuf;

@@ -23,9 +23,11 @@ use crate::support::{Client, everything};
 
 const MIB: u64 = 1 << 20;
 const LIMIT: u64 = 64 * MIB;
-/// What the code of an optimised build takes. That of a debug build is several times as large, and is not counted.
+/// What the code of an optimised build takes. That of a debug build is several times as large, and
+/// is not counted.
 const CODE: u64 = 12 * MIB;
-/// The cap on writable memory, which also counts stacks and what the allocator has mapped without using it.
+/// The cap on writable memory, which also counts stacks and what the allocator has mapped without
+/// using it.
 const CAP_KIB: u64 = (5 * LIMIT) >> 10;
 const VALUE: usize = 256 << 10;
 const VALUES: usize = 10 * LIMIT as usize / VALUE;
@@ -221,7 +223,8 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
     load(&mut client).await;
     check("the load");
 
-    // Half of the clients stop reading and stay, while the values that were in memory at their start are replaced.
+    // Half of the clients stop reading and stay, while the values that were in memory at their
+    // start are replaced.
     let mut caller = Caller::of(&process).await;
     let mut stalled = Vec::new();
     for round in 0..24 {
@@ -260,7 +263,8 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
     assert_eq!(left.unwrap().count, 0);
 }
 
-/// Puts a mebibyte on a connection of its own, through gRPC or the gateway, until the server takes it.
+/// Puts a mebibyte on a connection of its own, through gRPC or the gateway, until the server takes
+/// it.
 async fn put_until_taken(process: &Process, number: usize) {
     let value = Bytes::from(vec![b'v'; MIB as usize]);
     if !number.is_multiple_of(8) {
@@ -398,7 +402,8 @@ async fn until_a_put_succeeds(client: &mut Client) {
 #[tokio::test]
 async fn a_store_that_its_keys_filled_takes_writes_again_after_delete_and_compact() {
     let dir = tempfile::tempdir().unwrap();
-    // Under this limit, the keys fit together with their deletions. Under the next, the deletions alone do not.
+    // Under this limit, the keys fit together with their deletions. Under the next, the deletions
+    // alone do not.
     let process = start(dir.path(), "128MiB");
     let mut client = process.client().await;
     for batch in 0..30 {

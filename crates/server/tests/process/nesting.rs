@@ -13,7 +13,8 @@ use crate::support::{everything, refused, soon};
 
 const TOO_MANY: &str = "etcdserver: too many operations in txn request";
 
-/// A `TxnRequest` whose one operation is already encoded, so that the test itself needs no deep stack.
+/// A `TxnRequest` whose one operation is already encoded, so that the test itself needs no deep
+/// stack.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Outermost {
     #[prost(bytes = "bytes", tag = "2")]

@@ -1,4 +1,5 @@
-//! `meridian rollback` on a running single server, and the revisions of a store that went back behind its archive.
+//! `meridian rollback` on a running single server, and the revisions of a store that went back
+//! behind its archive.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

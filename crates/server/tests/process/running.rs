@@ -146,8 +146,8 @@ pub(crate) fn run(mut command: Command) -> Ended {
     Ended { status, last: reader.join().expect("a reader") }
 }
 
-/// Returns a free address. A connection in TIME_WAIT keeps the kernel from choosing its port for another test, while a
-/// server can still bind it with `SO_REUSEADDR`.
+/// Returns a free address. A connection in TIME_WAIT keeps the kernel from choosing its port for
+/// another test, while a server can still bind it with `SO_REUSEADDR`.
 pub(crate) fn free_address() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");

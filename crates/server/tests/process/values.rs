@@ -1,5 +1,5 @@
-//! Value files in a real process, from a data directory that commit 2756a94 wrote: a checkpoint and later entries,
-//! with 50 keys of 1 MB, a lease, a deletion and a compaction.
+//! Value files in a real process, from a data directory that commit 2756a94 wrote: a checkpoint and
+//! later entries, with 50 keys of 1 MB, a lease, a deletion and a compaction.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -56,7 +56,8 @@ fn each_format_is_unpacked_whatever_the_file_is_called() {
     }
 }
 
-/// No message names a place that the operator cannot look at, or advises to do without the checksum.
+/// No message names a place that the operator cannot look at, or advises to do without the
+/// checksum.
 #[test]
 fn invalid_contents_are_refused_with_the_cause() {
     let bytes = fs::read(Store::of("snapshot.db").source).expect("a snapshot");

@@ -40,7 +40,8 @@ async fn hasleader_requests_fail_without_a_leader() {
     let (mut watched, mut watched_strictly) = (watch(&mut client).await, watch(&mut strict).await);
     assert_eq!(soon(strict.range(everything())).await.unwrap().count, 1);
 
-    // The leader stops, and neither can reach the journal: one to hand over, the other to take over.
+    // The leader stops, and neither can reach the journal: one to hand over, the other to take
+    // over.
     one.paused.send_replace(true);
     other.paused.send_replace(true);
     drop(first);

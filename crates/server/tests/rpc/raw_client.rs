@@ -62,7 +62,8 @@ impl RawClient {
 
     /// Calls a method with a message and its prefix, and waits for the headers of the response.
     pub(super) async fn call(&mut self, stream: u8, call: Call<'_>, message: &[u8]) {
-        // HPACK: POST, http, and the rest as literals. The authority enters the table, as with real clients.
+        // HPACK: POST, http, and the rest as literals. The authority enters the table, as with real
+        // clients.
         let mut headers = vec![0x83, 0x86];
         let texts: [(&[u8], &str); 5] = [
             (&[0x04], call.path),

@@ -1,8 +1,8 @@
 //! Modules of a crate do not import each other in a cycle.
 //!
-//! Two sibling modules depend on each other if one of them, or a module below it, uses an item of the other. An item
-//! belongs to the module that defines it: a re-export by a parent does not hide a dependency. Imports between a module
-//! and its own children do not count.
+//! Two sibling modules depend on each other if one of them, or a module below it, uses an item of
+//! the other. An item belongs to the module that defines it: a re-export by a parent does not hide
+//! a dependency. Imports between a module and its own children do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -153,8 +153,8 @@ fn reachable<'a>(edges: &Edges<'a>, from: &'a str) -> BTreeSet<&'a str> {
     seen
 }
 
-/// The paths in a file that begin with `crate`, `self` or `super`, and those of its `use` declarations. Comments and the
-/// test module are left out.
+/// The paths in a file that begin with `crate`, `self` or `super`, and those of its `use`
+/// declarations. Comments and the test module are left out.
 fn imports(text: &str, file: &str) -> Vec<Import> {
     let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
     let text: Vec<&str> = lines.collect();

@@ -13,7 +13,8 @@ fn the_architecture_names_every_crate() {
     }
 }
 
-/// `pitfalls.txt` names the tests that show that a known fault is absent; they exist, in Rust or in Go.
+/// `pitfalls.txt` names the tests that show that a known fault is absent; they exist, in Rust or in
+/// Go.
 #[test]
 fn every_pitfall_has_its_test() {
     let list = include_str!("../pitfalls.txt");

@@ -1,5 +1,5 @@
-//! Certificates as tutorials and CAs make them for etcd, and those that neither etcd nor this server takes.
-//! `conformance/certificates` compares some hundred more with a real etcd.
+//! Certificates as tutorials and CAs make them for etcd, and those that neither etcd nor this
+//! server takes. `conformance/certificates` compares some hundred more with a real etcd.
 
 use std::sync::Arc;
 
@@ -86,7 +86,8 @@ async fn a_certificate_that_is_trusted_itself_needs_no_ca() {
     connect_as(&credentials, &pki, Some(&another)).await.err().unwrap();
 }
 
-/// Editors write a byte order mark, PowerShell's `>` UTF-16, Windows other line ends; `cat` joins such files.
+/// Editors write a byte order mark, PowerShell's `>` UTF-16, Windows other line ends; `cat` joins
+/// such files.
 #[tokio::test]
 async fn files_are_read_whole_however_they_were_saved() {
     let marked = |text: &str| format!("\u{feff}{text}").into_bytes();

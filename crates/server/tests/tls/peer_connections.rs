@@ -174,7 +174,8 @@ async fn members_exchange_messages_over_mutual_tls() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_entry_passes_in_both_directions() {
-    // On a busy machine the response to a ping can wait behind the entry for longer than the default allows.
+    // On a busy machine the response to a ping can wait behind the entry for longer than the
+    // default allows.
     let timing = Timing { election_timeout: Duration::from_secs(50), ..Timing::default() };
     let mut port = Port::timed(Encryption::Plaintext, None, timing).await;
     let mut connection =

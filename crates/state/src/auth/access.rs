@@ -39,7 +39,8 @@ impl Access<'_> {
         self.check(|permissions| permissions.may_write(key, &[]))
     }
 
-    /// Attaching a key to a lease requires write permission for all keys of the lease, because they are deleted together.
+    /// Attaching a key to a lease requires write permission for all keys of the lease, because they
+    /// are deleted together.
     pub(super) fn put(&self, put: &Put, leases: &Leases) -> Result<(), Refusal> {
         self.write_key(&put.key)?;
         if !matches!(self, Self::All) {

@@ -51,8 +51,8 @@ impl Accounts {
         self.roles.iter().map(|(name, role)| (name, &***role))
     }
 
-    /// Applies a command about users or roles. Returns whether it counts as a change for the auth revision. A rejected
-    /// command changes nothing.
+    /// Applies a command about users or roles. Returns whether it counts as a change for the auth
+    /// revision. A rejected command changes nothing.
     pub(super) fn change(&mut self, change: &AuthChange) -> Result<bool, Refusal> {
         match change {
             AuthChange::UserAdd { name, password, no_password } => {
@@ -111,7 +111,8 @@ impl Accounts {
         password: &PasswordHash,
     ) -> Result<(), Refusal> {
         let mut user = self.user(name).ok_or(Refusal::UserNotFound)?.clone();
-        // As in etcd, a user without a password does not get one, but the request counts as a change.
+        // As in etcd, a user without a password does not get one, but the request counts as a
+        // change.
         if !user.no_password {
             user.password = password.detached();
         }

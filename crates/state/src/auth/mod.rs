@@ -1,6 +1,7 @@
 //! Users, roles, tokens, and the authorization of commands, with etcd's rules and order of checks.
 //!
-//! Passwords arrive here as hashes and tokens as digests, so the state contains no secret that a client knows.
+//! Passwords arrive here as hashes and tokens as digests, so the state contains no secret that a
+//! client knows.
 
 mod access;
 mod accounts;

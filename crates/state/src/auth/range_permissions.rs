@@ -1,4 +1,5 @@
-//! The permissions of all roles of a user, merged into disjoint ranges, so that a check is a binary search.
+//! The permissions of all roles of a user, merged into disjoint ranges, so that a check is a binary
+//! search.
 
 use bytes::Bytes;
 
@@ -58,7 +59,8 @@ impl Intervals {
         Self(merged)
     }
 
-    /// True if one interval contains the whole range. For an empty range it is enough to contain its key.
+    /// True if one interval contains the whole range. For an empty range it is enough to contain
+    /// its key.
     fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
         let after = self.0.partition_point(|interval| *interval.begin <= *key);
         let Some(interval) = after.checked_sub(1).map(|at| &self.0[at]) else { return false };

@@ -15,7 +15,8 @@ use crate::range::KeyRange;
 /// The greatest number of tokens.
 const MAX_TOKENS: usize = 1 << 20;
 
-/// Users, roles and tokens, and the authorization of commands by them. Cheap to clone, also before a change.
+/// Users, roles and tokens, and the authorization of commands by them. Cheap to clone, also before
+/// a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Auth {
     enabled: bool,
@@ -91,7 +92,8 @@ impl Auth {
         self.tokens.len()
     }
 
-    /// Checks that the sender has the root role. As in etcd, the auth revision of its identity does not matter here.
+    /// Checks that the sender has the root role. As in etcd, the auth revision of its identity does
+    /// not matter here.
     ///
     /// # Errors
     /// [`Refusal::UserEmpty`], [`Refusal::UserNotFound`] or [`Refusal::PermissionDenied`].
@@ -132,7 +134,8 @@ impl Auth {
         self.access(identity).txn(txn, &Leases::default())
     }
 
-    /// Checks that the sender may read all of these keys. The root role may, whatever the auth revision of the identity.
+    /// Checks that the sender may read all of these keys. The root role may, whatever the auth
+    /// revision of the identity.
     ///
     /// # Errors
     /// As [`Auth::may_read`].
@@ -149,7 +152,8 @@ impl Auth {
         keys.try_for_each(|key| access.read_key(key))
     }
 
-    /// Checks that the sender may write all of these keys. The root role may, whatever the auth revision of the identity.
+    /// Checks that the sender may write all of these keys. The root role may, whatever the auth
+    /// revision of the identity.
     pub(crate) fn may_write_keys<'a>(
         &self,
         identity: Option<&Identity>,
@@ -292,7 +296,8 @@ impl Auth {
     }
 }
 
-/// True if a change would leave no user with the root role. As in etcd, that is rejected while authentication is enabled.
+/// True if a change would leave no user with the root role. As in etcd, that is rejected while
+/// authentication is enabled.
 fn removes_root(change: &AuthChange) -> bool {
     match change {
         AuthChange::UserDelete { name } | AuthChange::RoleDelete { name } => **name == *ROOT,

@@ -10,7 +10,8 @@ const SHARDS: usize = 64;
 
 type Shard = BTreeMap<TokenDigest, Arc<str>>;
 
-/// A map from tokens to users. It is divided into shards because a change copies the shard that it touches.
+/// A map from tokens to users. It is divided into shards because a change copies the shard that it
+/// touches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Tokens {
     shards: Box<[Arc<Shard>]>,

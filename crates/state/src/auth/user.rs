@@ -29,7 +29,8 @@ impl User {
         &self.password
     }
 
-    /// True if the user was created without a password, so that only a certificate can authenticate it.
+    /// True if the user was created without a password, so that only a certificate can authenticate
+    /// it.
     #[must_use]
     pub fn has_no_password(&self) -> bool {
         self.no_password

@@ -14,8 +14,8 @@ pub(crate) struct Intervals {
 }
 
 impl Intervals {
-    /// Adds a range. As in etcd, an end of `"\0"` is not treated as "no end" here: such a range is empty, so a
-    /// transaction may put a key that it deletes by an open range.
+    /// Adds a range. As in etcd, an end of `"\0"` is not treated as "no end" here: such a range is
+    /// empty, so a transaction may put a key that it deletes by an open range.
     pub(crate) fn insert(&mut self, range: &KeyRange) {
         let end = if range.is_point() { after(&range.key) } else { range.range_end.clone() };
         self.insert_bounds(range.key.clone(), end);

@@ -1,5 +1,5 @@
-//! Validates requests before they enter the journal, without looking at the state. The checks have etcd's order, so
-//! that a request with two faults gets the same error.
+//! Validates requests before they enter the journal, without looking at the state. The checks have
+//! etcd's order, so that a request with two faults gets the same error.
 
 mod intervals;
 
@@ -13,8 +13,8 @@ use crate::outcome::Refusal;
 use crate::range::RangeQuery;
 use intervals::Intervals;
 
-/// Validates a command with [`Put::check`], [`DeleteRange::check`] or [`Txn::check`]. Other commands have no
-/// arguments that are invalid by themselves.
+/// Validates a command with [`Put::check`], [`DeleteRange::check`] or [`Txn::check`]. Other
+/// commands have no arguments that are invalid by themselves.
 ///
 /// # Errors
 /// The first fault.
@@ -80,14 +80,16 @@ impl DeleteRange {
 }
 
 impl Txn {
-    /// True if both branches contain only ranges. As in etcd, a nested transaction counts as a write.
+    /// True if both branches contain only ranges. As in etcd, a nested transaction counts as a
+    /// write.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.success.iter().chain(&self.failure).all(|op| matches!(op, Op::Range(_)))
     }
 
-    /// Each list has at most `max_ops` items; in a nested transaction the limit is lower by the length of the outer
-    /// one's longest list. Each operation must be valid, and no key may be written twice.
+    /// Each list has at most `max_ops` items; in a nested transaction the limit is lower by the
+    /// length of the outer one's longest list. Each operation must be valid, and no key may be
+    /// written twice.
     ///
     /// # Errors
     /// The first fault. Faults of operations come before [`Refusal::DuplicateKey`].
@@ -125,8 +127,8 @@ struct Writes {
 }
 
 impl Writes {
-    /// Fails if a key is put twice, or is put and deleted. The two branches of a nested transaction may put the
-    /// same key, and deletes may overlap.
+    /// Fails if a key is put twice, or is put and deleted. The two branches of a nested transaction
+    /// may put the same key, and deletes may overlap.
     fn collect(ops: &[Op]) -> Result<Self, Refusal> {
         let mut writes = Self::default();
         for op in ops {
@@ -147,8 +149,8 @@ impl Writes {
         Ok(writes)
     }
 
-    // As in etcd, the deletes of a nested transaction are checked against the puts of later ones, not against those of
-    // earlier ones.
+    // As in etcd, the deletes of a nested transaction are checked against the puts of later ones,
+    // not against those of earlier ones.
     fn add_txn(&mut self, txn: &Txn) -> Result<(), Refusal> {
         let success = Self::collect(&txn.success)?;
         let failure = Self::collect(&txn.failure)?;

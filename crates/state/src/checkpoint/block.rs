@@ -81,8 +81,8 @@ fn checksum(head: &[u8], payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(head), payload)
 }
 
-/// Checks the block at the start of `bytes` and returns its kind and length. `None` if it is not complete yet. `offset`
-/// is its place in the checkpoint, for errors.
+/// Checks the block at the start of `bytes` and returns its kind and length. `None` if it is not
+/// complete yet. `offset` is its place in the checkpoint, for errors.
 pub(crate) fn first(bytes: &[u8], offset: usize) -> Result<Option<(Kind, usize)>, DecodeError> {
     if bytes.len() < HEAD {
         return Ok(None);

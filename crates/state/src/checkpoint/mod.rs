@@ -1,7 +1,8 @@
 //! Checkpoints: the whole state at one position, encoded in blocks. Another thread can
 //! encode one while the next entries are applied.
 //!
-//! `load` restores a state from them. `streamed` encodes one from the records of another store without a state.
+//! `load` restores a state from them. `streamed` encodes one from the records of another store
+//! without a state.
 //!
 //! # Format
 //!
@@ -60,7 +61,8 @@ const FIRST_FORMAT: u64 = 1;
 const SECOND_FORMAT: u64 = 2;
 /// With members in the block for the cluster.
 const THIRD_FORMAT: u64 = 3;
-/// With a level in the block for the cluster. All members support that level, so they can also read this format.
+/// With a level in the block for the cluster. All members support that level, so they can also read
+/// this format.
 const FOURTH_FORMAT: u64 = 4;
 /// With references to value files. Only the member that wrote it reads it.
 pub(crate) const INCREMENTAL_FORMAT: u64 = 5;
@@ -177,8 +179,8 @@ impl Checkpoint {
         }
     }
 
-    /// The encoded blocks of about 1 MiB. Each is encoded when the iterator reaches it. A value that cannot be read
-    /// ends them with an error, and the blocks before it must be discarded.
+    /// The encoded blocks of about 1 MiB. Each is encoded when the iterator reaches it. A value
+    /// that cannot be read ends them with an error, and the blocks before it must be discarded.
     pub fn try_chunks(&self) -> impl Iterator<Item = Result<Bytes, DamagedValue>> + '_ {
         self.chunks_with(|| self.try_digest())
     }
@@ -191,8 +193,8 @@ impl Checkpoint {
         self.try_chunks().map(|chunk| chunk.unwrap_or_else(|damaged| panic!("{damaged}")))
     }
 
-    /// As [`Checkpoint::try_chunks`], with the result of [`Checkpoint::try_digest`] from another thread. `digest` is called
-    /// for the last block.
+    /// As [`Checkpoint::try_chunks`], with the result of [`Checkpoint::try_digest`] from another
+    /// thread. `digest` is called for the last block.
     pub fn chunks_with<'a>(
         &'a self,
         digest: impl FnOnce() -> Result<Digest, DamagedValue> + 'a,
@@ -260,7 +262,8 @@ impl Checkpoint {
     }
 }
 
-/// An iterator over the blocks in their order: header, users and roles, cluster, leases, records, trailer.
+/// An iterator over the blocks in their order: header, users and roles, cluster, leases, records,
+/// trailer.
 struct Chunks<'a> {
     checkpoint: &'a Checkpoint,
     stage: Stage<'a>,

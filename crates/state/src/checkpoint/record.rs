@@ -1,5 +1,5 @@
-//! The versions of keys in a checkpoint. The revision of each is stored as the distance from the one before in the
-//! block.
+//! The versions of keys in a checkpoint. The revision of each is stored as the distance from the
+//! one before in the block.
 //!
 //! A record, in the notation of entries:
 //!

@@ -1,8 +1,9 @@
-//! Encodes a checkpoint from the records of another store, one after the other, without holding the keys in memory. The
-//! result is the same, byte for byte, as that of a state with these records.
+//! Encodes a checkpoint from the records of another store, one after the other, without holding the
+//! keys in memory. The result is the same, byte for byte, as that of a state with these records.
 //!
-//! This requires that the other store has finished its compaction, so that each key has at most one record up to the
-//! compacted revision. Otherwise the caller gets an error and has to build the state.
+//! This requires that the other store has finished its compaction, so that each key has at most one
+//! record up to the compacted revision. Otherwise the caller gets an error and has to build the
+//! state.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -21,7 +22,8 @@ use crate::mvcc::{IdentityHasher, KeyHash, KvRef, LoadError, MAX_CHANGES, Record
 pub enum StreamError {
     /// They are not a valid store.
     Invalid(LoadError),
-    /// They have to be loaded into a state, because the other store has not finished its compaction or has no keys.
+    /// They have to be loaded into a state, because the other store has not finished its compaction
+    /// or has no keys.
     NeedsState,
 }
 
@@ -48,8 +50,10 @@ struct OldRecords {
     newest: Vec<bool>,
 }
 
-/// Encodes a checkpoint from records. Call [`StreamedCheckpoint::first_blocks`]; then [`StreamedCheckpoint::push`] for each record; then,
-/// if [`StreamedCheckpoint::needs_second_pass`], [`StreamedCheckpoint::push_again`] for the older records once more; then [`StreamedCheckpoint::finish`].
+/// Encodes a checkpoint from records. Call [`StreamedCheckpoint::first_blocks`]; then
+/// [`StreamedCheckpoint::push`] for each record; then, if
+/// [`StreamedCheckpoint::needs_second_pass`], [`StreamedCheckpoint::push_again`] for the older
+/// records once more; then [`StreamedCheckpoint::finish`].
 pub struct StreamedCheckpoint {
     /// Everything but the keys.
     checkpoint: Checkpoint,
@@ -72,8 +76,8 @@ pub struct StreamedCheckpoint {
 }
 
 impl StreamedCheckpoint {
-    /// `checkpoint` has everything but the keys. The two hash functions must have random seeds, so that clients cannot choose
-    /// keys that collide.
+    /// `checkpoint` has everything but the keys. The two hash functions must have random seeds, so
+    /// that clients cannot choose keys that collide.
     #[must_use]
     pub fn new(checkpoint: Checkpoint, hashes: [KeyHash; 2]) -> Self {
         let compacted = checkpoint.view.compact_revision();
@@ -176,8 +180,8 @@ impl StreamedCheckpoint {
         }
     }
 
-    /// True if the records up to the compacted revision are needed a second time. HashKV covers those that are still their
-    /// key's newest version, which is known only after the last record.
+    /// True if the records up to the compacted revision are needed a second time. HashKV covers
+    /// those that are still their key's newest version, which is known only after the last record.
     #[must_use]
     pub fn needs_second_pass(&mut self) -> bool {
         let old = self.old.newest.iter().filter(|newest| **newest).count() as u64;

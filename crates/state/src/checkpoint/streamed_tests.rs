@@ -94,7 +94,8 @@ fn imported(state: &State, leases: &[i64]) -> Import {
     import
 }
 
-/// The checkpoint and the digest of a state with these records, and the number of keys whose lease is missing.
+/// The checkpoint and the digest of a state with these records, and the number of keys whose lease
+/// is missing.
 fn loaded(state: &State, records: &[KvRef<'_>], leases: &[i64]) -> (Vec<u8>, Digest, u64) {
     let mut import = imported(state, leases);
     import.records(records).expect("records");

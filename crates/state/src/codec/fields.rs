@@ -1,4 +1,5 @@
-//! The values that both entries and checkpoints contain: key ranges, permissions, alarms, members, versions.
+//! The values that both entries and checkpoints contain: key ranges, permissions, alarms, members,
+//! versions.
 
 use bytes::BufMut;
 
@@ -10,8 +11,8 @@ use crate::version::{ClusterVersion, Level};
 
 /// Greater numbers are not versions.
 const MAX_VERSION: u64 = i64::MAX as u64;
-/// A member's level is stored in the upper bits of its minor version, because programs of the first level keep that
-/// number without looking at it.
+/// A member's level is stored in the upper bits of its minor version, because programs of the first
+/// level keep that number without looking at it.
 const LEVEL_SHIFT: u32 = 16;
 const MINOR: u64 = (1 << LEVEL_SHIFT) - 1;
 
@@ -112,7 +113,8 @@ pub(crate) fn start(reader: &mut Reader<'_>) -> Result<Start, DecodeError> {
     Ok(Start { number: reader.unsigned()?, process: reader.unsigned()? })
 }
 
-/// The cluster's level, which this program must support. It is stored only if it is above the first.
+/// The cluster's level, which this program must support. It is stored only if it is above the
+/// first.
 pub(crate) fn level(reader: &mut Reader<'_>) -> Result<Level, DecodeError> {
     let offset = reader.offset();
     let (found, understood) = (reader.unsigned()?, u64::from(Level::NEWEST.0));

@@ -1,5 +1,5 @@
-//! The encoding that entries and checkpoints share: variable-length numbers and length-prefixed strings here, the
-//! values made of them in `fields`.
+//! The encoding that entries and checkpoints share: variable-length numbers and length-prefixed
+//! strings here, the values made of them in `fields`.
 //!
 //! Reading never panics, and allocates memory only in proportion to the input.
 
@@ -120,8 +120,8 @@ impl<'a> Reader<'a> {
         i32::try_from(wide).or_else(|_| self.damaged("a number of more than 32 bits"))
     }
 
-    /// The number of items that follow. Each takes at least one byte, so a number greater than the remaining
-    /// bytes is damage.
+    /// The number of items that follow. Each takes at least one byte, so a number greater than the
+    /// remaining bytes is damage.
     pub(crate) fn count(&mut self) -> Result<usize, DecodeError> {
         let count = self.unsigned()?;
         match usize::try_from(count) {

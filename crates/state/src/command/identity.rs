@@ -12,8 +12,8 @@ pub enum Identity {
     User {
         /// The user's name.
         name: Arc<str>,
-        /// The auth revision at which the client authenticated. If users or roles have changed since, the
-        /// command is rejected and the client has to authenticate again.
+        /// The auth revision at which the client authenticated. If users or roles have changed
+        /// since, the command is rejected and the client has to authenticate again.
         auth_revision: AuthRevision,
     },
     /// The server itself: an expired lease, an automatic compaction, an alarm.

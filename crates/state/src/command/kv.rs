@@ -5,8 +5,8 @@ use bytes::Bytes;
 use crate::ids::{LeaseId, Revision};
 use crate::range::{KeyRange, RangeQuery};
 
-/// How deeply transactions may be nested. A deeper request is rejected before it enters the journal, so a deeper
-/// entry is damaged.
+/// How deeply transactions may be nested. A deeper request is rejected before it enters the
+/// journal, so a deeper entry is damaged.
 pub const MAX_TXN_DEPTH: usize = 256;
 
 /// etcd's `PutRequest`.
@@ -59,8 +59,8 @@ pub enum Op {
     Txn(Txn),
 }
 
-/// A condition of a transaction. If it names a range, each key of the range must satisfy it; an empty range
-/// counts as one missing key.
+/// A condition of a transaction. If it names a range, each key of the range must satisfy it; an
+/// empty range counts as one missing key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Compare {
     /// The keys.

@@ -1,7 +1,7 @@
 //! Commands: the requests that change the state, in the form in which the journal keeps them.
 //!
-//! `kv` has the requests for keys, `auth` those for users and roles, `identity` the sender of a request. `level`
-//! and `size` say what a command requires of the members and of the quota.
+//! `kv` has the requests for keys, `auth` those for users and roles, `identity` the sender of a
+//! request. `level` and `size` say what a command requires of the members and of the quota.
 
 mod auth;
 mod identity;
@@ -40,7 +40,8 @@ pub enum Command {
     },
     /// Create a lease.
     LeaseGrant {
-        /// Its id, never [`LeaseId::NONE`]. The server has chosen it, since the state machine has no randomness.
+        /// Its id, never [`LeaseId::NONE`]. The server has chosen it, since the state machine has
+        /// no randomness.
         id: LeaseId,
         /// The requested time to live, in seconds.
         ttl: i64,
@@ -68,7 +69,8 @@ pub enum Command {
     },
     /// Change users, roles or tokens.
     Auth(AuthChange),
-    /// A command and its sender. A command without one was sent by a client that has not authenticated.
+    /// A command and its sender. A command without one was sent by a client that has not
+    /// authenticated.
     Authenticated(Box<Authenticated>),
     /// Change the peer URLs of a member.
     MemberUpdate {
@@ -92,7 +94,8 @@ pub enum Command {
         member: MemberId,
         /// Its peer URLs.
         peer_urls: Vec<String>,
-        /// The greatest number of learners, from the settings of the member that received the request.
+        /// The greatest number of learners, from the settings of the member that received the
+        /// request.
         max_learners: u64,
     },
     /// Remove a member. Its id cannot be used again.
@@ -120,8 +123,8 @@ pub enum Command {
     },
     /// Register the process of a member, call it, or retire the member.
     Presence(Presence),
-    /// Reset the remaining time of leases. Only a member without a connection to the leader sends it; otherwise
-    /// the leader renews leases without a command.
+    /// Reset the remaining time of leases. Only a member without a connection to the leader sends
+    /// it; otherwise the leader renews leases without a command.
     LeaseRenew {
         /// The leases.
         ids: Vec<LeaseId>,
@@ -135,7 +138,8 @@ pub enum Command {
         /// The leader's digest.
         digest: Digest,
     },
-    /// Allow entries and checkpoints of a higher level. Members that do not support it can no longer join.
+    /// Allow entries and checkpoints of a higher level. Members that do not support it can no
+    /// longer join.
     LevelRaise {
         /// The new level, which all members support.
         level: Level,
@@ -183,7 +187,8 @@ impl Command {
         level::level(self)
     }
 
-    /// The bytes that count against the quota. A command that costs 0 is accepted when the quota is exceeded.
+    /// The bytes that count against the quota. A command that costs 0 is accepted when the quota is
+    /// exceeded.
     #[must_use]
     pub fn cost(&self) -> u64 {
         size::cost(self)
@@ -199,18 +204,20 @@ impl Command {
 /// One entry of the journal: a batch of commands that one append makes durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The epoch of the leader that appended the entry. If it is not the current one, the entry has no effect.
+    /// The epoch of the leader that appended the entry. If it is not the current one, the entry has
+    /// no effect.
     pub epoch: Epoch,
     /// The leader's clock when it closed the batch.
     pub clock: Timestamp,
     /// The commands, in the order in which they take effect.
     pub commands: Vec<Command>,
-    /// The commands that other members forwarded, in the order of the commands. They do not affect the state.
+    /// The commands that other members forwarded, in the order of the commands. They do not affect
+    /// the state.
     pub origins: Vec<Origin>,
 }
 
-/// A run of consecutive commands that a member forwarded to the leader. The member finds its commands in the
-/// entry by it.
+/// A run of consecutive commands that a member forwarded to the leader. The member finds its
+/// commands in the entry by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The index of the first one among the entry's commands.

@@ -12,11 +12,12 @@ pub struct Start {
     pub process: u64,
 }
 
-/// A command about the presence of a member. Only members send it. None is refused because it comes late or twice: it
-/// then has no effect.
+/// A command about the presence of a member. Only members send it. None is refused because it comes
+/// late or twice: it then has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// Make a process the one that runs the member, unless a start with this number or a greater one is registered.
+    /// Make a process the one that runs the member, unless a start with this number or a greater
+    /// one is registered.
     Register {
         /// The member.
         member: MemberId,

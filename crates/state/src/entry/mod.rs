@@ -1,7 +1,7 @@
 //! The encoding of a journal [`Entry`].
 //!
-//! The encoding of a released version never changes. A different one gets a new format number, and all released
-//! formats stay readable.
+//! The encoding of a released version never changes. A different one gets a new format number, and
+//! all released formats stay readable.
 //!
 //! # Format
 //!
@@ -57,8 +57,8 @@
 //! * `41` **level raise**: u level, 2 or more
 //! * `42` **learner add**: u member, u count of peer URLs, a string for each; u with how many
 //!   learners there is no room for it
-//! * `43` **timeline**: s its first revision; byte 0 (no base), 1 (keys and leases from the base) or
-//!   2 (users and alarms too)
+//! * `43` **timeline**: s its first revision; byte 0 (no base), 1 (keys and leases from the base)
+//!   or 2 (users and alarms too)
 //! * `44` **member register**: u member, u number of the start, u process; byte 1 if the member is
 //!   permanent, else 0
 //! * `45` **member call**: u member
@@ -208,8 +208,8 @@ impl Entry {
         self.commands.iter().map(Command::level).max().unwrap_or_default()
     }
 
-    /// The timeline that the entry asks for. Like any command it has no effect if the entry's epoch is over, or if it
-    /// is refused.
+    /// The timeline that the entry asks for. Like any command it has no effect if the entry's epoch
+    /// is over, or if it is refused.
     #[must_use]
     pub fn timeline(&self) -> Option<Timeline> {
         self.commands.iter().find_map(|command| match command.bare() {
@@ -221,8 +221,8 @@ impl Entry {
     /// Encodes the entry.
     ///
     /// # Panics
-    /// If the origins are not in the order of their commands, or one has no command: the member that forwarded
-    /// it would not receive the outcomes.
+    /// If the origins are not in the order of their commands, or one has no command: the member
+    /// that forwarded it would not receive the outcomes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut writer = EntryWriter::new(self.epoch, self.clock);

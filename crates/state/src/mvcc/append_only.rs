@@ -1,7 +1,8 @@
-//! A byte buffer to which one owner appends records while any number of threads read the published ones.
+//! A byte buffer to which one owner appends records while any number of threads read the published
+//! ones.
 //!
-//! Records grow from the front, and a table with an entry for each record grows from the back, so no space is lost
-//! whatever the size of the records. This is the only unsafe code of the crate.
+//! Records grow from the front, and a table with an entry for each record grows from the back, so
+//! no space is lost whatever the size of the records. This is the only unsafe code of the crate.
 #![allow(unsafe_code)]
 
 use std::cell::UnsafeCell;
@@ -70,7 +71,8 @@ impl Buffer {
         self.width.decode(self.published_bytes(self.cells.len() - (slot + 1) * bytes, bytes))
     }
 
-    /// The bytes must belong to a published record or to its table entry; `record` and `mark` ensure that.
+    /// The bytes must belong to a published record or to its table entry; `record` and `mark`
+    /// ensure that.
     fn published_bytes(&self, from: usize, len: usize) -> &[u8] {
         let cells = &self.cells[from..from + len];
         // SAFETY: `push` initialised these cells before it published them, and never writes them
@@ -106,7 +108,8 @@ impl Appender {
         self.used + len + table <= self.buffer.capacity()
     }
 
-    /// Publishes a record, the concatenation of `parts`, with the relative revision `at`. It must fit.
+    /// Publishes a record, the concatenation of `parts`, with the relative revision `at`. It must
+    /// fit.
     pub(super) fn push(&mut self, at: (u32, u32), parts: [&[u8]; 3]) {
         let len = parts.iter().map(|part| part.len()).sum();
         assert!(self.fits(len), "the record fits into the segment");
@@ -124,9 +127,9 @@ impl Appender {
     fn write(&mut self, from: usize, bytes: &[u8]) {
         let cells = &self.buffer.cells[from..from + bytes.len()];
         // SAFETY: the cells lie in bounds (sliced above) and are not published: `push` writes
-        // records from `used` on and one table entry below the last, and `fits` keeps the two apart.
-        // So no reader accesses them, `&mut self` excludes another writer, and `bytes` cannot overlap
-        // them, because no slice of unpublished cells exists.
+        // records from `used` on and one table entry below the last, and `fits` keeps the two
+        // apart. So no reader accesses them, `&mut self` excludes another writer, and `bytes`
+        // cannot overlap them, because no slice of unpublished cells exists.
         unsafe {
             let target = UnsafeCell::raw_get(cells.as_ptr()).cast::<u8>();
             std::ptr::copy_nonoverlapping(bytes.as_ptr(), target, bytes.len());

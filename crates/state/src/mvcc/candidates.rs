@@ -10,7 +10,8 @@ use crate::range::{KeyRange, RangeQuery};
 /// The entries of the index that one step visits at most.
 pub(super) const STEP: usize = if cfg!(test) { 3 } else { 512 };
 
-/// A walk over a range that leaves out the keys which a request does not want, and ends after as many as it needs.
+/// A walk over a range that leaves out the keys which a request does not want, and ends after as
+/// many as it needs.
 #[derive(Clone, Debug)]
 pub(super) struct Candidates {
     walk: Walk,
@@ -84,7 +85,8 @@ impl Candidates {
             found.retain(|at| filter.passes(&versions.history.indexed(*at)));
         }
         if !self.walk.has_ended() {
-            // The caller counts the keys that it gets, but a turn must also end among those that are left out.
+            // The caller counts the keys that it gets, but a turn must also end among those that
+            // are left out.
             turn.charge(most - found.len());
         }
 

@@ -1,8 +1,9 @@
-//! Compaction. A compacted revision is unreadable at once; its records are removed in small steps afterwards. Nothing
-//! outside of this folder depends on how far that has got.
+//! Compaction. A compacted revision is unreadable at once; its records are removed in small steps
+//! afterwards. Nothing outside of this folder depends on how far that has got.
 //!
-//! First each record up to the compacted revision marks the one that it superseded as dead. Then segments with many
-//! dead records are rewritten: those in memory here, those on disk by a move (`layout`).
+//! First each record up to the compacted revision marks the one that it superseded as dead. Then
+//! segments with many dead records are rewritten: those in memory here, those on disk by a move
+//! (`layout`).
 
 use super::history::{History, SEGMENT_BYTES};
 use super::index::Index;
@@ -16,13 +17,13 @@ pub(super) const MERGE_SEGMENTS: usize = 8;
 /// The compacted revision, and the progress of removing what is older.
 pub(super) struct Compaction {
     revision: Revision,
-    /// The next record whose predecessor to mark. Starts at the previous compacted revision: a tombstone exactly at
-    /// that is kept until the next compaction.
+    /// The next record whose predecessor to mark. Starts at the previous compacted revision: a
+    /// tombstone exactly at that is kept until the next compaction.
     cursor: ModRevision,
     /// The next segment that may be worth rewriting; `None` if nothing is left to do.
     sweep: Option<usize>,
-    /// True once the records up to `revision` have been visited. One revision may have millions, so they must not be
-    /// visited again for each segment that is rewritten.
+    /// True once the records up to `revision` have been visited. One revision may have millions, so
+    /// they must not be visited again for each segment that is rewritten.
     is_marked: bool,
     /// The memory of the tombstones at `revision` that have been visited.
     kept_deletions: u64,
@@ -41,8 +42,8 @@ impl Default for Compaction {
 }
 
 impl Compaction {
-    /// The state of a store that contains only what a compaction at `revision` retains. The tombstones among that are
-    /// still to be counted.
+    /// The state of a store that contains only what a compaction at `revision` retains. The
+    /// tombstones among that are still to be counted.
     pub(super) fn done(revision: Revision) -> Self {
         if revision == Revision::NEVER_COMPACTED {
             return Self::default();
@@ -82,7 +83,8 @@ impl Compaction {
         if revision > newest {
             return Err(Refusal::FutureRevision);
         }
-        // The tombstones that were kept at the previous revision can go now, also if it was not finished.
+        // The tombstones that were kept at the previous revision can go now, also if it was not
+        // finished.
         let kept = ModRevision { main: self.revision.max(Revision(0)), sub: 0 };
         *self = Self::resume(revision, self.cursor.min(kept));
         Ok(())
@@ -101,7 +103,8 @@ impl Compaction {
         self.revision.0.saturating_sub(self.cursor.main.0).max(0).unsigned_abs()
     }
 
-    /// One step: visits at most `budget` records, or rewrites segments. Returns whether something is left to do.
+    /// One step: visits at most `budget` records, or rewrites segments. Returns whether something
+    /// is left to do.
     pub(super) fn step(&mut self, history: &mut History, index: &mut Index, budget: usize) -> bool {
         let Some(sweep) = self.sweep else { return false };
         if !self.is_marked && self.mark(history, index, budget) {
@@ -111,7 +114,8 @@ impl Compaction {
         self.sweep.is_some()
     }
 
-    /// Marks the records that others up to the compacted revision superseded. Returns whether some are left to visit.
+    /// Marks the records that others up to the compacted revision superseded. Returns whether some
+    /// are left to visit.
     fn mark(&mut self, history: &mut History, index: &mut Index, budget: usize) -> bool {
         let end = self.revision;
         let records = history.segments().clone();
@@ -149,7 +153,8 @@ fn remove_tombstone(history: &mut History, index: &mut Index, key: &[u8], tombst
     history.mark_dead(tombstone);
 }
 
-/// Rewrites the next segments with many dead records, from segment `from` on. Returns where to continue.
+/// Rewrites the next segments with many dead records, from segment `from` on. Returns where to
+/// continue.
 fn rewrite_next(history: &mut History, from: usize) -> Option<usize> {
     let rewritable = history.rewritable();
     let (from, sealed) = (from.max(rewritable.start), rewritable.end);
@@ -169,7 +174,8 @@ fn rewrite_next(history: &mut History, from: usize) -> Option<usize> {
     Some(first)
 }
 
-/// True if at least a quarter of a segment is dead, so that at most three bytes are copied to free one.
+/// True if at least a quarter of a segment is dead, so that at most three bytes are copied to free
+/// one.
 fn is_sparse(history: &History, segment: usize) -> bool {
     let dead = history.dead_bytes(segment);
     dead > 0 && dead * 3 >= history.live_bytes(segment)

@@ -10,8 +10,8 @@ use crate::range::KeyRange;
 /// The entries of the index that one step visits.
 const STEP: usize = if cfg!(test) { 3 } else { 512 };
 
-/// A count in progress. The index knows the present number. For an earlier one this either undoes the changes since
-/// then or visits each key, whichever are fewer.
+/// A count in progress. The index knows the present number. For an earlier one this either undoes
+/// the changes since then or visits each key, whichever are fewer.
 #[derive(Debug)]
 pub(super) struct Count {
     keys: i64,

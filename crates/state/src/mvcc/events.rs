@@ -5,8 +5,8 @@ use super::segment::Location;
 use super::versions::Versions;
 use crate::ids::{ModRevision, Revision};
 
-/// The changes from a revision on, tombstones included. [`KvRef::is_create`] tells a new key from a new version, and
-/// [`View::previous_of`](super::View::previous_of) returns the version before.
+/// The changes from a revision on, tombstones included. [`KvRef::is_create`] tells a new key from a
+/// new version, and [`View::previous_of`](super::View::previous_of) returns the version before.
 #[derive(Clone)]
 pub struct Events<'a> {
     versions: &'a Versions,
@@ -22,9 +22,9 @@ impl<'a> Events<'a> {
         Self { versions, next: versions.history.lower_bound(first) }
     }
 
-    /// True if this is the last change of its key in its revision. At the compacted revision only those are events: a
-    /// key that a transaction wrote and then deleted has one event there, not two, whether the first record was
-    /// removed already or not.
+    /// True if this is the last change of its key in its revision. At the compacted revision only
+    /// those are events: a key that a transaction wrote and then deleted has one event there, not
+    /// two, whether the first record was removed already or not.
     fn is_last(&self, event: &KvRef<'_>) -> bool {
         self.versions.change_at(event.key, event.mod_revision) == Some(event.at())
     }

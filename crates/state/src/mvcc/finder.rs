@@ -10,8 +10,9 @@ use crate::ids::ModRevision;
 use crate::range::{RangeQuery, SortOrder, SortTarget};
 use crate::selection::Selection;
 
-/// The search for the records of a selection. It finds one more than a limit allows, which tells that there are more.
-/// Its place does not depend on where records are stored, so each step may use a later view.
+/// The search for the records of a selection. It finds one more than a limit allows, which tells
+/// that there are more. Its place does not depend on where records are stored, so each step may use
+/// a later view.
 #[derive(Debug)]
 pub(super) enum Finder {
     ByKey(Candidates),
@@ -50,7 +51,8 @@ impl Finder {
             return Self::ByKey(Candidates::of_query(query, before, direction, most));
         }
 
-        // Without an order etcd applies the limit first, and then sorts the keys that it has read, one more included.
+        // Without an order etcd applies the limit first, and then sorts the keys that it has read,
+        // one more included.
         let limits_first = query.sort.order == SortOrder::None && !query.has_filters();
         let considered = if limits_first { most } else { usize::MAX };
         let candidates = Candidates::of_query(query, before, Direction::Ascending, considered);

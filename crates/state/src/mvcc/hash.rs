@@ -1,9 +1,9 @@
 //! The hash of all keys, equal to the result of etcd's `HashKV` after the same requests.
 //!
-//! It is the CRC-32C of the name of etcd's bucket and of each record as etcd stores it, in revision order. It does not
-//! depend on how far a compaction has got. One difference remains: for a revision at which etcd has compacted since
-//! it started, etcd repeats the hash from before that compaction. Here the current state counts, as in an etcd that was
-//! restarted.
+//! It is the CRC-32C of the name of etcd's bucket and of each record as etcd stores it, in revision
+//! order. It does not depend on how far a compaction has got. One difference remains: for a
+//! revision at which etcd has compacted since it started, etcd repeats the hash from before that
+//! compaction. Here the current state counts, as in an etcd that was restarted.
 
 use super::events::Events;
 use super::lookup::Lookup;
@@ -35,8 +35,8 @@ pub(super) fn at(versions: &Versions, revision: Revision) -> Result<u32, Refusal
     }
 }
 
-/// Hashes the records up to the compacted revision: those that are their key's visible version at `revision`. If no
-/// key exists then, etcd counts everything that the compaction has retained.
+/// Hashes the records up to the compacted revision: those that are their key's visible version at
+/// `revision`. If no key exists then, etcd counts everything that the compaction has retained.
 pub(super) fn older(versions: &Versions, revision: Revision) -> RecordHasher {
     let compacted = versions.compact_revision;
     let is_empty = revision.0 > 0
@@ -53,7 +53,8 @@ pub(super) fn older(versions: &Versions, revision: Revision) -> RecordHasher {
     hasher
 }
 
-/// Hashes the records above the compacted revision, to be combined by [`RecordHasher::followed_by`].
+/// Hashes the records above the compacted revision, to be combined by
+/// [`RecordHasher::followed_by`].
 pub(super) fn newer(versions: &Versions) -> RecordHasher {
     let mut hasher = RecordHasher::continuation();
     above_compacted(versions, versions.revision).for_each(|kv| hasher.add(&kv));
@@ -75,7 +76,8 @@ pub(crate) struct RecordHasher {
     bytes: usize,
     buffer: Vec<u8>,
     records: u64,
-    /// The first record whose value could not be read. Those after it are ignored, and the hash matches no other.
+    /// The first record whose value could not be read. Those after it are ignored, and the hash
+    /// matches no other.
     unreadable: Option<ModRevision>,
 }
 

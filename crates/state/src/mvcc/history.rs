@@ -113,12 +113,14 @@ impl History {
         self.segments.as_slice().partition_point(|segment| segment.file().is_some())
     }
 
-    /// The segments that may be rewritten in memory: not on disk, not on their way there, and no longer appended to.
+    /// The segments that may be rewritten in memory: not on disk, not on their way there, and no
+    /// longer appended to.
     pub(super) fn rewritable(&self) -> Range<usize> {
         self.files().max(self.reserved)..self.dead.len() - usize::from(self.open.is_some())
     }
 
-    /// True if the revisions of both segments can be stored relative to the first record of `first`.
+    /// True if the revisions of both segments can be stored relative to the first record of
+    /// `first`.
     pub(super) fn are_close(&self, first: usize, other: usize) -> bool {
         let segments = self.segments.as_slice();
         segments[first].relative(segments[other].at(segments[other].len() - 1)).is_some()
@@ -191,8 +193,8 @@ impl History {
         }
     }
 
-    /// Replaces the sealed segments `from..to` by one without their dead records, or by none if all are dead. Readers
-    /// keep the old segments as long as they hold them.
+    /// Replaces the sealed segments `from..to` by one without their dead records, or by none if all
+    /// are dead. Readers keep the old segments as long as they hold them.
     pub(super) fn rewrite(&mut self, from: usize, to: usize) {
         let rewritable = self.rewritable();
         assert!(rewritable.start <= from && to <= rewritable.end, "the segments are rewritable");

@@ -1,9 +1,11 @@
-//! A store as it is laid out in memory, for incremental checkpoints. It includes the index and the progress of the
-//! compaction, so loading it reads no value and sorts no key.
+//! A store as it is laid out in memory, for incremental checkpoints. It includes the index and the
+//! progress of the compaction, so loading it reads no value and sorts no key.
 //!
-//! In the notation of entries, where *dead* is: u bytes, u count, as many u with one bit for each record.
+//! In the notation of entries, where *dead* is: u bytes, u count, as many u with one bit for each
+//! record.
 //!
-//! * **files**: u live bytes; s, u the compaction's next record; u count of value files, for each: u id, dead
+//! * **files**: u live bytes; s, u the compaction's next record; u count of value files, for each:
+//!   u id, dead
 //! * **segment**, for each one in memory: a key table, dead
 //! * **index**: for each leaf: string separator from the leaf before, the leaf
 
@@ -111,7 +113,8 @@ impl ImageLoader {
         self.on_disk.iter().map(|(id, _)| *id).collect()
     }
 
-    /// Fills a store that has only its revisions. Returns the revisions of the records with a lease.
+    /// Fills a store that has only its revisions. Returns the revisions of the records with a
+    /// lease.
     pub(crate) fn fill(self, mvcc: &mut Mvcc, tables: Vec<KeyTable>) -> Vec<ModRevision> {
         let ids = tables.iter().filter_map(|table| Some(table.segment.file()?.id()));
         assert!(ids.eq(self.files()), "the tables are those of the listed files");

@@ -1,5 +1,6 @@
-//! Moves values to disk. One operation serves both to free memory and to free disk space: the live records of a run of
-//! segments are written to a new value file, whose segment then replaces the run.
+//! Moves values to disk. One operation serves both to free memory and to free disk space: the live
+//! records of a run of segments are written to a new value file, whose segment then replaces the
+//! run.
 
 use std::ops::Range;
 
@@ -28,7 +29,8 @@ pub struct SegmentUsage {
     pub can_follow: bool,
 }
 
-/// The placement of a store's values. It is a matter of each member: no change here alters a result or a digest.
+/// The placement of a store's values. It is a matter of each member: no change here alters a result
+/// or a digest.
 pub struct Layout<'a>(pub(crate) &'a mut Mvcc);
 
 impl Layout<'_> {
@@ -51,8 +53,8 @@ impl Layout<'_> {
         history.segments().as_slice().iter().enumerate().map(usage).collect()
     }
 
-    /// Pins the segments of `run`, or as many of its first ones as fit into one segment. The run may not begin after
-    /// the first segment in memory. End one move before beginning the next.
+    /// Pins the segments of `run`, or as many of its first ones as fit into one segment. The run
+    /// may not begin after the first segment in memory. End one move before beginning the next.
     #[must_use]
     pub fn begin_move(&mut self, run: Range<usize>) -> Move {
         let history = &mut self.0.history;
@@ -84,7 +86,8 @@ impl Layout<'_> {
     }
 }
 
-/// A run of segments on its way to a value file. Another thread can write it while entries are applied.
+/// A run of segments on its way to a value file. Another thread can write it while entries are
+/// applied.
 pub struct Move {
     run: Range<usize>,
     segments: Vec<(Segment, Dead)>,
@@ -97,7 +100,8 @@ impl Move {
         self.segments.iter().all(|(segment, dead)| segment.used() == dead.bytes)
     }
 
-    /// Passes the live values to `write`, which returns the offset of each in the new file. Returns the key table.
+    /// Passes the live values to `write`, which returns the offset of each in the new file. Returns
+    /// the key table.
     ///
     /// # Errors
     /// The first error of `write`.

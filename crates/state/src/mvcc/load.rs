@@ -34,8 +34,8 @@ impl fmt::Display for LoadError {
 
 impl std::error::Error for LoadError {}
 
-/// Builds a store from the records of another. Until it is finished it needs up to 60 bytes for each key in addition to
-/// the store.
+/// Builds a store from the records of another. Until it is finished it needs up to 60 bytes for
+/// each key in addition to the store.
 pub struct Loader {
     mvcc: Mvcc,
     /// `None` once the store's own index has taken over.
@@ -51,8 +51,8 @@ impl Loader {
         Self::with_hash(revision, compact_revision, Box::new(move |key| hasher.hash_one(key)))
     }
 
-    /// As [`Loader::new`], with another hash function. The store is the same with any, but only one with a random seed
-    /// prevents clients from choosing keys that collide and make loading slow.
+    /// As [`Loader::new`], with another hash function. The store is the same with any, but only one
+    /// with a random seed prevents clients from choosing keys that collide and make loading slow.
     #[must_use]
     pub fn with_hash(revision: Revision, compact_revision: Revision, hash: KeyHash) -> Self {
         let mut mvcc = Mvcc::new();
@@ -61,7 +61,8 @@ impl Loader {
         Self { mvcc, newest: Some(Newest::new(hash)), last: ModRevision::default() }
     }
 
-    /// Adds the next records, in the order of [`View::records`]. Faster with many at a time. Their `previous` is ignored.
+    /// Adds the next records, in the order of [`View::records`]. Faster with many at a time. Their
+    /// `previous` is ignored.
     ///
     /// # Errors
     /// [`LoadError`]. The loader cannot be used afterwards.
@@ -110,8 +111,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Gives access to the segments if they are `too_large`. Later records then go straight into the index, which is
-    /// slower but needs no additional memory.
+    /// Gives access to the segments if they are `too_large`. Later records then go straight into
+    /// the index, which is slower but needs no additional memory.
     pub(crate) fn layout_if(
         &mut self,
         too_large: impl FnOnce(Sizes) -> bool,

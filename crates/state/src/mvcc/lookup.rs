@@ -10,7 +10,8 @@ use super::versions::Versions;
 use crate::ids::{ModRevision, Revision};
 use crate::range::KeyRange;
 
-/// A search for the keys of a range just before a change. No record that was visible then may have been removed.
+/// A search for the keys of a range just before a change. No record that was visible then may have
+/// been removed.
 #[derive(Clone, Copy)]
 pub(super) struct Lookup<'a> {
     versions: &'a Versions,
@@ -41,7 +42,8 @@ impl<'a> Lookup<'a> {
         })
     }
 
-    /// True if the index shows exactly the keys that are looked for, because nothing has changed since.
+    /// True if the index shows exactly the keys that are looked for, because nothing has changed
+    /// since.
     pub(super) fn is_newest(&self) -> bool {
         self.before.main > self.versions.revision
     }
@@ -62,7 +64,8 @@ impl<'a> Lookup<'a> {
         start..end
     }
 
-    /// The range among the entries that have to be visited: a key that is deleted now may have existed earlier.
+    /// The range among the entries that have to be visited: a key that is deleted now may have
+    /// existed earlier.
     fn positions(&self) -> Range<u32> {
         let Range { start, end } = self.bounds();
         if self.is_newest() { start.live..end.live } else { start.entries..end.entries }
@@ -76,7 +79,8 @@ impl<'a> Lookup<'a> {
         std::iter::from_fn(move || if is_newest { cursor.next_live() } else { cursor.next() })
     }
 
-    /// Follows a key's changes back to its visible version. If a change on the way was compacted, the key did not exist.
+    /// Follows a key's changes back to its visible version. If a change on the way was compacted,
+    /// the key did not exist.
     fn visible(&self, entry: IndexEntry, turn: &mut Turn) -> Result<Option<ModRevision>, Pause> {
         if entry.at < self.before {
             return Ok((!entry.tombstone).then_some(entry.at));
@@ -117,8 +121,8 @@ impl Walk {
         self.rest.is_none()
     }
 
-    /// Visits up to `most` entries of the index and returns their visible versions, which may be none before the end.
-    /// After an error the walk is where it was.
+    /// Visits up to `most` entries of the index and returns their visible versions, which may be
+    /// none before the end. After an error the walk is where it was.
     pub(super) fn step(
         &mut self,
         versions: &Versions,

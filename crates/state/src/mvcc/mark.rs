@@ -3,7 +3,8 @@
 /// The size of a wide entry. Sizes that are stored or reported count each entry as wide.
 pub(super) const MARK_BYTES: usize = 12;
 
-/// The entry of a record: its revision relative to the segment, as main and sub, and the end of its bytes.
+/// The entry of a record: its revision relative to the segment, as main and sub, and the end of its
+/// bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) at: (u32, u32),
@@ -15,7 +16,8 @@ pub(super) struct Mark {
 pub(super) enum Width {
     /// 32 bits each for main, sub and end.
     Wide,
-    /// 32 bits for main, 8 for sub and 24 for end: enough for most segments whose values are on disk.
+    /// 32 bits for main, 8 for sub and 24 for end: enough for most segments whose values are on
+    /// disk.
     Narrow,
 }
 

@@ -1,15 +1,17 @@
-//! All versions of all keys. [`Mvcc`] is the store, with one owner that writes; a [`View`] is a pinned
-//! revision of it, which any number of readers hold and which never changes.
+//! All versions of all keys. [`Mvcc`] is the store, with one owner that writes; a [`View`] is a
+//! pinned revision of it, which any number of readers hold and which never changes.
 //!
-//! Two structures hold the data, and a view is a clone of both: *history* has the records of all versions in
-//! revision order (`record`, `segment`, `history`), and *index* maps each key to its newest revision. `versions` combines
-//! them; `events`, `lookup`, `hash` and `retained` read from it.
+//! Two structures hold the data, and a view is a clone of both: *history* has the records of all
+//! versions in revision order (`record`, `segment`, `history`), and *index* maps each key to its
+//! newest revision. `versions` combines them; `events`, `lookup`, `hash` and `retained` read from
+//! it.
 //!
-//! `records` reads the records of a response in short turns (`turn`), whatever their number. It finds them with `finder`,
-//! in the order of their keys (`candidates`) or of another field (`sorter`, `rank`).
+//! `records` reads the records of a response in short turns (`turn`), whatever their number. It
+//! finds them with `finder`, in the order of their keys (`candidates`) or of another field
+//! (`sorter`, `rank`).
 //!
-//! Keys are always in memory. `layout` moves the values of older segments to value files (`value`, `table`), and `image`
-//! stores everything else.
+//! Keys are always in memory. `layout` moves the values of older segments to value files (`value`,
+//! `table`), and `image` stores everything else.
 
 mod append_only;
 mod candidates;

@@ -1,4 +1,5 @@
-//! Compares the store with a simple model, which has all versions in a map and visits all of them for each result.
+//! Compares the store with a simple model, which has all versions in a map and visits all of them
+//! for each result.
 
 use std::collections::BTreeMap;
 
@@ -245,7 +246,8 @@ fn commit(mvcc: &mut Mvcc, model: &mut Model) {
     assert_eq!(mvcc.commit(), Revision(model.revision));
 }
 
-/// As in etcd, no command writes a key that it wrote or deleted already. It may delete what it wrote.
+/// As in etcd, no command writes a key that it wrote or deleted already. It may delete what it
+/// wrote.
 fn commit_if_touched(key: &[u8], mvcc: &mut Mvcc, model: &mut Model) {
     let newest = model.versions.get(key).and_then(|versions| versions.last());
     if newest.is_some_and(|newest| newest.at.main.0 > model.revision) {

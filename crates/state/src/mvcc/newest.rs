@@ -1,5 +1,5 @@
-//! The location of each key's newest record while a store is loaded. A hash table finds it with one access to memory
-//! where the index needs several; the index is built from it at the end.
+//! The location of each key's newest record while a store is loaded. A hash table finds it with one
+//! access to memory where the index needs several; the index is built from it at the end.
 
 use std::collections::hash_map::Entry as Found;
 use std::collections::{BTreeMap, HashMap};
@@ -11,8 +11,8 @@ use super::prefetch::Prefetch;
 use super::record::KvRef;
 use super::segment::{Location, Segments};
 
-/// The number of keys that are looked up at once. Their records are rarely in the processor's cache, so their latencies
-/// overlap.
+/// The number of keys that are looked up at once. Their records are rarely in the processor's
+/// cache, so their latencies overlap.
 pub(super) const AHEAD: usize = 16;
 
 /// A hash function for keys, used while a store is loaded.
@@ -31,7 +31,8 @@ impl Newest {
         Self { hash, by_hash: HashMap::default(), collisions: BTreeMap::new() }
     }
 
-    /// The hashes of the first [`AHEAD`] keys. Loads the records that [`Newest::get`] will read into the cache.
+    /// The hashes of the first [`AHEAD`] keys. Loads the records that [`Newest::get`] will read
+    /// into the cache.
     pub(super) fn prefetch(&self, records: &[KvRef<'_>], history: &Segments) -> [u64; AHEAD] {
         let mut hashes = [0; AHEAD];
         for (hash, record) in hashes.iter_mut().zip(records) {

@@ -11,7 +11,8 @@ use crate::ids::{ModRevision, Revision};
 use crate::range::RangeQuery;
 use crate::selection::Selection;
 
-/// The result of a range request. It refers to the records in history, and holds their memory as long as it exists.
+/// The result of a range request. It refers to the records in history, and holds their memory as
+/// long as it exists.
 #[derive(Clone)]
 pub struct RangePage {
     history: Segments,
@@ -44,8 +45,8 @@ impl RangePage {
         })
     }
 
-    /// Runs a range request at the revision `at`, which must be readable. Panics if it sorts by a value that cannot be
-    /// read.
+    /// Runs a range request at the revision `at`, which must be readable. Panics if it sorts by a
+    /// value that cannot be read.
     pub(super) fn read(versions: &Versions, query: &RangeQuery, at: Revision) -> Self {
         let selection = Selection::range(query.clone(), at);
         let mut reader = Records::new(selection, Allowance::unlimited());

@@ -1,5 +1,5 @@
-//! Reads records at arbitrary locations, as a list needs them. Most of them are not in the processor's cache, so
-//! several are requested at once and their latencies overlap.
+//! Reads records at arbitrary locations, as a list needs them. Most of them are not in the
+//! processor's cache, so several are requested at once and their latencies overlap.
 
 use std::hint::black_box;
 

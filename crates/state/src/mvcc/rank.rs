@@ -1,9 +1,10 @@
 //! Sorts records by a field without keeping their values in memory.
 //!
-//! Each record gets a *rank* of 16 bytes, and the ranks are sorted. A number is its own rank. The rank of a value says
-//! where it first differs from one *pivot* value, in which direction, and which bytes follow. Values with equal ranks are
-//! ranked again among themselves, against a new pivot. So a value is usually read once, however long a prefix the values
-//! share, and equal values are never read twice.
+//! Each record gets a *rank* of 16 bytes, and the ranks are sorted. A number is its own rank. The
+//! rank of a value says where it first differs from one *pivot* value, in which direction, and
+//! which bytes follow. Values with equal ranks are ranked again among themselves, against a new
+//! pivot. So a value is usually read once, however long a prefix the values share, and equal values
+//! are never read twice.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -15,7 +16,8 @@ use super::versions::Versions;
 use crate::ids::ModRevision;
 use crate::range::{Sort, SortOrder, SortTarget};
 
-/// The bytes after the first difference that a rank has. Its last byte counts them, and is one more if others follow.
+/// The bytes after the first difference that a rank has. Its last byte counts them, and is one more
+/// if others follow.
 const RANK_BYTES: usize = 7;
 /// The rank of the values that equal the pivot. Smaller ones are below it, greater ones above.
 const PIVOT: Rank = Rank { position: 1 << 63, bytes: 0 };
@@ -58,7 +60,8 @@ impl Rank {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ranked {
     pub(super) at: ModRevision,
-    /// Grows with the key. Records with equal fields keep the order of their keys, in both directions.
+    /// Grows with the key. Records with equal fields keep the order of their keys, in both
+    /// directions.
     sequence: u32,
     rank: Rank,
 }
@@ -132,7 +135,8 @@ impl Ranking {
         Ok(())
     }
 
-    /// Gives each record of a run its rank. The pivot is read again in each turn, so that a pause holds no value.
+    /// Gives each record of a run its rank. The pivot is read again in each turn, so that a pause
+    /// holds no value.
     fn rank(
         &mut self,
         run: &mut [Ranked],

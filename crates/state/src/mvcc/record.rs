@@ -1,8 +1,8 @@
 //! A record of history: one version of a key.
 //!
-//! The encoding is: flags, key length, value length, the fields that the flags announce (create revision and version;
-//! lease; previous revision; offset in the value file), key, and the value unless it has an offset.
-//! Lengths and numbers are LEB128. Revisions are distances back from the
+//! The encoding is: flags, key length, value length, the fields that the flags announce (create
+//! revision and version; lease; previous revision; offset in the value file), key, and the value
+//! unless it has an offset. Lengths and numbers are LEB128. Revisions are distances back from the
 //! record's own revision, so a record can be copied to another segment unchanged.
 
 use std::borrow::Cow;
@@ -96,7 +96,8 @@ impl<'a> KvRef<'a> {
         }
     }
 
-    /// Encodes everything before the key into `room`. `offset` is that of the value in the value file.
+    /// Encodes everything before the key into `room`. `offset` is that of the value in the value
+    /// file.
     pub(super) fn header<'r>(
         &self,
         room: &'r mut [u8; HEADER_MAX],

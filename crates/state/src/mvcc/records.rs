@@ -12,7 +12,8 @@ use crate::allowance::{Allowance, Reservation};
 use crate::ids::ModRevision;
 use crate::selection::Selection;
 
-/// The values that are requested from the disk at once. A longer queue would delay the journal's syncs.
+/// The values that are requested from the disk at once. A longer queue would delay the journal's
+/// syncs.
 const READ_AHEAD: usize = 32;
 /// So few locations are kept for a second reading without asking the allowance.
 const ALWAYS_KEPT: usize = if cfg!(test) { 1 } else { 16 };
@@ -35,11 +36,12 @@ pub enum Values {
     Read,
 }
 
-/// A reader of the records of one selection. It holds no view: each call is given one, which is the view that the
-/// selection was made for, or a later one that is not compacted above [`Selection::oldest_revision`].
+/// A reader of the records of one selection. It holds no view: each call is given one, which is the
+/// view that the selection was made for, or a later one that is not compacted above
+/// [`Selection::oldest_revision`].
 ///
-/// A response is read twice, for its length and for its bytes. As far as the allowance goes, the first reading keeps the
-/// locations of the records for the second.
+/// A response is read twice, for its length and for its bytes. As far as the allowance goes, the
+/// first reading keeps the locations of the records for the second.
 #[derive(Debug)]
 pub struct Records {
     selection: Selection,
@@ -97,8 +99,8 @@ impl Records {
         self.taken
     }
 
-    /// Passes the remaining records to `take`, in their order. A record for which `take` fails is the first of the next
-    /// call.
+    /// Passes the remaining records to `take`, in their order. A record for which `take` fails is
+    /// the first of the next call.
     ///
     /// # Errors
     /// The error of `take`, or a [`Pause`].
@@ -164,7 +166,8 @@ impl Records {
         }
         versions.history.locate_indexed(&self.window, &mut self.located);
         if self.found <= self.taken {
-            // The step found nothing, or only records that were taken before the search was begun again.
+            // The step found nothing, or only records that were taken before the search was begun
+            // again.
             turn.spend(self.window.len())?;
         }
         Ok(true)
@@ -185,8 +188,8 @@ impl Records {
         true
     }
 
-    /// Locations hold only for the segments in which they were looked up. In others, this looks up the window again, and
-    /// if the caller is not that far yet, begins the search again.
+    /// Locations hold only for the segments in which they were looked up. In others, this looks up
+    /// the window again, and if the caller is not that far yet, begins the search again.
     fn follow_layout(&mut self, history: &Segments) {
         if self.layout.is_of(history) {
             return;

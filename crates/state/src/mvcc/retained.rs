@@ -1,5 +1,5 @@
-//! The records that a compaction retains. They depend only on the revisions, not on how far the compaction has got, so
-//! they are the same on every member.
+//! The records that a compaction retains. They depend only on the revisions, not on how far the
+//! compaction has got, so they are the same on every member.
 
 use super::events::Events;
 use super::lookup::Lookup;
@@ -9,8 +9,8 @@ use super::versions::Versions;
 use crate::ids::{ModRevision, Revision};
 use crate::range::KeyRange;
 
-/// The records that make up a state, in revision order: all above the compacted revision, those visible at it, and
-/// the tombstones exactly at it.
+/// The records that make up a state, in revision order: all above the compacted revision, those
+/// visible at it, and the tombstones exactly at it.
 pub(super) fn records(versions: &Versions) -> impl Iterator<Item = KvRef<'_>> {
     let compacted = versions.compact_revision;
     let visible = Visible::new(versions, compacted, compacted);
@@ -20,8 +20,8 @@ pub(super) fn records(versions: &Versions) -> impl Iterator<Item = KvRef<'_>> {
     })
 }
 
-/// The records up to a revision that are their key's visible version at another revision. A record's successor does
-/// not tell that: it may itself have been removed.
+/// The records up to a revision that are their key's visible version at another revision. A
+/// record's successor does not tell that: it may itself have been removed.
 pub(super) struct Visible<'a> {
     history: &'a Segments,
     /// For each segment, a bit for each record.

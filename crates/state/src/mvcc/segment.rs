@@ -1,5 +1,5 @@
-//! Segments: runs of records in revision order. A segment is only appended to, and later replaced by a copy without
-//! its dead records, so readers can share it.
+//! Segments: runs of records in revision order. A segment is only appended to, and later replaced
+//! by a copy without its dead records, so readers can share it.
 
 use std::sync::{Arc, Weak};
 
@@ -9,7 +9,8 @@ use super::record::KvRef;
 use super::value::{Value, ValueFile};
 use crate::ids::{ModRevision, Revision};
 
-/// A run of records in revision order. The keys are always in memory; the values are with them or in a value file.
+/// A run of records in revision order. The keys are always in memory; the values are with them or
+/// in a value file.
 #[derive(Clone)]
 pub(super) struct Segment {
     first: ModRevision,
@@ -84,8 +85,8 @@ impl Segment {
         MARK_BYTES + self.bytes(slot).len() + on_disk
     }
 
-    /// The revision relative to the first record's, as the buffer stores it. `None` if it is too far away or before
-    /// the first.
+    /// The revision relative to the first record's, as the buffer stores it. `None` if it is too
+    /// far away or before the first.
     pub(super) fn relative(&self, at: ModRevision) -> Option<(u32, u32)> {
         let main = u32::try_from(at.main.0.checked_sub(self.first.main.0)?).ok()?;
         Some((main, at.sub))
@@ -93,9 +94,9 @@ impl Segment {
 
     /// The first slot with a revision of at least `at`.
     ///
-    /// As long as nothing was compacted and each command changed one key, the slot follows from the revision. Otherwise
-    /// interpolation between the ends usually finds the right command, whose changes are next to each other. If both
-    /// fail, the search starts at the interpolated slot.
+    /// As long as nothing was compacted and each command changed one key, the slot follows from the
+    /// revision. Otherwise interpolation between the ends usually finds the right command, whose
+    /// changes are next to each other. If both fail, the search starts at the interpolated slot.
     fn lower_bound(&self, at: ModRevision) -> usize {
         let len = self.buffer.len();
         if len == 0 || at <= self.first {
@@ -122,8 +123,8 @@ impl Segment {
         self.search_from(guess, wanted)
     }
 
-    /// The slot of `wanted`, if all commands have the same number of records. The first command may have begun in the
-    /// segment before.
+    /// The slot of `wanted`, if all commands have the same number of records. The first command may
+    /// have begun in the segment before.
     fn interpolate(&self, wanted: (u32, u32), last: (u32, u32)) -> usize {
         let len = self.buffer.len() as u64;
         let (missing, main) = (u64::from(self.first.sub), u64::from(wanted.0));
@@ -132,8 +133,8 @@ impl Segment {
         (start + u64::from(wanted.1)).saturating_sub(missing).min(len - 1) as usize
     }
 
-    /// The first slot with a revision of at least `wanted`, which is not greater than the last. An exponential search
-    /// around `guess`, then a binary search.
+    /// The first slot with a revision of at least `wanted`, which is not greater than the last. An
+    /// exponential search around `guess`, then a binary search.
     fn search_from(&self, guess: usize, wanted: (u32, u32)) -> usize {
         let len = self.buffer.len();
         let (mut low, mut high, mut step) = (0, len, 1);
@@ -164,7 +165,8 @@ impl Segment {
     }
 }
 
-/// The location of a record in one clone of [`Segments`]. Small, because a page has one for each of its keys.
+/// The location of a record in one clone of [`Segments`]. Small, because a page has one for each of
+/// its keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Location {
     segment: u32,
@@ -185,17 +187,19 @@ impl Location {
     }
 }
 
-/// All segments in revision order. A clone is a pinned copy; it shows records that are appended later to its last
-/// segment, so readers stop at the revision that they have pinned.
+/// All segments in revision order. A clone is a pinned copy; it shows records that are appended
+/// later to its last segment, so readers stop at the revision that they have pinned.
 #[derive(Clone, Default)]
 pub(super) struct Segments(Arc<Vec<Segment>>);
 
-/// Tells whether locations that were found in some [`Segments`] hold in others. Keeps no record alive.
+/// Tells whether locations that were found in some [`Segments`] hold in others. Keeps no record
+/// alive.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SegmentsId(Weak<Vec<Segment>>);
 
 impl SegmentsId {
-    /// The weak reference keeps the address from being used again, and `Arc::make_mut` moves a list that has one.
+    /// The weak reference keeps the address from being used again, and `Arc::make_mut` moves a list
+    /// that has one.
     pub(super) fn is_of(&self, segments: &Segments) -> bool {
         std::ptr::eq(self.0.as_ptr(), Arc::as_ptr(&segments.0))
     }
@@ -220,7 +224,8 @@ impl Segments {
         })
     }
 
-    /// The records from `at` on. Those at the end may be newer than the revision that the caller has pinned.
+    /// The records from `at` on. Those at the end may be newer than the revision that the caller
+    /// has pinned.
     pub(super) fn records_from(&self, at: ModRevision) -> impl Iterator<Item = KvRef<'_>> {
         let locations = std::iter::successors(self.lower_bound(at), |last| self.after(*last));
         locations.map(|location| self.record(location))

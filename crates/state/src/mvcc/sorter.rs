@@ -1,7 +1,7 @@
 //! Finds the keys of a range in the order of another field, in bounded memory.
 //!
-//! A *pass* visits all candidates and keeps the best of those that earlier passes have not returned. With a limit, or
-//! with enough allowance, one pass is all it takes.
+//! A *pass* visits all candidates and keeps the best of those that earlier passes have not
+//! returned. With a limit, or with enough allowance, one pass is all it takes.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -17,7 +17,8 @@ use crate::range::Sort;
 
 /// A pass may always return this many records.
 const MIN_PASS: usize = if cfg!(test) { 2 } else { 256 };
-/// Without allowance a sort takes this many passes at most, and holds less than two bytes for each key of its range.
+/// Without allowance a sort takes this many passes at most, and holds less than two bytes for each
+/// key of its range.
 const MAX_PASSES: usize = 64;
 
 /// A sorted range in progress.
@@ -105,7 +106,8 @@ impl Sorter {
         self.left == 0
     }
 
-    /// The next records in their order, which are none only at the end. After an error the work so far is kept.
+    /// The next records in their order, which are none only at the end. After an error the work so
+    /// far is kept.
     pub(super) fn step(
         &mut self,
         versions: &Versions,
@@ -153,8 +155,8 @@ impl Sorter {
         self.pass = Pass { best, ..Pass::new(self.candidates.clone()) };
     }
 
-    /// Adds the candidates between `after` and the cutoff, until all are seen or there are twice as many as a pass
-    /// returns.
+    /// Adds the candidates between `after` and the cutoff, until all are seen or there are twice as
+    /// many as a pass returns.
     fn collect(&mut self, versions: &Versions, turn: &mut Turn) -> Result<(), Pause> {
         let sort = self.sort;
         let pass = &mut self.pass;

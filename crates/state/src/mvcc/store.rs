@@ -16,7 +16,8 @@ use crate::range::KeyRange;
 /// The limit of changes in one revision: the index stores a sub revision in 30 bits.
 pub(crate) const MAX_CHANGES: u32 = u32::MAX >> 2;
 
-/// The overhead of a key in [`Sizes::live`]. A constant, so that the size is the same on every member.
+/// The overhead of a key in [`Sizes::live`]. A constant, so that the size is the same on every
+/// member.
 const KEY_OVERHEAD: u64 = 32;
 
 /// The keys that a delete looks up at a time.
@@ -27,8 +28,8 @@ pub(super) const fn live_size(key: &[u8], value: Value<'_>) -> u64 {
     KEY_OVERHEAD + key.len() as u64 + value.len() as u64
 }
 
-/// All versions of all keys. Changes belong to the next revision until [`Mvcc::commit`]. The reads here see them
-/// before, a [`View`] never does.
+/// All versions of all keys. Changes belong to the next revision until [`Mvcc::commit`]. The reads
+/// here see them before, a [`View`] never does.
 pub struct Mvcc {
     pub(super) history: History,
     pub(super) index: Index,
@@ -130,7 +131,8 @@ impl Mvcc {
         true
     }
 
-    /// Deletes the keys of a range in their order, and shows each version to `deleted`. Returns their number.
+    /// Deletes the keys of a range in their order, and shows each version to `deleted`. Returns
+    /// their number.
     pub fn delete_range(&mut self, range: &KeyRange, mut deleted: impl FnMut(&KvRef<'_>)) -> u32 {
         let first = self.changes;
         // Later than every change, so that the walk reads only the index.
@@ -138,7 +140,8 @@ impl Mvcc {
         let mut walk = Walk::new(range.clone(), newest, Direction::Ascending);
         let mut key = Vec::new();
         while !walk.has_ended() {
-            // The clone of the index is gone before the changes, which would otherwise copy its nodes.
+            // The clone of the index is gone before the changes, which would otherwise copy its
+            // nodes.
             let found = walk.step(&self.versions(), DELETE_STEP, &mut Turn::endless());
             for at in found.unwrap_or_else(|_| unreachable!("an endless turn does not end")) {
                 let old = self.history.segments().indexed(at);
@@ -169,8 +172,8 @@ impl Mvcc {
         ModRevision { main: self.revision.next(), sub: self.changes }
     }
 
-    /// Checks that a transaction may read at `revision`. As in etcd, a negative revision is not the newest here but one
-    /// before the first, and the transaction's own revision is in the future.
+    /// Checks that a transaction may read at `revision`. As in etcd, a negative revision is not the
+    /// newest here but one before the first, and the transaction's own revision is in the future.
     ///
     /// # Errors
     /// [`Refusal::FutureRevision`] or [`Refusal::Compacted`].
@@ -226,7 +229,8 @@ impl Mvcc {
     /// Makes revisions before `revision` unreadable. [`Mvcc::maintain`] frees their memory.
     ///
     /// # Errors
-    /// [`Refusal::FutureRevision`], or [`Refusal::Compacted`] if it is not above the last compacted revision.
+    /// [`Refusal::FutureRevision`], or [`Refusal::Compacted`] if it is not above the last compacted
+    /// revision.
     pub fn compact(&mut self, revision: Revision) -> Result<(), Refusal> {
         self.compaction.start(revision, self.revision)
     }
@@ -243,8 +247,9 @@ impl Mvcc {
         self.compaction.revisions_left()
     }
 
-    /// Continues a compaction: visits at most `budget` records, or rewrites segments. Returns whether something is left
-    /// to do. 1,000 records take well under a millisecond, and so does a segment.
+    /// Continues a compaction: visits at most `budget` records, or rewrites segments. Returns
+    /// whether something is left to do. 1,000 records take well under a millisecond, and so does a
+    /// segment.
     pub fn maintain(&mut self, budget: usize) -> bool {
         self.compaction.step(&mut self.history, &mut self.index, budget)
     }

@@ -23,7 +23,8 @@ impl<'a> StoredValues<'a> {
         self.segments().filter_map(|segment| Some(segment.file()?.id()))
     }
 
-    /// The records with their value in `file`, including those that were compacted after it was written.
+    /// The records with their value in `file`, including those that were compacted after it was
+    /// written.
     pub fn in_file(self, file: u64) -> impl Iterator<Item = KvRef<'a>> {
         self.segments()
             .filter(move |segment| segment.file().is_some_and(|own| own.id() == file))
@@ -31,7 +32,8 @@ impl<'a> StoredValues<'a> {
             .filter(|kv| matches!(kv.value, Value::OnDisk { .. }))
     }
 
-    /// Reads the value of `kv`. Damage to a compacted version does not count, because no request can ask for it.
+    /// Reads the value of `kv`. Damage to a compacted version does not count, because no request
+    /// can ask for it.
     #[must_use]
     pub fn verify(self, kv: &KvRef<'_>) -> Option<DamagedValue> {
         let damaged = kv.read_value().err()?;
@@ -43,7 +45,8 @@ impl<'a> StoredValues<'a> {
         self.files().flat_map(move |file| self.in_file(file)).filter_map(move |kv| self.verify(&kv))
     }
 
-    /// The version with a value at `at`, unless it is compacted. Does not depend on how far the compaction has got.
+    /// The version with a value at `at`, unless it is compacted. Does not depend on how far the
+    /// compaction has got.
     #[must_use]
     pub fn retained(self, at: ModRevision) -> Option<KvRef<'a>> {
         let kv = self.0.history.find(at)?;
@@ -53,8 +56,8 @@ impl<'a> StoredValues<'a> {
         self.0.at(kv.key, self.0.compact_revision).filter(|visible| visible.at() == at)
     }
 
-    /// The revision that replaced or deleted a retained version; `None` if that version is its key's current one. A
-    /// compaction at this revision is the lowest that removes the version.
+    /// The revision that replaced or deleted a retained version; `None` if that version is its
+    /// key's current one. A compaction at this revision is the lowest that removes the version.
     #[must_use]
     pub fn replaced_at(self, key: &[u8], at: ModRevision) -> Option<Revision> {
         let history = &self.0.history;

@@ -1,4 +1,5 @@
-//! Limits the work of one call, so that a read of any size can be done in pieces and given up between them.
+//! Limits the work of one call, so that a read of any size can be done in pieces and given up
+//! between them.
 
 use std::borrow::Cow;
 
@@ -17,10 +18,11 @@ const BYTES_PER_WORK: usize = 256;
 /// Reading and verifying a larger value would take longer than a short turn.
 const MAX_SHORT_VALUE: u32 = 256 << 10;
 
-/// The work that a reader may do before it returns [`Pause::TurnOver`]. A reader keeps its place, and goes on from
-/// there when it is called with the next turn.
+/// The work that a reader may do before it returns [`Pause::TurnOver`]. A reader keeps its place,
+/// and goes on from there when it is called with the next turn.
 ///
-/// A short turn may end without any progress. A long one always makes some, so a caller must get to long turns.
+/// A short turn may end without any progress. A long one always makes some, so a caller must get to
+/// long turns.
 #[derive(Debug)]
 pub struct Turn {
     left: usize,
@@ -86,8 +88,8 @@ impl Turn {
         self.left = self.left.saturating_sub(records);
     }
 
-    /// Counts work of a step that cannot be continued, only begun again. A short turn gives the step up; a long one
-    /// completes it.
+    /// Counts work of a step that cannot be continued, only begun again. A short turn gives the
+    /// step up; a long one completes it.
     pub(super) fn spend_within_step(&mut self, records: usize) -> Result<(), Pause> {
         match self.spend(records) {
             Err(_) if self.length == Length::Long => Ok(()),
@@ -125,8 +127,8 @@ impl Turn {
         })
     }
 
-    /// Reads the value of a record if its file is known to be damaged somewhere. That tells whether a message can be
-    /// completed while it is still possible to send an error in its place.
+    /// Reads the value of a record if its file is known to be damaged somewhere. That tells whether
+    /// a message can be completed while it is still possible to send an error in its place.
     ///
     /// # Errors
     /// As [`Turn::read`].

@@ -1,4 +1,5 @@
-//! The value of a record, which is in memory or in a value file. No result of a command or read depends on which.
+//! The value of a record, which is in memory or in a value file. No result of a command or read
+//! depends on which.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -36,7 +37,8 @@ pub trait ValueFile: Send + Sync {
     /// Announces that these bytes will be read soon.
     fn prefetch(&self, bytes: Range<u32>);
 
-    /// Durably writes `value` over a damaged block. It must be the very value that was written at `offset` before.
+    /// Durably writes `value` over a damaged block. It must be the very value that was written at
+    /// `offset` before.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -109,7 +111,8 @@ impl<'a> Value<'a> {
         self.try_read().unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// The bytes. May wait for the disk. The file reports a failure itself, so that the value is healed.
+    /// The bytes. May wait for the disk. The file reports a failure itself, so that the value is
+    /// healed.
     ///
     /// # Errors
     /// As [`ValueFile::read`].

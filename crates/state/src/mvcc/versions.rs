@@ -1,11 +1,13 @@
-//! A pinned revision of the store: clones of history and index, and the search for a version of a key in them.
+//! A pinned revision of the store: clones of history and index, and the search for a version of a
+//! key in them.
 
 use super::index::Index;
 use super::record::KvRef;
 use super::segment::Segments;
 use crate::ids::{ModRevision, Revision};
 
-/// The versions of all keys from the compacted revision up to `revision`. Never changes; cheap to clone.
+/// The versions of all keys from the compacted revision up to `revision`. Never changes; cheap to
+/// clone.
 #[derive(Clone)]
 pub struct Versions {
     pub(super) history: Segments,
@@ -32,8 +34,8 @@ impl Versions {
         self.visible(newest.at, revision)
     }
 
-    /// Follows a key's changes back from `newest` to the version that is visible at `revision`. If a change on the way
-    /// was compacted, the key did not exist.
+    /// Follows a key's changes back from `newest` to the version that is visible at `revision`. If
+    /// a change on the way was compacted, the key did not exist.
     pub(super) fn visible(&self, newest: ModRevision, revision: Revision) -> Option<KvRef<'_>> {
         let mut kv = self.history.find(newest)?;
         while kv.mod_revision > revision {

@@ -29,8 +29,8 @@ pub struct Sizes {
     pub movable: u64,
     /// The memory of all other records and, as an estimate, of the index.
     pub keys: u64,
-    /// The part of `keys` and `movable` that belongs to the deletions exactly at the compacted revision. Watchers may
-    /// still ask for those, so they stay until the next compaction.
+    /// The part of `keys` and `movable` that belongs to the deletions exactly at the compacted
+    /// revision. Watchers may still ask for those, so they stay until the next compaction.
     pub kept_deletions: u64,
 }
 
@@ -121,8 +121,8 @@ impl View {
         Ok(self.versions.at(key, revision))
     }
 
-    /// Runs a range request at once and returns its whole result. A client's request may be of any size, and needs
-    /// [`Records`](super::Records).
+    /// Runs a range request at once and returns its whole result. A client's request may be of any
+    /// size, and needs [`Records`](super::Records).
     ///
     /// # Errors
     /// As [`View::resolve`].
@@ -163,7 +163,8 @@ impl View {
         Ok(Events::new(&self.versions, from))
     }
 
-    /// The changes from `first` on, which may lie inside a revision. The caller knows that this view has them.
+    /// The changes from `first` on, which may lie inside a revision. The caller knows that this
+    /// view has them.
     #[must_use]
     pub fn events_starting_at(&self, first: ModRevision) -> Events<'_> {
         Events::starting_at(&self.versions, first)
@@ -191,8 +192,8 @@ impl View {
         retained
     }
 
-    /// The version that a change replaced: the key as it was one revision earlier. `None` if it did not exist or that
-    /// revision was compacted.
+    /// The version that a change replaced: the key as it was one revision earlier. `None` if it did
+    /// not exist or that revision was compacted.
     #[must_use]
     pub fn previous_of(&self, event: &KvRef<'_>) -> Option<KvRef<'_>> {
         let before = Revision(event.mod_revision.0 - 1);
@@ -208,8 +209,8 @@ impl View {
         self.versions.history.find(at)
     }
 
-    /// The records that make up this state, in revision order: all above the compacted revision, those visible at it,
-    /// and the tombstones exactly at it. The same on every member.
+    /// The records that make up this state, in revision order: all above the compacted revision,
+    /// those visible at it, and the tombstones exactly at it. The same on every member.
     pub fn records(&self) -> impl Iterator<Item = KvRef<'_>> {
         retained::records(&self.versions)
     }
@@ -238,7 +239,8 @@ impl View {
     /// The revision that a request refers to: 0 and negative numbers mean the newest.
     ///
     /// # Errors
-    /// [`Refusal::FutureRevision`] or [`Refusal::Compacted`]. The compacted revision itself is readable.
+    /// [`Refusal::FutureRevision`] or [`Refusal::Compacted`]. The compacted revision itself is
+    /// readable.
     pub fn resolve(&self, asked: Revision) -> Result<Revision, Refusal> {
         match asked {
             Revision(..=0) => Ok(self.revision()),

@@ -22,7 +22,8 @@ const NO_KEY: KvRef<'_> = KvRef {
     previous: None,
 };
 
-/// True if a condition holds for all keys of its range in the newest state. An empty range counts as one missing key.
+/// True if a condition holds for all keys of its range in the newest state. An empty range counts
+/// as one missing key.
 pub(super) fn holds(compare: &Compare, mvcc: &Mvcc) -> Result<bool, Refusal> {
     let unreadable = Cell::new(None);
     let holds_for = |kv: &KvRef<'_>| {
@@ -49,7 +50,8 @@ pub(super) fn holds_for_none(compare: &Compare) -> bool {
         && holds_for(compare, &NO_KEY, || Err(())) == Ok(true)
 }
 
-/// True if a condition holds for one key. Calls `read` for its value only if the lengths do not decide.
+/// True if a condition holds for one key. Calls `read` for its value only if the lengths do not
+/// decide.
 pub(super) fn holds_for<'a, E>(
     compare: &Compare,
     kv: &KvRef<'_>,

@@ -1,8 +1,8 @@
 //! Transactions.
 //!
-//! All conditions, also those of nested transactions, are evaluated on the state before the transaction. Then the
-//! operations of the chosen branches are checked, and only after that they run. So they cannot fail, and a transaction
-//! takes effect as a whole or not at all.
+//! All conditions, also those of nested transactions, are evaluated on the state before the
+//! transaction. Then the operations of the chosen branches are checked, and only after that they
+//! run. So they cannot fail, and a transaction takes effect as a whole or not at all.
 
 mod compare;
 mod read_only;
@@ -95,7 +95,8 @@ impl<'a> Check<'a> {
         if !put.ignore_value && !put.ignore_lease {
             return Ok(());
         }
-        // A key that the transaction has deleted before has no value or lease to keep. (etcd panics.)
+        // A key that the transaction has deleted before has no value or lease to keep. (etcd
+        // panics.)
         let gone = self.deleted.iter().any(|range| range.contains(&put.key));
         if gone || self.keyspace.mvcc.get(&put.key).is_none() {
             return Err(Refusal::KeyNotFound);

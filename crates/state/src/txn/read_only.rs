@@ -9,8 +9,8 @@ use crate::outcome::{OpReply, Refusal, TxnReply};
 use crate::range::RangeQuery;
 use crate::selection::Selection;
 
-/// A [read-only](Txn::is_read_only) transaction in progress. Its conditions may cover all keys many times, so it
-/// evaluates them in turns.
+/// A [read-only](Txn::is_read_only) transaction in progress. Its conditions may cover all keys many
+/// times, so it evaluates them in turns.
 #[derive(Debug)]
 pub struct ReadOnlyTxn {
     txn: Txn,
@@ -90,8 +90,8 @@ impl ReadOnlyTxn {
     /// The reply, given the result of [`ReadOnlyTxn::decide`].
     ///
     /// # Errors
-    /// The revision of a range cannot be read. As in etcd, a negative one is not the newest here but one before the
-    /// first.
+    /// The revision of a range cannot be read. As in etcd, a negative one is not the newest here
+    /// but one before the first.
     pub fn reply(&self, succeeded: bool) -> Result<TxnReply, Refusal> {
         let branch = if succeeded { &self.txn.success } else { &self.txn.failure };
         let reply = |query: &RangeQuery| match query.revision {

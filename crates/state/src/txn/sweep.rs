@@ -1,7 +1,7 @@
 //! Evaluates all conditions on ranges of one transaction in a single pass over the keys.
 //!
-//! Apply cannot pause, and every later write waits for it. One by one, a hundred conditions on a large range would read
-//! its values a hundred times, on every member and again in every replay.
+//! Apply cannot pause, and every later write waits for it. One by one, a hundred conditions on a
+//! large range would read its values a hundred times, on every member and again in every replay.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -16,7 +16,8 @@ use crate::range::KeyRange;
 /// The conditions of a transaction and of its nested ones, on the state before it.
 pub(super) struct Conditions<'a> {
     mvcc: &'a Mvcc,
-    /// The results of the pass, by the address of the condition. It is only looked up, so addresses decide nothing.
+    /// The results of the pass, by the address of the condition. It is only looked up, so addresses
+    /// decide nothing.
     swept: BTreeMap<*const Compare, Result<bool, Refusal>>,
 }
 

@@ -46,7 +46,8 @@ fn the_digest_covers_users_roles_and_tokens() {
     let mut machine = with_users();
     let mut seen = vec![machine.0.digest().rest];
     let mut note = |machine: &Machine| {
-        // The position changes the digest as well, so compare with an empty state at the same position.
+        // The position changes the digest as well, so compare with an empty state at the same
+        // position.
         let mut plain = Machine::new();
         while plain.0.position() < machine.0.position() {
             plain.apply(Command::Txn(state::Txn::default()));

@@ -6,8 +6,8 @@ use state::{KeyRange, PermissionType};
 
 use crate::support::{Machine, range};
 
-/// All keys of up to four of these letters. Bounds have at most two, so that there is one of these keys between any two
-/// bounds that have a key between them.
+/// All keys of up to four of these letters. Bounds have at most two, so that there is one of these
+/// keys between any two bounds that have a key between them.
 fn universe() -> Vec<String> {
     let mut all = vec![String::new()];
     let mut last = all.clone();

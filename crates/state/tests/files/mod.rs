@@ -43,8 +43,8 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Finishes the move under way, or else begins one of up to `count` segments that starts `back` files before the
-    /// first segment in memory.
+    /// Finishes the move under way, or else begins one of up to `count` segments that starts `back`
+    /// files before the first segment in memory.
     pub(crate) fn step(&mut self, state: &mut State, back: usize, count: usize) {
         let mut layout = Layout::from(state);
         if let Some(moved) = self.moving.take() {

@@ -1,4 +1,5 @@
-//! A simple model of the state machine: a map of all keys for each revision. It shares only the types with the real one.
+//! A simple model of the state machine: a map of all keys for each revision. It shares only the
+//! types with the real one.
 
 mod keys;
 mod members;

@@ -1,4 +1,5 @@
-//! Makes the response for an outcome as a server does, but with the shortest turns and no spare memory.
+//! Makes the response for an outcome as a server does, but with the shortest turns and no spare
+//! memory.
 
 use state::{
     Allowance, KeyValue, OpReply, Outcome, Pause, Records, Refusal, Reply, Revision, Selection,

@@ -1,5 +1,5 @@
-//! Runs the requests of a script. Each command is validated as in the server, encoded as an entry of its own, decoded and
-//! applied.
+//! Runs the requests of a script. Each command is validated as in the server, encoded as an entry
+//! of its own, decoded and applied.
 
 use state::{
     Allowance, CheckpointLoader, Command, Entry, Epoch, LeaseId, Position, ReadOnlyTxn, Revision,

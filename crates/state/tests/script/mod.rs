@@ -1,4 +1,5 @@
-//! The language of the scripts: a line is a request, and the lines after it that begin with `>` are the response.
+//! The language of the scripts: a line is a request, and the lines after it that begin with `>` are
+//! the response.
 
 mod machine;
 mod parse;

@@ -122,8 +122,8 @@ pub(crate) fn alarms(alarms: &[Alarm]) -> String {
     format!("alarms: {}", if names.is_empty() { "none".to_owned() } else { names.join(", ") })
 }
 
-/// The downgrade; the peer URLs of members 0 to 9 that are not listed; and, once members are listed, the version and the
-/// members.
+/// The downgrade; the peer URLs of members 0 to 9 that are not listed; and, once members are
+/// listed, the version and the members.
 pub(crate) fn cluster(cluster: &Cluster) -> String {
     let mut out = match cluster.downgrade() {
         Some(to) => format!("downgrade to {to}"),

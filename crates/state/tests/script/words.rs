@@ -1,4 +1,5 @@
-//! Splits a line into words. `"…"` keeps spaces and supports `\0`, `\xNN`, `\n`, `\"`, `\\`; `( ) ; ,` stand alone.
+//! Splits a line into words. `"…"` keeps spaces and supports `\0`, `\xNN`, `\n`, `\"`, `\\`; `( ) ;
+//! ,` stand alone.
 
 use bytes::Bytes;
 

@@ -156,7 +156,8 @@ impl Service for Client {
             Ok(())
         });
 
-        // Others can read an object before its writer knows of it. Each timer costs, so reads are answered at once.
+        // Others can read an object before its writer knows of it. Each timer costs, so reads are
+        // answered at once.
         async move {
             let response = write.await;
             sleep(self.context.millis(1, 4)).await;

@@ -26,7 +26,8 @@ pub(super) fn spawn(context: &Arc<Context>) {
     }
 }
 
-/// Calls every member that serves, whatever its site: a drill's, and one that should have been stopped.
+/// Calls every member that serves, whatever its site: a drill's, and one that should have been
+/// stopped.
 async fn call_for_ever(context: Arc<Context>) {
     loop {
         sleep(context.millis(20, 400)).await;
@@ -84,8 +85,9 @@ async fn call<T, E>(context: &Context, request: impl Future<Output = Result<T, E
     Some(response)
 }
 
-/// A client like kube-apiserver. It lists once, and then keeps its cache current with watches that resume where the last
-/// one ended, until one is refused as compacted. It never learns that the store was restored.
+/// A client like kube-apiserver. It lists once, and then keeps its cache current with watches that
+/// resume where the last one ended, until one is refused as compacted. It never learns that the
+/// store was restored.
 struct Informer {
     context: Arc<Context>,
     cache: Option<Cache>,

@@ -1,4 +1,5 @@
-//! The operator's commands: `repair`, `restore` and `rollback`. Each tells the ledger what it has promised.
+//! The operator's commands: `repair`, `restore` and `rollback`. Each tells the ledger what it has
+//! promised.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -40,7 +41,8 @@ impl Terminal {
         Self { context: Arc::clone(context), line: Line::new() }
     }
 
-    /// Runs `meridian repair` on a stopped member. Keeps the database's state if the member's is not whole.
+    /// Runs `meridian repair` on a stopped member. Keeps the database's state if the member's is
+    /// not whole.
     pub(super) async fn repair(self, machine: &Machine, wanted: Keep) -> Result<(), String> {
         let (context, spec) = (&self.context, &machine.spec);
         let store = self.open_store(spec).await?;
@@ -181,7 +183,8 @@ impl Terminal {
         Ok(done)
     }
 
-    /// Rebuilds a state from the archive, and compares it with what clients have seen of its revision.
+    /// Rebuilds a state from the archive, and compares it with what clients have seen of its
+    /// revision.
     pub(super) async fn rebuild(
         &self,
         store: &Store,
@@ -198,7 +201,8 @@ impl Terminal {
         Ok(restored)
     }
 
-    /// Rebuilds a revision. If several timelines have it, takes the newest, as the operator would with `--timeline`.
+    /// Rebuilds a revision. If several timelines have it, takes the newest, as the operator would
+    /// with `--timeline`.
     pub(super) async fn rebuild_revision(
         &self,
         archive: &Bucket,
@@ -248,7 +252,8 @@ impl Terminal {
     }
 }
 
-/// Runs a command, and now and then kills it within so many milliseconds. Returns `None` unless it has succeeded.
+/// Runs a command, and now and then kills it within so many milliseconds. Returns `None` unless it
+/// has succeeded.
 pub(super) async fn perhaps_interrupted<T>(
     context: &Context,
     within: u64,

@@ -25,7 +25,8 @@ pub(super) struct Context {
     pub(super) network: Network,
     pub(super) settings: Settings,
     pub(super) traffic: Traffic,
-    /// The providers in every process's `--encryption-config`, the newest first. Empty without encryption.
+    /// The providers in every process's `--encryption-config`, the newest first. Empty without
+    /// encryption.
     pub(super) keys: Mutex<Vec<Provider>>,
     /// The site that the informers follow.
     pub(super) production: AtomicU64,

@@ -1,4 +1,5 @@
-//! Incidents after which the store goes on in a new timeline: a database that forgets, a repair and a restore.
+//! Incidents after which the store goes on in a new timeline: a database that forgets, a repair and
+//! a restore.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -43,7 +44,8 @@ pub(super) async fn restart_database(context: &Context, site: &mut Site) {
     site.database.restart(|_| {});
 }
 
-/// Replaces the database by a standby that lags or by a backup, and perhaps again while the members come back.
+/// Replaces the database by a standby that lags or by a backup, and perhaps again while the members
+/// come back.
 pub(super) async fn fail_over(context: &Context, site: &mut Site) {
     fail_over_once(context, site).await;
     while context.chance(200) {
@@ -52,7 +54,8 @@ pub(super) async fn fail_over(context: &Context, site: &mut Site) {
     }
 }
 
-/// Splits the site so that the leader is with the standby, and the others go on with the primary. Then their half is lost.
+/// Splits the site so that the leader is with the standby, and the others go on with the primary.
+/// Then their half is lost.
 pub(super) async fn fail_over_to_leader(context: &Context, site: &mut Site) {
     let Some(leader) = site.leader() else { return };
     leader.line.cut();
@@ -178,7 +181,8 @@ pub(super) async fn drill(context: &Arc<Context>, site: &mut Site) {
     drill.terminate_all().await;
 }
 
-/// Restores some state of the archive into a new database, and runs the command again until it succeeds.
+/// Restores some state of the archive into a new database, and runs the command again until it
+/// succeeds.
 async fn restored_database(context: &Arc<Context>, archive: &Bucket) -> Bucket {
     let clock = MachineClock::default();
     if context.chance(100) {
@@ -194,7 +198,8 @@ async fn restored_database(context: &Arc<Context>, archive: &Bucket) -> Bucket {
             return database;
         }
 
-        // A command that was killed after its last write has filled the journal, and the next is refused.
+        // A command that was killed after its last write has filled the journal, and the next is
+        // refused.
         if Terminal::new(context).holds_cluster(&database).await {
             database = Bucket::default();
         }

@@ -50,7 +50,8 @@ impl Ledger {
         self.note(&mut self.changes.lock(), revision, change, source);
     }
 
-    /// Notes what a client can read from `view`: the newest revision, and the oldest, with which a timeline begins.
+    /// Notes what a client can read from `view`: the newest revision, and the oldest, with which a
+    /// timeline begins.
     pub(super) fn note_view(&self, view: &View, source: &str) {
         for revision in [view.compact_revision().max(Revision::FIRST), view.revision()] {
             self.note_content(revision, &content_at(view, revision), source);

@@ -138,7 +138,8 @@ impl Machine {
         self.observed.lock().endpoint.upgrade().filter(|endpoint| endpoint.is_open())
     }
 
-    /// The revision with which the member has last stopped in good order, unless it may have forgotten that.
+    /// The revision with which the member has last stopped in good order, unless it may have
+    /// forgotten that.
     pub(super) fn last_revision(&self) -> Option<Revision> {
         self.observed.lock().last_revision
     }
@@ -167,7 +168,8 @@ impl Machine {
             self.observed.lock().last_revision = None;
         }
 
-        // Destructors and threads go on for a moment. They reach only the old folder, and no bucket.
+        // Destructors and threads go on for a moment. They reach only the old folder, and no
+        // bucket.
         self.spec.folder = self.copy_directory();
         process.line.cut();
         process.task.abort();

@@ -1,5 +1,5 @@
-//! The process of a member. It puts the same parts together as `meridian::start`, in the same order, but on simulated
-//! buckets and without sockets.
+//! The process of a member. It puts the same parts together as `meridian::start`, in the same
+//! order, but on simulated buckets and without sockets.
 
 use std::fmt::Display;
 use std::fs;
@@ -95,7 +95,8 @@ impl Spec {
     }
 }
 
-/// Runs a process until it is terminated or fails. As the program does, it starts its member again after a new timeline.
+/// Runs a process until it is terminated or fails. As the program does, it starts its member again
+/// after a new timeline.
 pub(super) async fn run(
     spec: Spec,
     line: Line,

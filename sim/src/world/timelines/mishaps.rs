@@ -14,12 +14,14 @@ use super::member::Spec;
 use super::routines::{Patience, check_archive, give_up};
 use crate::world::capture;
 
-/// A member that is cut off ends the streams that require a leader after about four election time-outs of one second.
+/// A member that is cut off ends the streams that require a leader after about four election
+/// time-outs of one second.
 const STEP_DOWN_WITHIN: Duration = Duration::from_secs(8);
 /// The errors of a clock, in milliseconds: a minute, two hours and a month.
 const CLOCK_ERRORS: [i64; 3] = [60_000, 7_200_000, 2_592_000_000];
 
-/// Kills or terminates a member, which comes back with its data directory, an old copy of it, or none.
+/// Kills or terminates a member, which comes back with its data directory, an old copy of it, or
+/// none.
 pub(super) async fn restart(context: &Arc<Context>, site: &mut Site) {
     let at = context.below(site.machines.len());
     let machine = &mut site.machines[at];
@@ -66,7 +68,8 @@ pub(super) async fn isolate_leader(context: &Context, site: &Site) {
     }
 }
 
-/// Starts a second process with a member's flags, and a copy of its data directory or none. One of the two must end.
+/// Starts a second process with a member's flags, and a copy of its data directory or none. One of
+/// the two must end.
 pub(super) async fn start_twin(context: &Context, site: &mut Site) {
     let at = context.below(site.machines.len());
     let original = &mut site.machines[at];
@@ -82,7 +85,8 @@ pub(super) async fn start_twin(context: &Context, site: &mut Site) {
     stop(context, &mut twin).await;
 }
 
-/// Adds a member with `--initial-cluster-state existing` and a mistyped token, which names an empty journal.
+/// Adds a member with `--initial-cluster-state existing` and a mistyped token, which names an empty
+/// journal.
 pub(super) async fn join_with_wrong_token(context: &Context, site: &Site) {
     let mut joiner = Machine::new(Spec {
         site: context.unique(),

@@ -1,11 +1,12 @@
 //! A second, smaller world, in which a store has more than one history.
 //!
-//! The main world replays one journal as its truth. Here an operator restores, repairs and rolls back, and databases
-//! forget, so no journal is the truth. Instead, a [`Ledger`](ledger::Ledger) collects what any client has learned about
-//! any revision, and what each command has promised, and finds the first contradiction.
+//! The main world replays one journal as its truth. Here an operator restores, repairs and rolls
+//! back, and databases forget, so no journal is the truth. Instead, a [`Ledger`](ledger::Ledger)
+//! collects what any client has learned about any revision, and what each command has promised, and
+//! finds the first contradiction.
 //!
-//! Members are engines with an archiver and a key rotation, on the real client of a bucket. All share one runtime whose
-//! clock skips to the next timer, and their threads take [`turns`].
+//! Members are engines with an archiver and a key rotation, on the real client of a bucket. All
+//! share one runtime whose clock skips to the next timer, and their threads take [`turns`].
 
 mod bucket;
 mod clients;
@@ -33,8 +34,9 @@ use self::operator::Operator;
 use super::trace::Trace;
 use super::{Nanos, Plan, Report, capture, entropy, temporary_folder, turns};
 
-/// The library draws random bytes once in a process. If a run did that, it would differ from its own repetition.
-/// Call it on another thread than the run's, whose random generator must not have been used yet.
+/// The library draws random bytes once in a process. If a run did that, it would differ from its
+/// own repetition. Call it on another thread than the run's, whose random generator must not have
+/// been used yet.
 pub(super) fn initialize_cryptography() {
     drop(Encryption::new(vec![Provider::file("aesgcm", "unused", &[0; 32])]));
 }

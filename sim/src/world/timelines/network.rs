@@ -20,7 +20,8 @@ const HEARTBEAT: Duration = Duration::from_millis(100);
 /// The messages that may wait in one direction of a peer connection.
 const PEER_BUFFER: usize = 1_024;
 
-/// The link of one process to its peers and its buckets. Clients reach it even while the line is cut.
+/// The link of one process to its peers and its buckets. Clients reach it even while the line is
+/// cut.
 #[derive(Clone)]
 pub(super) struct Line(watch::Sender<bool>);
 

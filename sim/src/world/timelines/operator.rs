@@ -1,4 +1,5 @@
-//! The operator, who goes through one incident after another, and after each does what the members' messages say.
+//! The operator, who goes through one incident after another, and after each does what the members'
+//! messages say.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -68,7 +69,8 @@ impl Operator {
         let context = Arc::clone(&self.context);
         // Incidents follow each other closely, so a shorter run finds as much for its cost.
         let end = Instant::now() + plan.length / 2;
-        // With a generator of their own, a seed keeps its incidents when the store sends one request more or less.
+        // With a generator of their own, a seed keeps its incidents when the store sends one
+        // request more or less.
         let mut incidents = Rng::new(plan.seed, 8);
         settle(&context, &mut self.production).await;
 

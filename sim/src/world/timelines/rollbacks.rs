@@ -17,7 +17,8 @@ use super::routines::{archived, await_archive, give_up, settle};
 /// The operator goes back by at most so many of the revisions that clients have seen.
 const REACH: usize = 200;
 
-/// Rolls back, perhaps from two terminals or while a member is stopped. The state before must stay restorable.
+/// Rolls back, perhaps from two terminals or while a member is stopped. The state before must stay
+/// restorable.
 pub(super) async fn roll_back(context: &Arc<Context>, site: &mut Site) {
     let Some(archive) = site.archive.clone() else { return };
     await_archive(context, site, Revision::FIRST).await;

@@ -1,4 +1,5 @@
-//! What the operator does after any incident: bring all members back, and check them and their archive.
+//! What the operator does after any incident: bring all members back, and check them and their
+//! archive.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -56,7 +57,8 @@ pub(super) async fn settle(context: &Arc<Context>, site: &mut Site) {
             let exit = machine.exit().await;
             if let Some(MemberError::Diverged(_)) = exit {
                 context.counts().divergences += 1;
-                // One repair is enough for all members, but an operator in a hurry may run it on each.
+                // One repair is enough for all members, but an operator in a hurry may run it on
+                // each.
                 if !has_repaired || context.chance(200) {
                     repair(context, machine).await;
                     has_repaired = true;
@@ -89,7 +91,8 @@ fn check_obeyed(context: &Context, written: Revision) {
     }
 }
 
-/// An informer that is ahead of its store waits for ever, and is told nothing. Only a wrong clock excuses that.
+/// An informer that is ahead of its store waits for ever, and is told nothing. Only a wrong clock
+/// excuses that.
 fn check_not_behind(context: &Context, site: &Site, written: Revision, informed: Revision) {
     let is_production = site.id == context.production.load(Relaxed);
     if is_production && written < informed && context.counts().clock_jumps == 0 {
@@ -139,7 +142,8 @@ pub(super) async fn await_archive(context: &Arc<Context>, site: &mut Site, revis
 /// Checks that what the leader counts as archived can be restored.
 pub(super) async fn check_archive(context: &Arc<Context>, site: &Site) {
     let (Some(archive), Some(point)) = (&site.archive, archived(site)) else { return };
-    // A restore may fail while the leader merges segments, and is then run again. A copy stands still.
+    // A restore may fail while the leader merges segments, and is then run again. A copy stands
+    // still.
     let terminal = Terminal::new(context);
     let store = terminal.open_archive(&archive.copy());
 

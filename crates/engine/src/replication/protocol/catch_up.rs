@@ -19,7 +19,8 @@ pub(super) const FAST_POLL: Duration = Duration::from_millis(50);
 const REACHABLE_FOR: Duration = SLOW_POLL.saturating_add(Duration::from_millis(500));
 /// How long a read waits for an entry before the member looks for it in the journal.
 const DELIVERY_DELAY: Duration = Duration::from_millis(10);
-/// The limits for entries that wait behind a gap. The oldest go first, and are read from the journal.
+/// The limits for entries that wait behind a gap. The oldest go first, and are read from the
+/// journal.
 const MAX_EARLY_ENTRIES: usize = 256;
 const MAX_EARLY_BYTES: usize = 16 << 20;
 
@@ -35,8 +36,8 @@ pub(super) struct CatchUp {
     reachable_since: Option<Duration>,
     /// The newest entry that a linearizable read waits for.
     wanted: Position,
-    /// Entries that the leader delivered after a gap. Without them a follower would hardly gain on a busy leader if
-    /// reads take as long as appends.
+    /// Entries that the leader delivered after a gap. Without them a follower would hardly gain on
+    /// a busy leader if reads take as long as appends.
     early: BTreeMap<Slot, (Option<Nonce>, Bytes)>,
 }
 
@@ -53,7 +54,8 @@ impl CatchUp {
         }
     }
 
-    /// Reads the entries after the applied ones. An append in flight finds out by itself what its slot holds.
+    /// Reads the entries after the applied ones. An append in flight finds out by itself what its
+    /// slot holds.
     pub(super) fn read(&mut self, step: &mut Step<'_>) {
         if !self.reading && !step.local.appending {
             self.reading = true;
@@ -140,7 +142,8 @@ impl CatchUp {
         }
     }
 
-    /// Gets the entries up to `position` for a linearizable read. A `connected` leader has a moment to deliver them.
+    /// Gets the entries up to `position` for a linearizable read. A `connected` leader has a moment
+    /// to deliver them.
     pub(super) fn want(&mut self, step: &mut Step<'_>, position: Position, connected: bool) {
         if position <= step.applied() {
             return;

@@ -1,8 +1,9 @@
-//! Decides whether the journal answers this member, from the reads and appends that the member makes anyway.
+//! Decides whether the journal answers this member, from the reads and appends that the member
+//! makes anyway.
 //!
-//! An idle member reads the journal once a second, so watching costs no request. Only while a request has no answer does
-//! the member add a *probe*, a request for the end of the journal. It is small and has a connection of its own, so it
-//! tells an outage from a large entry on a slow link.
+//! An idle member reads the journal once a second, so watching costs no request. Only while a
+//! request has no answer does the member add a *probe*, a request for the end of the journal. It is
+//! small and has a connection of its own, so it tells an outage from a large entry on a slow link.
 
 use std::time::Duration;
 
@@ -10,14 +11,17 @@ use state::Position;
 
 use super::event::{Action, Config, Step};
 
-/// A member is cut off after this many election time-outs without an answer. etcd takes three to five of them to end
-/// the streams that require a leader.
+/// A member is cut off after this many election time-outs without an answer. etcd takes three to
+/// five of them to end the streams that require a leader.
 const PATIENCE_TIMEOUTS: u32 = 4;
-/// A short election time-out is chosen for the network between members, and says nothing about the database.
+/// A short election time-out is chosen for the network between members, and says nothing about the
+/// database.
 const MIN_PATIENCE: Duration = Duration::from_secs(2);
-/// The bytes per second of the slowest link on which a large append still counts as making progress.
+/// The bytes per second of the slowest link on which a large append still counts as making
+/// progress.
 const MIN_BANDWIDTH: u64 = 64 << 10;
-/// Steps follow one another at least at every tick. After a longer pause the member itself was not running.
+/// Steps follow one another at least at every tick. After a longer pause the member itself was not
+/// running.
 const MAX_STEP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// For how long the journal may be silent before the member counts as cut off.
@@ -73,8 +77,8 @@ impl JournalContact {
         self.waiting_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
-    /// Begins a step. Time in which the member did not run is not the journal's fault: after a suspension or a long
-    /// apply, the answer is probably the next event.
+    /// Begins a step. Time in which the member did not run is not the journal's fault: after a
+    /// suspension or a long apply, the answer is probably the next event.
     pub(super) fn begin_step(&mut self, now: Duration) {
         let pause = now.saturating_sub(self.last_step).saturating_sub(MAX_STEP_INTERVAL);
         self.last_step = now;
@@ -117,7 +121,8 @@ impl JournalContact {
         self.last_probe = step.now;
         let Some(end) = end else { return };
 
-        // A leader that was cut off may have been replaced. It must not report that it leads before it has seen all entries.
+        // A leader that was cut off may have been replaced. It must not report that it leads before
+        // it has seen all entries.
         if !self.cut_off || end <= step.applied() {
             self.read_answered(step);
         }
@@ -155,7 +160,8 @@ impl JournalContact {
             self.probe(step);
         }
 
-        // On a journal that is slow already, a request may queue behind another, or need a second round trip.
+        // On a journal that is slow already, a request may queue behind another, or need a second
+        // round trip.
         let limit = patience + self.latency.min(patience / 2);
         if !self.cut_off && (wait >= limit || self.is_append_stuck(step)) {
             self.cut_off = true;
@@ -163,7 +169,8 @@ impl JournalContact {
         }
     }
 
-    /// True if appends take longer than their size explains. A database may well answer probes and take no writes.
+    /// True if appends take longer than their size explains. A database may well answer probes and
+    /// take no writes.
     fn is_append_stuck(&self, step: &Step<'_>) -> bool {
         let transfer = transfer_time(step.local.append_bytes);
         let limit = patience(&step.config).saturating_mul(2).saturating_add(transfer);

@@ -1,4 +1,5 @@
-//! Detects a corrupt state. The leader has all members compute a digest at the same slot and appends its own result.
+//! Detects a corrupt state. The leader has all members compute a digest at the same slot and
+//! appends its own result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use super::event::{Action, Step};
 const MAX_DIGESTS: usize = 8;
 /// The entries that one comparison appends.
 const OWN_ENTRIES: u64 = 2;
-/// A digest reads every value. Comparisons are so far apart that they take this much of the disk on average.
+/// A digest reads every value. Comparisons are so far apart that they take this much of the disk on
+/// average.
 const DISK_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// The newest digests of this member and of the leader, by slot. Either may arrive first.

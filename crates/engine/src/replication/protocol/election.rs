@@ -6,8 +6,8 @@ use super::catch_up::SLOW_POLL;
 use super::contact::patience;
 use super::event::{Config, Step};
 
-/// A new leader that appends is not replaced for this many election time-outs. Otherwise two members that cannot
-/// reach each other would take turns for ever.
+/// A new leader that appends is not replaced for this many election time-outs. Otherwise two
+/// members that cannot reach each other would take turns for ever.
 const GRACE_TIMEOUTS: u32 = 10;
 
 /// The reason to replace the leader.
@@ -19,7 +19,8 @@ pub(super) enum Failure {
     Silent,
     /// Connections to it fail, which suggests that its process has ended.
     Unreachable,
-    /// It sends heartbeats but appends nothing: it is cut off from the journal, and this member is not.
+    /// It sends heartbeats but appends nothing: it is cut off from the journal, and this member is
+    /// not.
     Stalled,
 }
 
@@ -35,7 +36,8 @@ pub(super) struct FailureDetector {
     outage: Option<(Duration, u32)>,
     /// Until when the leader is excused, because the journal was away for this member too.
     excused_until: Option<Duration>,
-    /// The journal has answered since then. A journal that is always slow excuses a silent leader only once.
+    /// The journal has answered since then. A journal that is always slow excuses a silent leader
+    /// only once.
     is_excuse_final: bool,
 }
 
@@ -59,8 +61,9 @@ impl FailureDetector {
         self.is_excuse_final = false;
     }
 
-    /// Notes for how long this member has been waiting for the journal. If the journal is away for all, the leader sends
-    /// its followers away, and needs a moment to notice its return. Replacing it then would gain nothing.
+    /// Notes for how long this member has been waiting for the journal. If the journal is away for
+    /// all, the leader sends its followers away, and needs a moment to notice its return. Replacing
+    /// it then would gain nothing.
     pub(super) fn journal_waited(&mut self, step: &Step<'_>, wait: Duration) {
         // The leader's wait may have begun one read earlier.
         if wait + SLOW_POLL < patience(&step.config) {
@@ -86,8 +89,9 @@ impl FailureDetector {
         self.outage.get_or_insert((now, 0)).1 += 1;
     }
 
-    /// Judges the leader. `blocked` is how long a forwarded command has waited while the journal was reachable, and
-    /// `expected` how long its append should take. A learner never finds a failure, because it may not lead.
+    /// Judges the leader. `blocked` is how long a forwarded command has waited while the journal
+    /// was reachable, and `expected` how long its append should take. A learner never finds a
+    /// failure, because it may not lead.
     pub(super) fn failure(
         &self,
         step: &Step<'_>,
@@ -131,7 +135,8 @@ impl FailureDetector {
     }
 }
 
-/// This member's extra wait by its rank among the voters, so that two rarely claim at once. `None` for a learner.
+/// This member's extra wait by its rank among the voters, so that two rarely claim at once. `None`
+/// for a learner.
 fn stagger(step: &Step<'_>) -> Option<Duration> {
     let voters = step.cluster().members().iter().filter(|(_, member)| !member.learner);
     let (rank, _) = (0..).zip(voters).find(|(_, (id, _))| **id == step.config.member)?;

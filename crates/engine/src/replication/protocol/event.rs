@@ -126,8 +126,8 @@ pub(crate) struct Forwarded {
 /// Something that the driver must do.
 #[derive(Debug)]
 pub(crate) enum Action {
-    /// Close all peer connections. A leader resets all leases to their full TTL; a follower drops the queued commands
-    /// that no local client waits for.
+    /// Close all peer connections. A leader resets all leases to their full TTL; a follower drops
+    /// the queued commands that no local client waits for.
     BeginEpoch,
     /// Append these commands as an entry of their own.
     Append(Vec<Command>),
@@ -178,7 +178,8 @@ pub(crate) enum Action {
     },
     /// Close the connection to the leader. No event of it may follow.
     Disconnect,
-    /// Close the connections of all followers and refuse new ones, as a member does that does not lead.
+    /// Close the connections of all followers and refuse new ones, as a member does that does not
+    /// lead.
     DismissFollowers,
     /// Accept followers again.
     AdmitFollowers,

@@ -1,4 +1,5 @@
-//! The role of every member but the leader: connect, forward, and claim the next epoch if the leader fails.
+//! The role of every member but the leader: connect, forward, and claim the next epoch if the
+//! leader fails.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::replication::message::{FollowerMessage, Hello, LeaderMessage};
 use crate::status::Role;
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
-/// An idle detached member appends an empty entry this often, so that the leader keeps pausing for it.
+/// An idle detached member appends an empty entry this often, so that the leader keeps pausing for
+/// it.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// A member's data for an epoch that another member leads.
@@ -24,7 +26,8 @@ pub(super) struct Follower {
     connection: Connection,
     outstanding: Outstanding,
     detector: FailureDetector,
-    /// Another member has taken a slot. An append can succeed only after reading to the end of the journal.
+    /// Another member has taken a slot. An append can succeed only after reading to the end of the
+    /// journal.
     behind: bool,
 }
 
@@ -227,7 +230,8 @@ impl Follower {
             && self.connection == Connection::Open
             && self.detector.has_recent_message(step);
         match self.mode {
-            // Either the claim was not granted, or it lost its slot to a leader that would also win the next ones.
+            // Either the claim was not granted, or it lost its slot to a leader that would also win
+            // the next ones.
             Mode::Candidate if own || leader_is_back => {
                 tracing::info!(epoch = %step.epoch(), "withdrawing the claim");
                 (self.mode, self.behind) = (Mode::Forwarding, false);

@@ -1,7 +1,8 @@
 //! The commands that a follower has forwarded and not yet seen in the journal.
 //!
-//! A command takes effect at most once. Within an epoch it is sent again under the same number, and the leader skips
-//! numbers that it has seen. It returns to the backlog only when the epoch is over.
+//! A command takes effect at most once. Within an epoch it is sent again under the same number, and
+//! the leader skips numbers that it has seen. It returns to the backlog only when the epoch is
+//! over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,7 +63,8 @@ impl Outstanding {
                 }
             }
         }
-        // The journal advances, so a command that has timed out is no sign of a stalled leader: its refusal was lost.
+        // The journal advances, so a command that has timed out is no sign of a stalled leader: its
+        // refusal was lost.
         while self.longest_wait(step) > step.config.request_timeout {
             self.commands.pop_first();
         }
@@ -81,7 +83,8 @@ impl Outstanding {
         }
     }
 
-    /// Returns all commands to the backlog. An entry of the old epoch that holds them is void from now on.
+    /// Returns all commands to the backlog. An entry of the old epoch that holds them is void from
+    /// now on.
     pub(super) fn end_epoch(self, step: &mut Step<'_>) {
         assert!(
             self.epoch < Some(step.epoch()),

@@ -13,8 +13,9 @@ use crate::error::EngineError;
 use crate::level::{check_command, next_level};
 use crate::replication::message::LeaderMessage;
 
-/// A detached member must read the journal before each append, so it never wins a slot against a busy leader. The
-/// leader therefore pauses once in this many ticks, until `PAUSE_WINDOW` after the last sign of such a member.
+/// A detached member must read the journal before each append, so it never wins a slot against a
+/// busy leader. The leader therefore pauses once in this many ticks, until `PAUSE_WINDOW` after the
+/// last sign of such a member.
 const PAUSE_EVERY_TICKS: u32 = 10;
 const PAUSE_WINDOW: Duration = Duration::from_secs(10);
 /// A pause lasts for this many of the leader's own appends, and at least until the next tick.
@@ -27,8 +28,8 @@ pub(super) struct Leader {
     connections: BTreeMap<u64, MemberId>,
     /// Followers that announced their shutdown. They are not detached.
     shut_down: BTreeSet<MemberId>,
-    /// The newest command accepted from each process of a follower. Two may forward at the same time, until the older
-    /// learns of the newer.
+    /// The newest command accepted from each process of a follower. Two may forward at the same
+    /// time, until the older learns of the newer.
     accepted: BTreeMap<(MemberId, u64), ForwardedId>,
     /// The follower that is to lead the next epoch.
     successor: Option<MemberId>,
@@ -54,8 +55,8 @@ impl Leader {
         self.successor.is_some()
     }
 
-    /// A leader without the journal sends its followers away. Its heartbeats would tell them that there is a leader,
-    /// and keep those that reach the journal from electing one that works.
+    /// A leader without the journal sends its followers away. Its heartbeats would tell them that
+    /// there is a leader, and keep those that reach the journal from electing one that works.
     pub(super) fn follow_contact(&mut self, step: &mut Step<'_>, contact: &JournalContact) {
         match (self.has_dismissed, contact.is_cut_off()) {
             (false, true) => step.push(Action::DismissFollowers),

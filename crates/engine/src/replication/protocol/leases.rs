@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::event::{Action, Step};
 use crate::replication::message::{FollowerMessage, LeaseRequest, LeaseResponse};
 
-/// The requests in flight to the leader. They share the connection's queue with commands and must not fill it.
+/// The requests in flight to the leader. They share the connection's queue with commands and must
+/// not fill it.
 const MAX_IN_FLIGHT: usize = 512;
 
 /// Where a lease request goes in the member's present role.

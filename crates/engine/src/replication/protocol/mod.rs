@@ -1,7 +1,8 @@
 //! The replication protocol as a pure state machine: `step(now, event) -> actions`.
 //!
-//! It has no clock, randomness, task or channel. `event` lists its inputs and outputs, `leader` and `follower` are the
-//! two roles, and the other modules serve both. The files in `transcripts/` show it at work.
+//! It has no clock, randomness, task or channel. `event` lists its inputs and outputs, `leader` and
+//! `follower` are the two roles, and the other modules serve both. The files in `transcripts/` show
+//! it at work.
 
 mod catch_up;
 mod contact;
@@ -40,14 +41,16 @@ pub(super) const TICK: Duration = Duration::from_millis(25);
 pub(super) enum Leadership {
     /// There is a leader, as far as this member knows.
     Present,
-    /// There has been no sign of one for longer than an election should take. Requests that require one are refused.
+    /// There has been no sign of one for longer than an election should take. Requests that require
+    /// one are refused.
     Missing,
     /// None is to be expected soon. Streams that require one end too.
     Gone,
 }
 
-/// One member's side of the protocol. It decides who leads and where commands go. Whether an entry counts is decided by
-/// its slot and epoch alone, so a wrong time-out here costs time and never data.
+/// One member's side of the protocol. It decides who leads and where commands go. Whether an entry
+/// counts is decided by its slot and epoch alone, so a wrong time-out here costs time and never
+/// data.
 pub(super) struct Protocol {
     config: Config,
     /// The epoch that `role` belongs to.
@@ -60,7 +63,8 @@ pub(super) struct Protocol {
     missing_since: Option<Duration>,
     leases: LeaseRequests,
     digests: Digests,
-    /// The journal has refused an append since the last tick. A claim is not repeated before the next one.
+    /// The journal has refused an append since the last tick. A claim is not repeated before the
+    /// next one.
     refused: bool,
     /// The cluster's level and the member that holds it back, as last logged.
     logged_level: Option<(Level, Option<String>)>,
@@ -191,8 +195,8 @@ impl Protocol {
             }
         };
 
-        // This counts from the member's own observation, not from the leader's last message. After a suspension that
-        // message is old, but newer ones are about to be read.
+        // This counts from the member's own observation, not from the leader's last message. After
+        // a suspension that message is old, but newer ones are about to be read.
         self.missing_since = is_missing.then(|| self.missing_since.unwrap_or(step.now));
         let limit = 2 * step.config.election_timeout;
         self.leadership = match self.missing_since {

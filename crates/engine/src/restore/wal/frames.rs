@@ -1,7 +1,8 @@
 //! The frames of a write-ahead log, one after the other through its files, each checked.
 //!
-//! A frame is eight bytes of length (the top byte gives the padding), a record, and padding to a multiple of eight. A zero
-//! length ends a file. An incomplete frame at the end of the last file was never acknowledged.
+//! A frame is eight bytes of length (the top byte gives the padding), a record, and padding to a
+//! multiple of eight. A zero length ends a file. An incomplete frame at the end of the last file
+//! was never acknowledged.
 
 use std::io;
 use std::os::unix::fs::FileExt;

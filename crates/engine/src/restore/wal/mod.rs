@@ -1,6 +1,7 @@
 //! Reads and checks the write-ahead log of a stopped etcd.
 //!
-//! The first pass checks every record and finds the entries that no later leader has overwritten. The second reads those.
+//! The first pass checks every record and finds the entries that no later leader has overwritten.
+//! The second reads those.
 
 mod frames;
 mod record;

@@ -390,7 +390,8 @@ async fn a_revision_of_many_turns_is_one_response_and_a_late_watcher_gets_all_of
     store.write(&keys.iter().map(|key| (key.as_bytes(), Some(&b""[..]))).collect::<Vec<_>>());
     store.publish();
 
-    // The hub has begun the revision, and each of these comes while the one before reads it from history.
+    // The hub has begun the revision, and each of these comes while the one before reads it from
+    // history.
     tokio::task::yield_now().await;
     assert!(store.hub.seen() < store.revision());
     let mut responses = Vec::new();

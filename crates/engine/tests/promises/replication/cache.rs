@@ -51,7 +51,8 @@ async fn lost_and_damaged_files_are_fetched_again_if_there_is_another_copy() {
     assert_eq!(value_files(&own).len(), files.len());
 }
 
-/// A cluster whose values are on disk and whose journal is trimmed, after the first pass of each background check.
+/// A cluster whose values are on disk and whose journal is trimmed, after the first pass of each
+/// background check.
 async fn filled(dir: &tempfile::TempDir) -> (Cluster, [TestMember; 2]) {
     let journal = memory();
     let folder = Some(dir.path().to_owned());

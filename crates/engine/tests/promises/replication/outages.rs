@@ -1,4 +1,5 @@
-//! While the journal is away, members report no leader and leases do not run out. A slow journal is not away.
+//! While the journal is away, members report no leader and leases do not run out. A slow journal is
+//! not away.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -176,7 +177,8 @@ async fn a_lease_that_nobody_renews_ends_in_spite_of_repeated_outages() {
             set_cut(&links, false);
             sleep(2 * SECOND).await;
 
-            // The TTL and the grace are ten rounds, but the end of each outage is noticed up to a second late.
+            // The TTL and the grace are ten rounds, but the end of each outage is noticed up to a
+            // second late.
             rounds += 1;
             assert!(rounds <= 20, "{outage:?}");
         }

@@ -1,5 +1,5 @@
-//! Repair of a journal that has lost entries: all members go on from the state of either the database or one member,
-//! whether they run at that time or not.
+//! Repair of a journal that has lost entries: all members go on from the state of either the
+//! database or one member, whether they run at that time or not.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -98,7 +98,8 @@ pub(super) fn value(of: &TestMember, key: &str) -> Option<String> {
     view.get(key.as_bytes()).map(|found| String::from_utf8_lossy(&found.value.read()).into_owned())
 }
 
-/// Two members have seen ten puts, of which the journal has lost four. A third has written two others, and still runs.
+/// Two members have seen ten puts, of which the journal has lost four. A third has written two
+/// others, and still runs.
 async fn diverged(level: Level) -> (Site, TestMember) {
     let mut site = Site::new(3);
     site.cluster.options.level = level;

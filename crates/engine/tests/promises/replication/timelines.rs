@@ -1,4 +1,5 @@
-//! Timelines that members begin: a rollback, and the jump after a database may have forgotten entries.
+//! Timelines that members begin: a rollback, and the jump after a database may have forgotten
+//! entries.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

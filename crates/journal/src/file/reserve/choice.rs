@@ -24,8 +24,8 @@ pub enum Purpose {
     Journal,
     /// A checkpoint. It leaves the journal's pieces alone.
     Checkpoint,
-    /// A value file that replaces others. It also leaves the piece for the checkpoint, without which
-    /// the replaced files cannot be removed.
+    /// A value file that replaces others. It also leaves the piece for the checkpoint, without
+    /// which the replaced files cannot be removed.
     Rewrite,
     /// A file that frees no disk space. It gets no piece.
     Growth,

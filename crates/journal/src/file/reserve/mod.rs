@@ -1,10 +1,11 @@
 //! Disk space that a member holds back, so that it can still delete and compact on a full disk.
 //!
-//! Freeing space takes space first: a journal entry for the delete, a checkpoint without the deleted
-//! data, perhaps a rewritten value file. The reserve is a folder of allocated files, the *pieces*.
-//! When the file system refuses a new file, a piece is renamed to it and overwritten. The blocks
-//! never become free in between, so the program that filled the disk cannot take them. For the same
-//! reason a file that is no longer needed becomes a piece again while the reserve is incomplete.
+//! Freeing space takes space first: a journal entry for the delete, a checkpoint without the
+//! deleted data, perhaps a rewritten value file. The reserve is a folder of allocated files, the
+//! *pieces*. When the file system refuses a new file, a piece is renamed to it and overwritten. The
+//! blocks never become free in between, so the program that filled the disk cannot take them. For
+//! the same reason a file that is no longer needed becomes a piece again while the reserve is
+//! incomplete.
 
 mod choice;
 mod pool;
@@ -121,7 +122,8 @@ impl Reserve {
         self.0.as_ref().is_some_and(|inner| pool::looks_full(&*inner.disk, &inner.dir))
     }
 
-    /// True if a piece has been deleted, so that [`Reserve::keep`] should replace it. Does not wait for other work.
+    /// True if a piece has been deleted, so that [`Reserve::keep`] should replace it. Does not wait
+    /// for other work.
     #[must_use]
     pub fn has_lost_pieces(&self) -> bool {
         let pool = self.0.as_ref().and_then(|inner| inner.pool.try_lock());

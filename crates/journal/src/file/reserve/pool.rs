@@ -49,7 +49,8 @@ impl Pool {
         Self { disk, dir, pieces: Vec::new(), needs: None, next_number: 0, is_loaded: false }
     }
 
-    /// Finds the pieces of an earlier run and removes all other files. False if that was done before.
+    /// Finds the pieces of an earlier run and removes all other files. False if that was done
+    /// before.
     pub(super) fn load(&mut self) -> io::Result<bool> {
         if self.is_loaded {
             return Ok(false);
@@ -172,8 +173,8 @@ impl Pool {
         Ok(())
     }
 
-    /// Fails unless [`HEADROOM`] can be allocated. The free space that a file system reports ignores
-    /// disk quotas, and the blocks that only root may use.
+    /// Fails unless [`HEADROOM`] can be allocated. The free space that a file system reports
+    /// ignores disk quotas, and the blocks that only root may use.
     pub(super) fn probe(&self) -> io::Result<()> {
         self.disk.create_dir(&self.dir)?;
         let path = self.dir.join("probe");
@@ -247,8 +248,8 @@ impl Pool {
 }
 
 impl Adopted {
-    /// Overwrites the content, which may be deleted secrets or data under a retired key. `origin` is
-    /// the file's former path. Removes the file on failure.
+    /// Overwrites the content, which may be deleted secrets or data under a retired key. `origin`
+    /// is the file's former path. Removes the file on failure.
     pub(super) fn wipe(self, disk: &dyn Disk, origin: &Path) -> io::Result<Piece> {
         let wipe = || {
             // The old name must be gone for good first, or a crash would leave a journal file or a

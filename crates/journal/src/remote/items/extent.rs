@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use crate::Successor;
 
-/// A time on two clocks: the monotonic one stops during a suspend, and the wall clock can be set back.
+/// A time on two clocks: the monotonic one stops during a suspend, and the wall clock can be set
+/// back.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     steady: Instant,

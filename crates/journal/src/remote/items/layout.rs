@@ -1,6 +1,7 @@
 //! Names and kinds of items; see docs/format.md.
 //!
-//! The size of a partition may be limited (20 GB in Azure Cosmos DB), so slots and chunks are grouped in segments.
+//! The size of a partition may be limited (20 GB in Azure Cosmos DB), so slots and chunks are
+//! grouped in segments.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,8 +13,8 @@ use crate::{JournalError, Nonce};
 const MAX_NAME: usize = 200;
 const MAX_OBJECT: usize = 1000;
 
-/// A segment of slots, and one of chunks, as powers of two: 4,096 bodies of 1.4 MB and 64 of 60 MB stay far below 20 GB also
-/// in base64.
+/// A segment of slots, and one of chunks, as powers of two: 4,096 bodies of 1.4 MB and 64 of 60 MB
+/// stay far below 20 GB also in base64.
 const SEGMENT: u32 = 12;
 const CHUNKS: u32 = 6;
 
@@ -131,7 +132,8 @@ pub(super) const fn chunks_end(slot: u64) -> u64 {
     ((slot >> CHUNKS) + 1) << CHUNKS
 }
 
-/// Escapes every byte except letters, digits and `.-_` as `~XX`. Ids appear in URLs, where `%XX` would be decoded.
+/// Escapes every byte except letters, digits and `.-_` as `~XX`. Ids appear in URLs, where `%XX`
+/// would be decoded.
 fn encode(name: &str) -> String {
     let mut text = String::new();
     for byte in name.bytes() {
@@ -146,7 +148,8 @@ fn encode(name: &str) -> String {
 
 /// The content of the item `mark`: the log's cluster and its first slot.
 ///
-/// A slot below `first` may have been deleted and then created again by a delayed request, so it must be ignored.
+/// A slot below `first` may have been deleted and then created again by a delayed request, so it
+/// must be ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Beginning {
     pub(super) version: u32,

@@ -1,7 +1,7 @@
 //! Reads the first slot, the tail and single slots of a log that is stored as items.
 //!
-//! A response about a slot is valid only if the log's [`Beginning`] was read recently and is not after that slot: see
-//! [`ItemLog::slot`] and docs/invariants.md.
+//! A response about a slot is valid only if the log's [`Beginning`] was read recently and is not
+//! after that slot: see [`ItemLog::slot`] and docs/invariants.md.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -33,7 +33,8 @@ pub(super) enum SlotState {
 /// The newest entries that the member relies on, with the nonces in their slots.
 pub(super) type Compared = Vec<(Mark, Option<Nonce>)>;
 
-/// One client's access to a log, with its cached first slot and tail. The client's sessions share it.
+/// One client's access to a log, with its cached first slot and tail. The client's sessions share
+/// it.
 pub(super) struct ItemLog {
     pub(super) items: Arc<dyn Items>,
     pub(super) options: ItemOptions,
@@ -65,7 +66,8 @@ impl ItemLog {
         Ok(log)
     }
 
-    /// Creates the mark of a new log. Fails if slots or objects exist, because the mark was then deleted.
+    /// Creates the mark of a new log. Fails if slots or objects exist, because the mark was then
+    /// deleted.
     async fn begin(&self) -> Result<u64, Failure> {
         for partition in [self.layout.segment(1), self.layout.objects()] {
             let range = Range { partition, from: 0, to: segment_end(0), most: 1, bytes: 1 };
@@ -166,7 +168,8 @@ impl ItemLog {
         }
     }
 
-    /// The first free slot, and the nonces in the slots of known entries: all from the region that takes writes.
+    /// The first free slot, and the nonces in the slots of known entries: all from the region that
+    /// takes writes.
     pub(super) async fn state(&self, known: &[Mark]) -> Result<(u64, Compared), Failure> {
         for _ in 0..REGIONS {
             let region = self.items.region();
@@ -175,7 +178,8 @@ impl ItemLog {
             if !self.items.may_lose() {
                 return Ok(found);
             }
-            // Confirms afterwards that the responses came from the write region. The tag matches no item.
+            // Confirms afterwards that the responses came from the write region. The tag matches no
+            // item.
             let none = Some("\"none\"".to_owned());
             let untouched = self.beginning_item(&Beginning::new(&self.options.cluster), none);
             let current = self.items.reads_where_it_writes(untouched).await?;
@@ -186,8 +190,9 @@ impl ItemLog {
         Err(Failure::Unknown("the account's write region is being changed".into()))
     }
 
-    /// Searches the tail after the newest known entry, which a follower has from the leader, and compares that entry at
-    /// the same time. If it is not there, the search is repeated from the slots that this client has seen itself.
+    /// Searches the tail after the newest known entry, which a follower has from the leader, and
+    /// compares that entry at the same time. If it is not there, the search is repeated from the
+    /// slots that this client has seen itself.
     async fn find_tail_and_compare(&self, known: &[Mark]) -> Result<(u64, Compared), Failure> {
         let seen = self.tail();
         let from = known.iter().map(|mark| mark.slot.0 + 1).fold(seen, u64::max);
@@ -204,7 +209,8 @@ impl ItemLog {
         Ok((tail, compared))
     }
 
-    /// Finds the first free slot by exponential and then binary search. All slots before `from` must be taken.
+    /// Finds the first free slot by exponential and then binary search. All slots before `from`
+    /// must be taken.
     async fn find_tail(&self, from: u64) -> Result<u64, Failure> {
         if self.end().is_some() {
             return Ok(self.tail());
@@ -236,7 +242,8 @@ impl ItemLog {
         }
     }
 
-    /// Lowers the cached tail if the service has lost slots that this client saw but never returned to the member.
+    /// Lowers the cached tail if the service has lost slots that this client saw but never returned
+    /// to the member.
     async fn recede(&self, known: &[Mark]) -> Result<(), Failure> {
         let relied_on = known.iter().map(|mark| mark.slot.0 + 1).fold(self.first(), u64::max);
         let tail = self.tail();

@@ -1,8 +1,9 @@
-//! A journal on a service that creates, reads, replaces and deletes single items: a document store, or an object store
-//! with conditional writes.
+//! A journal on a service that creates, reads, replaces and deletes single items: a document store,
+//! or an object store with conditional writes.
 //!
-//! One item holds one slot. The service does not order writes to different items, so slot n+1 is created only after
-//! slot n is known to exist. A backend implements [`Items`]; [`ItemBackend`] does the rest.
+//! One item holds one slot. The service does not order writes to different items, so slot n+1 is
+//! created only after slot n is known to exist. A backend implements [`Items`]; [`ItemBackend`]
+//! does the rest.
 
 mod extent;
 mod layout;
@@ -44,7 +45,8 @@ impl Name {
         Self { partition, id: format!("{slot:020}") }
     }
 
-    /// The [`Item::slot`] of the item with this name, for services that list only names. `None` for a foreign name.
+    /// The [`Item::slot`] of the item with this name, for services that list only names. `None` for
+    /// a foreign name.
     #[must_use]
     pub fn slot(&self) -> Option<u64> {
         match self.id.split('.').next()? {
@@ -131,8 +133,8 @@ pub trait Items: Send + Sync + 'static {
     /// Reads one item. The read sees every write that was acknowledged before it.
     fn get(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>>;
 
-    /// The items of a partition with `from <= slot < to`, by slot, at most `most` of them, and none beyond about `bytes` of
-    /// bodies, but at least one if there is one.
+    /// The items of a partition with `from <= slot < to`, by slot, at most `most` of them, and none
+    /// beyond about `bytes` of bodies, but at least one if there is one.
     fn range(&self, purpose: Purpose, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>>;
 
     /// Like [`get`](Items::get), but the body may be omitted.
@@ -140,7 +142,8 @@ pub trait Items: Send + Sync + 'static {
         self.get(purpose, name)
     }
 
-    /// Like [`range`](Items::range) for a partition of slots. It may stop at the first free slot, or after any item.
+    /// Like [`range`](Items::range) for a partition of slots. It may stop at the first free slot,
+    /// or after any item.
     fn slots(&self, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
         self.range(Purpose::Read, range)
     }
@@ -166,8 +169,8 @@ pub trait Items: Send + Sync + 'static {
         false
     }
 
-    /// True while a response is arriving slowly. A read that is late is then not repeated, because that would only
-    /// start its transfer again.
+    /// True while a response is arriving slowly. A read that is late is then not repeated, because
+    /// that would only start its transfer again.
     fn is_receiving(&self) -> bool {
         false
     }
@@ -182,8 +185,8 @@ pub trait Items: Send + Sync + 'static {
         0
     }
 
-    /// Returns true if reads go to the write region, and redirects them otherwise. The check tries to replace
-    /// `untouched`, whose tag matches no item, so it changes nothing.
+    /// Returns true if reads go to the write region, and redirects them otherwise. The check tries
+    /// to replace `untouched`, whose tag matches no item, so it changes nothing.
     fn reads_where_it_writes(&self, _untouched: Item) -> BoxFuture<'_, Result<bool, Failure>> {
         ready(Ok(true)).boxed()
     }
@@ -204,14 +207,16 @@ pub struct ItemOptions {
     pub chunk: usize,
     /// The time for which the [`Beginning`] is cached.
     pub known_for: Duration,
-    /// The time between trimming a slot and deleting it. Must be far above `known_for`: see `docs/invariants.md`.
+    /// The time between trimming a slot and deleting it. Must be far above `known_for`: see
+    /// `docs/invariants.md`.
     pub removed_after: Duration,
     /// The interval of the task that deletes trimmed slots.
     pub remove_every: Duration,
 }
 
 impl ItemOptions {
-    /// The options for a service that takes items of `inline` bytes, and chunks of `chunk` bytes at the best price.
+    /// The options for a service that takes items of `inline` bytes, and chunks of `chunk` bytes at
+    /// the best price.
     #[must_use]
     pub fn new(log: String, cluster: String, [inline, chunk]: [usize; 2]) -> Self {
         Self {
@@ -237,7 +242,8 @@ impl ItemBackend {
     /// Reads the log's mark, or creates it for a new log.
     ///
     /// # Errors
-    /// When the service does not answer in time, or the log is damaged, of another cluster or of a newer version.
+    /// When the service does not answer in time, or the log is damaged, of another cluster or of a
+    /// newer version.
     pub async fn open(items: Arc<dyn Items>, options: ItemOptions) -> Result<Self, Failure> {
         ItemLog::open(items, options).await.map(|log| Self(Arc::new(log)))
     }
@@ -247,7 +253,8 @@ impl Backend for ItemBackend {
     fn connect(&self, role: Role) -> BoxFuture<'_, Result<Arc<dyn Session>, Failure>> {
         async move {
             let session: Arc<dyn Session> = Arc::new(ItemSession::new(Arc::clone(&self.0)));
-            // The client reconnects when it suspects stale responses, so the write region may have changed.
+            // The client reconnects when it suspects stale responses, so the write region may have
+            // changed.
             if self.0.connects_again(role) {
                 self.0.items.refresh().await?;
             }
@@ -266,7 +273,8 @@ impl Backend for ItemBackend {
 
     fn limits(&self) -> Limits {
         let options = &self.0.options;
-        // A batch is several requests, each of which ends in time, or goes on while its response keeps arriving.
+        // A batch is several requests, each of which ends in time, or goes on while its response
+        // keeps arriving.
         let batch = options.deadline * if self.detects_stalls() { 120 } else { 6 };
         Limits {
             slots: MAX_SLOT,

@@ -1,8 +1,9 @@
 //! A trim only updates the mark. The items are deleted later, in the background.
 //!
-//! A process deletes a slot after it has seen it trimmed for forty minutes on its monotonic clock. A member accepts a
-//! response about a slot only if it has read the mark within five minutes, including suspended time. So no member takes
-//! a deleted slot for a free one, however long a request was delayed. Clocks of different machines are never compared.
+//! A process deletes a slot after it has seen it trimmed for forty minutes on its monotonic clock.
+//! A member accepts a response about a slot only if it has read the mark within five minutes,
+//! including suspended time. So no member takes a deleted slot for a free one, however long a
+//! request was delayed. Clocks of different machines are never compared.
 
 use futures::FutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -29,8 +30,8 @@ pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
             return Ok(());
         }
 
-        // Each attempt looks at the last slot to be trimmed. The service may have gone back since the caller found the
-        // tail, and no member could start on a log that begins after its end.
+        // Each attempt looks at the last slot to be trimmed. The service may have gone back since
+        // the caller found the tail, and no member could start on a log that begins after its end.
         let item = log.beginning_item(&Beginning { first: before, ..beginning }, tag);
         let attempt = || async {
             let last = log.layout.slot(before - 1);

@@ -116,8 +116,8 @@ async fn append(log: &ItemLog, entry: Stored, after: [Mark; 2]) -> Result<Create
     if slot < log.refresh(Purpose::Append).await? {
         return Ok(Created::Nothing);
     }
-    // The service does not check the preceding slot. A loss between this check and the create is detected by the
-    // next append, which also checks the entry before the last.
+    // The service does not check the preceding slot. A loss between this check and the create is
+    // detected by the next append, which also checks the entry before the last.
     if log.items.may_lose() && !holds(log, &after).await? {
         return Ok(Created::Nothing);
     }
@@ -173,8 +173,8 @@ async fn inspect(log: &ItemLog, batch: ReadBatch) -> Result<BatchResult, Failure
     Ok(BatchResult { state, reads, slots, known })
 }
 
-/// The entries from `from` on, without a gap. A follower mostly finds nothing in the next slot, so that is read by
-/// name, which costs least; one that is behind reads a range.
+/// The entries from `from` on, without a gap. A follower mostly finds nothing in the next slot, so
+/// that is read by name, which costs least; one that is behind reads a range.
 async fn entries(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Stored>, Failure> {
     let tail = log.tail();
     if from < log.first() {

@@ -15,7 +15,8 @@ pub(super) struct TrimHistory {
 }
 
 impl TrimHistory {
-    /// Records `first`, and returns the slot below which all have been trimmed for at least `after`.
+    /// Records `first`, and returns the slot below which all have been trimmed for at least
+    /// `after`.
     pub(super) fn due(&mut self, first: u64, after: Duration) -> Option<u64> {
         if self.beginnings.back().is_none_or(|(last, _)| *last < first) {
             self.beginnings.push_back((first, Instant::now()));

@@ -48,7 +48,8 @@ impl<'a> SnapshotFile<'a> {
     }
 }
 
-/// etcd's default member. The state of a file journal lists none, and every restore replaces the members.
+/// etcd's default member. The state of a file journal lists none, and every restore replaces the
+/// members.
 fn default_member() -> Member {
     Member {
         id: 0x8e9e_05c5_2164_694d,

@@ -1,4 +1,5 @@
-//! `meridian doctor`: asks each member for its findings, compares the members and prints the result.
+//! `meridian doctor`: asks each member for its findings, compares the members and prints the
+//! result.
 
 mod arguments;
 mod cluster;

@@ -1,4 +1,5 @@
-//! The flags and environment variables with which etcdctl names members. Errors never repeat a possible password.
+//! The flags and environment variables with which etcdctl names members. Errors never repeat a
+//! possible password.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

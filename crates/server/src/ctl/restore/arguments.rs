@@ -23,7 +23,8 @@ pub enum Source {
 pub struct ArchiveSource {
     /// The archive.
     pub url: ArchiveUrl,
-    /// Its URL as it was given, with the parameters that a server needs too. A URL with a secret is refused.
+    /// Its URL as it was given, with the parameters that a server needs too. A URL with a secret is
+    /// refused.
     pub text: String,
     /// The state.
     pub selection: Selection,

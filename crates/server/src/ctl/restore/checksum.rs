@@ -1,4 +1,5 @@
-//! Verifies the SHA-256 at the end of a snapshot on a second thread, so that the file is read from disk only once.
+//! Verifies the SHA-256 at the end of a snapshot on a second thread, so that the file is read from
+//! disk only once.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -37,7 +38,8 @@ impl Checksum {
             return Ok(Self { path, computing: None });
         }
         if bytes % SECTOR != LENGTH {
-            // Report an invalid or truncated database first, since --skip-hash-check would not help.
+            // Report an invalid or truncated database first, since --skip-hash-check would not
+            // help.
             drop(Database::open(&path)?);
             let path = path.display();
             return Err(StoreError(if bytes % SECTOR == 0 {

@@ -10,7 +10,8 @@ use crate::ctl::progress::Lines;
 /// What happens to clients that have seen a revision which the restored store gives out again.
 const RISK: &str = "caches such as those of Kubernetes then stay wrong without an error";
 
-/// Raises the revision of `state` as `jump` says. `archived` is the highest revision in the source, if that is an archive.
+/// Raises the revision of `state` as `jump` says. `archived` is the highest revision in the source,
+/// if that is an archive.
 pub(super) fn carry_out(
     jump: Jump,
     state: &mut State,

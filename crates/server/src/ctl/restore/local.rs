@@ -27,8 +27,8 @@ pub(super) struct LocalSource<'a> {
 }
 
 impl LocalSource<'_> {
-    /// Converts an etcd snapshot to the data directory's checkpoint without loading its keys. Returns `None` if the source
-    /// or the flags need the state in memory.
+    /// Converts an etcd snapshot to the data directory's checkpoint without loading its keys.
+    /// Returns `None` if the source or the flags need the state in memory.
     pub(super) fn transcribe(
         &self,
         lines: &mut Lines<'_>,

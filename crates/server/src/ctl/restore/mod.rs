@@ -1,5 +1,5 @@
-//! `meridian restore`: creates a data directory or fills a shared journal. The source is an archive, an etcd snapshot or
-//! data directory, or a checkpoint or data directory of Meridian.
+//! `meridian restore`: creates a data directory or fills a shared journal. The source is an
+//! archive, an etcd snapshot or data directory, or a checkpoint or data directory of Meridian.
 
 mod archived;
 mod arguments;

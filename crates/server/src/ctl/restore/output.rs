@@ -86,7 +86,8 @@ impl<'a> Output<'a> {
         Ok(Self { options, runtime, journal })
     }
 
-    /// Raises the revision and writes the state. With a shared journal, `destination` only holds temporary files.
+    /// Raises the revision and writes the state. With a shared journal, `destination` only holds
+    /// temporary files.
     pub(super) fn write(
         mut self,
         mut contents: Contents,

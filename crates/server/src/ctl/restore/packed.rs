@@ -1,5 +1,5 @@
-//! Decompresses a snapshot, recognized by its magic number, into an unnamed temporary file on the file system of the new
-//! data directory.
+//! Decompresses a snapshot, recognized by its magic number, into an unnamed temporary file on the
+//! file system of the new data directory.
 
 use std::cell::Cell;
 use std::fs::{self, File};

@@ -1,4 +1,5 @@
-//! `meridian restore --replace`: begins a timeline with the restored state in a cluster that exists.
+//! `meridian restore --replace`: begins a timeline with the restored state in a cluster that
+//! exists.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! `meridian rollback`: shows what going back to an earlier state would change, asks, and has a member do it.
+//! `meridian rollback`: shows what going back to an earlier state would change, asks, and has a
+//! member do it.
 
 mod arguments;
 
@@ -84,7 +85,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Makes one call, and prints its preview. Returns the result if the call has carried out the rollback.
+    /// Makes one call, and prints its preview. Returns the result if the call has carried out the
+    /// rollback.
     fn call(&mut self, request: &pb::RollbackRequest) -> Result<Option<pb::Done>, String> {
         let (runtime, limit) = (self.runtime, self.remote.command_timeout);
         let explain = |failure| explain(failure, request.carry_out);
@@ -147,7 +149,8 @@ impl Session<'_> {
         if answer.trim() == "yes" { Ok(()) } else { Err("nothing was rolled back".into()) }
     }
 
-    /// Waits until each endpoint serves the new timeline. The rollback has happened whatever this finds.
+    /// Waits until each endpoint serves the new timeline. The rollback has happened whatever this
+    /// finds.
     fn report_members(&mut self, first_revision: i64) {
         let deadline = Instant::now() + self.remote.command_timeout;
         let waits =
@@ -216,7 +219,8 @@ fn describe(preview: pb::Preview) -> String {
     )
 }
 
-/// A member's own errors say whether the store has changed. Nothing is known after a broken connection.
+/// A member's own errors say whether the store has changed. Nothing is known after a broken
+/// connection.
 fn explain(failure: Failure, was_carrying_out: bool) -> String {
     match failure {
         Failure::Status(Code::FailedPrecondition | Code::Unknown, why) => why,

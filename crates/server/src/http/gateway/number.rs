@@ -1,4 +1,5 @@
-//! Integers as `protojson` accepts them: `12`, `"12"` or `1.2e1`. Parsing is exact, never through `f64`.
+//! Integers as `protojson` accepts them: `12`, `"12"` or `1.2e1`. Parsing is exact, never through
+//! `f64`.
 
 use std::str::FromStr;
 

@@ -9,8 +9,8 @@ use super::encode::{self, Malformed, WireValue, is_default};
 use super::schema::{Field, Kind, Schema};
 use crate::grpc::{PREFIX, message_length};
 
-/// Turns the pieces of one message into pieces of JSON. It enters nested messages and fields of bytes that are not
-/// complete yet, so it keeps next to nothing between two pieces.
+/// Turns the pieces of one message into pieces of JSON. It enters nested messages and fields of
+/// bytes that are not complete yet, so it keeps next to nothing between two pieces.
 pub(super) struct Transcoder {
     schema: &'static Schema,
     /// The schema index of the message, until its first piece has come.
@@ -134,7 +134,8 @@ impl Transcoder {
         Ok(true)
     }
 
-    /// Base64 encodes three bytes at a time, so only the last part of a field may have another length.
+    /// Base64 encodes three bytes at a time, so only the last part of a field may have another
+    /// length.
     fn continue_bytes(&mut self, json: &mut String) -> bool {
         let is_complete = self.input.len() >= self.bytes_left;
         let count = if is_complete { self.bytes_left } else { self.input.len() / 3 * 3 };

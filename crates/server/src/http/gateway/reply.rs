@@ -160,14 +160,15 @@ impl JsonText {
         Self { message, messages, form, deadline, meter, boundaries, transcoder: None }
     }
 
-    /// The rest of the text. The HTTP status is sent by then, so an error is its last line. Inside a message that leaves
-    /// the JSON before it invalid, and no client can take it for complete.
+    /// The rest of the text. The HTTP status is sent by then, so an error is its last line. Inside
+    /// a message that leaves the JSON before it invalid, and no client can take it for complete.
     fn into_chunks(self) -> impl Stream<Item = Bytes> + Send {
         stream::unfold(Some(self), |text| async move {
             let mut text = text?;
             let is_in_message = text.transcoder.is_some();
             if is_in_message {
-                // An HTTP/1 connection would otherwise keep its thread for as long as the socket takes data.
+                // An HTTP/1 connection would otherwise keep its thread for as long as the socket
+                // takes data.
                 tokio::task::yield_now().await;
             }
             match text.next().await? {

@@ -185,8 +185,8 @@ async fn answer(
     }
 }
 
-/// Sends each line of the response as a message. A long one is sent in frames as it comes, so that it is never whole in
-/// memory.
+/// Sends each line of the response as a message. A long one is sent in frames as it comes, so that
+/// it is never whole in memory.
 async fn send_lines(mut body: ReplyBody, to_client: &mut (impl futures::Sink<Message> + Unpin)) {
     let mut rest = BytesMut::new();
     let mut next_frame = Data::Text;

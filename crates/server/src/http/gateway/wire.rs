@@ -2,8 +2,8 @@
 
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 
-/// A message in the making. The lengths of the long messages in it are inserted at the end, in one pass:
-/// copying each into its parent would copy a large value once for every level above it.
+/// A message in the making. The lengths of the long messages in it are inserted at the end, in one
+/// pass: copying each into its parent would copy a large value once for every level above it.
 #[derive(Default)]
 pub(super) struct Wire {
     /// Everything but those lengths.
@@ -34,8 +34,9 @@ impl Wire {
         write(self)?;
         let value = (self.size() - before) as u64;
         if let Ok(short @ ..0x80) = u8::try_from(value) {
-            // Moving so few bytes is cheap, and a note for each of a million empty messages would take more memory than
-            // the request. The messages inside are shorter still, so this one has the last note.
+            // Moving so few bytes is cheap, and a note for each of a million empty messages would
+            // take more memory than the request. The messages inside are shorter still, so this one
+            // has the last note.
             let Length { offset, .. } = self.lengths.remove(index);
             self.bytes.insert(offset, short);
             return Ok(());

@@ -17,7 +17,8 @@ use crate::wire::etcdserverpb::{ResponseHeader, WatchResponse};
 /// The size that a fragment is taken to have besides its events: a typical header and the watch id.
 const FRAGMENT_OVERHEAD: usize = 40;
 
-/// A response that has no events: a watcher was created or cancelled, or a notification of progress.
+/// A response that has no events: a watcher was created or cancelled, or a notification of
+/// progress.
 pub(in crate::rpc) fn without_events(header: ResponseHeader, response: Response) -> Bytes {
     frame(&WatchResponse {
         header: Some(header),
@@ -30,8 +31,8 @@ pub(in crate::rpc) fn without_events(header: ResponseHeader, response: Response)
     })
 }
 
-/// A small response whose events go to several watchers, and are encoded only once for all of them. `None` if it has to
-/// be made by [`EventMessages`].
+/// A small response whose events go to several watchers, and are encoded only once for all of them.
+/// `None` if it has to be made by [`EventMessages`].
 pub(in crate::rpc) fn with_shared_events(
     header: &ResponseHeader,
     watch_id: i64,
@@ -55,8 +56,8 @@ pub(in crate::rpc) fn with_shared_events(
     }))
 }
 
-/// Encodes events if that needs no wait. The result takes from the allowance, because it lives until the slowest of the
-/// watchers has got it.
+/// Encodes events if that needs no wait. The result takes from the allowance, because it lives
+/// until the slowest of the watchers has got it.
 fn encode_at_once(events: &Events, memory: &Allowance) -> Option<Bytes> {
     let view = events.view().get()?;
     let mut out = BytesMut::new();
@@ -77,8 +78,9 @@ fn encode_at_once(events: &Events, memory: &Allowance) -> Option<Bytes> {
     Some(reserved(out, memory))
 }
 
-/// The events of one response: one message, or several fragments if the watcher allows that. Fragments end between
-/// events, so one event alone may exceed their size. All but the last have `fragment` set.
+/// The events of one response: one message, or several fragments if the watcher allows that.
+/// Fragments end between events, so one event alone may exceed their size. All but the last have
+/// `fragment` set.
 pub(in crate::rpc) struct EventMessages {
     header: ResponseHeader,
     watch_id: i64,

@@ -1,11 +1,13 @@
 //! Makes the responses that have records, piece by piece and directly from a view.
 //!
-//! Protobuf puts the length of a message before it, so each is made in two readings: one adds up lengths and reads no
-//! value, the other writes the bytes as fast as the client takes them. Both go in turns (`reader.rs`), so a response of any
-//! size needs about one piece of memory (`writer.rs`), delays no other call, and ends when its client leaves.
+//! Protobuf puts the length of a message before it, so each is made in two readings: one adds up
+//! lengths and reads no value, the other writes the bytes as fast as the client takes them. Both go
+//! in turns (`reader.rs`), so a response of any size needs about one piece of memory (`writer.rs`),
+//! delays no other call, and ends when its client leaves.
 //!
-//! `unary.rs` makes the responses of the KV service and of leases, whose other fields `shape.rs` encodes. `chunks.rs` makes
-//! those of `RangeStream`, and `events.rs` those of a watch. Tests check that the bytes equal prost's.
+//! `unary.rs` makes the responses of the KV service and of leases, whose other fields `shape.rs`
+//! encodes. `chunks.rs` makes those of `RangeStream`, and `events.rs` those of a watch. Tests check
+//! that the bytes equal prost's.
 
 mod chunks;
 mod events;
@@ -34,7 +36,8 @@ use crate::observe::metrics::Metrics;
 
 /// Sends a response that has been measured. `explain` turns a failure into the call's status.
 ///
-/// The first piece is made before the headers are sent, so most failures are an ordinary error of the call.
+/// The first piece is made before the headers are sent, so most failures are an ordinary error of
+/// the call.
 pub(super) async fn deliver(
     mut reader: Reader,
     response: UnaryResponse,

@@ -1,5 +1,5 @@
-//! Protobuf's encoding of the fields of responses. Every tag here is one byte, and a field with its default value is left
-//! out.
+//! Protobuf's encoding of the fields of responses. Every tag here is one byte, and a field with its
+//! default value is left out.
 
 use bytes::BufMut;
 use state::KvRef;

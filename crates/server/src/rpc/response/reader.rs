@@ -1,8 +1,8 @@
 //! Gives a job its turns on a view, and chooses the thread for each.
 //!
-//! Most jobs end within their first turn, which is short and runs on the connection's thread. The others go on in turns
-//! on blocking threads. They queue for each turn, so they share the cores evenly, and a job whose call is dropped gets no
-//! further one.
+//! Most jobs end within their first turn, which is short and runs on the connection's thread. The
+//! others go on in turns on blocking threads. They queue for each turn, so they share the cores
+//! evenly, and a job whose call is dropped gets no further one.
 
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
@@ -15,11 +15,12 @@ use tokio::sync::Semaphore;
 use super::protobuf::MAX_MESSAGE;
 use crate::grpc::{Code, Status};
 
-/// Long turns keep a core busy, so more of them at once would only delay the threads that serve connections. Threads
-/// belong to the process, and so does this.
+/// Long turns keep a core busy, so more of them at once would only delay the threads that serve
+/// connections. Threads belong to the process, and so does this.
 static LONG_TURNS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, NonZero::get)));
-/// Short turns that wait for the disk have a queue of their own, so that a small read does not wait for long turns.
+/// Short turns that wait for the disk have a queue of their own, so that a small read does not wait
+/// for long turns.
 static DISK_TURNS: Semaphore = Semaphore::const_new(16);
 
 /// The reason for which a job has returned without its result.
@@ -52,7 +53,8 @@ pub(in crate::rpc) enum Failure {
 }
 
 impl Failure {
-    /// The status of a call whose write is committed at `revision`. No code here makes a client repeat the call.
+    /// The status of a call whose write is committed at `revision`. No code here makes a client
+    /// repeat the call.
     pub(in crate::rpc) fn after_write(self, revision: Revision) -> Status {
         let Status { code, message } = self.into();
         let code = if code == Code::Unavailable { Code::ResourceExhausted } else { code };
@@ -182,8 +184,8 @@ pub(in crate::rpc) async fn run_waiting<T: Send + 'static>(
     run_blocking(&DISK_TURNS, work).await
 }
 
-/// Runs `work` on a blocking thread once `queue` admits it. On a runtime with a single thread, such as the simulator's,
-/// it runs on that thread after the other tasks.
+/// Runs `work` on a blocking thread once `queue` admits it. On a runtime with a single thread, such
+/// as the simulator's, it runs on that thread after the other tasks.
 pub(in crate::rpc) async fn run_blocking<T: Send + 'static>(
     queue: &'static Semaphore,
     work: impl FnOnce() -> T + Send + 'static,

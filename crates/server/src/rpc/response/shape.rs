@@ -50,7 +50,8 @@ pub(super) struct Skeleton {
 }
 
 impl Shape {
-    /// The shape of the response to one operation. Passes its selections to `list`, in the order of the response.
+    /// The shape of the response to one operation. Passes its selections to `list`, in the order of
+    /// the response.
     pub(super) fn of_op(reply: OpReply, list: &mut impl FnMut(Selection, Form)) -> Self {
         let mut optional = |selection: Option<Selection>, form| {
             selection.map(|selection| list(selection, form)).is_some()
@@ -144,7 +145,8 @@ impl Shape {
     }
 }
 
-/// A message that is written from its end, so that the length of each nested one is known when it is needed.
+/// A message that is written from its end, so that the length of each nested one is known when it
+/// is needed.
 struct Backwards {
     /// The last byte first.
     bytes: Vec<u8>,

@@ -1,4 +1,5 @@
-//! A unary response with lists of records: to a range, a put, a delete, a transaction, or about a lease's keys.
+//! A unary response with lists of records: to a range, a put, a delete, a transaction, or about a
+//! lease's keys.
 
 use bytes::{BufMut, Bytes};
 use prost::Message;
@@ -46,7 +47,8 @@ pub(in crate::rpc) struct Size {
 }
 
 impl UnaryResponse {
-    /// The response to a request of the KV service, which is the same inside a transaction and outside.
+    /// The response to a request of the KV service, which is the same inside a transaction and
+    /// outside.
     pub(in crate::rpc) fn of_op(
         header: ResponseHeader,
         reply: OpReply,
@@ -178,7 +180,8 @@ fn framed(skeleton: &Skeleton) -> Bytes {
     frame_with(skeleton.length, |out| out.put_slice(&skeleton.bytes))
 }
 
-/// The response to the most frequent request, a range of one key without options, if it is small and at hand.
+/// The response to the most frequent request, a range of one key without options, if it is small
+/// and at hand.
 pub(in crate::rpc) fn single_key(header: &ResponseHeader, kv: Option<KvRef<'_>>) -> Option<Bytes> {
     let header_length = nested_length(header.encoded_len());
     let Some(kv) = kv else {

@@ -1,5 +1,5 @@
-//! Cuts messages into pieces while they are written. A piece may end inside a value, so a client that does not read holds
-//! one piece, whatever the size of the values.
+//! Cuts messages into pieces while they are written. A piece may end inside a value, so a client
+//! that does not read holds one piece, whatever the size of the values.
 
 use std::borrow::Cow;
 
@@ -135,8 +135,8 @@ impl Writer {
         if self.out().len() >= self.size { Err(Stop::Full) } else { Ok(()) }
     }
 
-    /// Writes what `before` writes, and then a record as the message in `field`. After an error, call it with the same
-    /// record again: it goes on where it has stopped.
+    /// Writes what `before` writes, and then a record as the message in `field`. After an error,
+    /// call it with the same record again: it goes on where it has stopped.
     pub(super) fn key_value(
         &mut self,
         before: impl FnOnce(&mut BytesMut),

@@ -1,5 +1,6 @@
-//! Tokens that a client gets for its password and sends with every request. Simple ones are random; the state machine has
-//! their SHA-256 and the user's name. Signed ones (JWT) carry the name. A token proves a name, not permissions.
+//! Tokens that a client gets for its password and sends with every request. Simple ones are random;
+//! the state machine has their SHA-256 and the user's name. Signed ones (JWT) carry the name. A
+//! token proves a name, not permissions.
 
 mod jwt;
 #[cfg(test)]
@@ -63,8 +64,8 @@ impl Tokens {
         }
     }
 
-    /// The user of a token; `None` if the token is unknown, expired, or not of the kind in use. This counts as a use of the
-    /// token. The caller has removed the prefix `Bearer `.
+    /// The user of a token; `None` if the token is unknown, expired, or not of the kind in use.
+    /// This counts as a use of the token. The caller has removed the prefix `Bearer `.
     #[must_use]
     pub fn identify(&self, token: &str, auth: &Auth) -> Option<Identity> {
         match &self.0 {

@@ -1,5 +1,6 @@
-//! Simple tokens: sixteen random letters, a dot, a number. The state machine has their users; this module has the time of the
-//! last use of each. A token that is used often costs neither a digest nor an exclusive lock.
+//! Simple tokens: sixteen random letters, a dot, a number. The state machine has their users; this
+//! module has the time of the last use of each. A token that is used often costs neither a digest
+//! nor an exclusive lock.
 
 use std::collections::HashMap;
 use std::sync::Arc;

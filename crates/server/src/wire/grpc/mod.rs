@@ -1,4 +1,5 @@
-//! The parts of the gRPC protocol that need no connection: status, method kinds and message framing.
+//! The parts of the gRPC protocol that need no connection: status, method kinds and message
+//! framing.
 
 mod status;
 

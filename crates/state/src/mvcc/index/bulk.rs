@@ -1,4 +1,5 @@
-//! Builds an index from all its keys at once: sorts them, then creates the nodes from the leaves up, evenly filled.
+//! Builds an index from all its keys at once: sorts them, then creates the nodes from the leaves
+//! up, evenly filled.
 
 use std::sync::Arc;
 
@@ -8,8 +9,8 @@ use super::{Index, Keyed, Node, common_prefix, separator};
 
 /// Up to this number, keys are sorted by comparison.
 const FEW: usize = 16;
-/// Keys that are still equal after so many rounds are sorted by comparison. That limits the time for keys that a client
-/// has chosen to be slow.
+/// Keys that are still equal after so many rounds are sorted by comparison. That limits the time
+/// for keys that a client has chosen to be slow.
 const ROUNDS: u32 = 16;
 
 /// Keys that are equal in their first `depth` bytes.
@@ -20,8 +21,9 @@ struct Run {
     round: u32,
 }
 
-/// Sorts the keys. Each round compares eight bytes, copied from where the keys of a run first differ, so that the sort
-/// does not have to follow the pointers to the keys. Keys that are equal in them form a run of the next round.
+/// Sorts the keys. Each round compares eight bytes, copied from where the keys of a run first
+/// differ, so that the sort does not have to follow the pointers to the keys. Keys that are equal
+/// in them form a run of the next round.
 fn sort(keys: &mut [Keyed<'_>]) {
     let mut left = vec![Run { from: 0, to: keys.len(), depth: 0, round: 0 }];
     while let Some(Run { from, to, depth, round }) = left.pop() {
@@ -39,7 +41,8 @@ fn sort(keys: &mut [Keyed<'_>]) {
         for same in run.chunk_by_mut(|one, other| one.head == other.head) {
             let end = start + same.len();
             if same.iter().any(|keyed| keyed.key.len() < depth + 8) {
-                // A key that was padded with zeros cannot be distinguished from one that contains them.
+                // A key that was padded with zeros cannot be distinguished from one that contains
+                // them.
                 same.sort_unstable_by(|one, other| one.key[depth..].cmp(&other.key[depth..]));
             } else if same.len() > 1 {
                 left.push(Run { from: start, to: end, depth: depth + 8, round: round + 1 });

@@ -23,7 +23,8 @@ impl<'a> Cursor<'a> {
         Self::seek_counted(root, nth, |counts| counts.entries)
     }
 
-    /// Finds the leaf with the `nth` of the entries that `counted` counts. The slot is that entry's index among them.
+    /// Finds the leaf with the `nth` of the entries that `counted` counts. The slot is that entry's
+    /// index among them.
     fn seek_counted(root: &'a Node, mut nth: u32, counted: impl Fn(Counts) -> u32) -> Self {
         let mut path = Vec::with_capacity(8);
         let mut node = root;

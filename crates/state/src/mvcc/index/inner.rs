@@ -1,11 +1,13 @@
-//! The inner nodes of the index: children in order, the number of keys in each, and the separators between them.
+//! The inner nodes of the index: children in order, the number of keys in each, and the separators
+//! between them.
 
 use std::sync::Arc;
 
 use super::separators::Separators;
 use super::{Counts, Node};
 
-/// The greatest number of children. Small, because copying a node changes the reference count of each child.
+/// The greatest number of children. Small, because copying a node changes the reference count of
+/// each child.
 pub(super) const FANOUT: usize = 32;
 
 #[derive(Clone)]

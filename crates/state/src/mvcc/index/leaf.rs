@@ -1,5 +1,6 @@
-//! The leaves of the index: up to [`LEAF`] entries of sixteen bytes in the order of their keys. The keys themselves are
-//! in history. A leaf has their common prefix and the four bytes after it of each, which decide most comparisons.
+//! The leaves of the index: up to [`LEAF`] entries of sixteen bytes in the order of their keys. The
+//! keys themselves are in history. A leaf has their common prefix and the four bytes after it of
+//! each, which decide most comparisons.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -10,10 +11,12 @@ use crate::codec::{DecodeError, Reader, put_signed, put_string, put_unsigned};
 use crate::ids::{ModRevision, Revision};
 use crate::mvcc::segment::Segments;
 
-/// The capacity of a leaf, chosen so that it fits into an allocation of 2 KiB with its reference counts.
+/// The capacity of a leaf, chosen so that it fits into an allocation of 2 KiB with its reference
+/// counts.
 pub(super) const LEAF: usize = 124;
 
-/// The entries with the right tag that a search tries, so that colliding keys cannot make it linear.
+/// The entries with the right tag that a search tries, so that colliding keys cannot make it
+/// linear.
 const TAG_ATTEMPTS: usize = 2;
 
 #[derive(Clone)]
@@ -247,8 +250,8 @@ impl Leaf {
         }
     }
 
-    /// Writes: string prefix, u count, and for each entry: u head and s revision, both as the distance from the entry
-    /// before, u packed sub revision.
+    /// Writes: string prefix, u count, and for each entry: u head and s revision, both as the
+    /// distance from the entry before, u packed sub revision.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         put_string(out, &self.prefix);
         put_unsigned(out, self.len.into());

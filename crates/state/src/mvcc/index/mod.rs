@@ -1,5 +1,5 @@
-//! The index: a map from each key to its newest revision. It is a copy-on-write B+ tree with counts in every node, so a
-//! clone is a pinned copy and costs one reference count.
+//! The index: a map from each key to its newest revision. It is a copy-on-write B+ tree with counts
+//! in every node, so a clone is a pinned copy and costs one reference count.
 //!
 //! It does not store the keys but reads them from history, which every call receives.
 
@@ -228,7 +228,8 @@ fn put_in_leaf(
     }
 }
 
-/// Splits a full leaf and inserts the key. If keys are inserted in ascending order, the leaves stay full.
+/// Splits a full leaf and inserts the key. If keys are inserted in ascending order, the leaves stay
+/// full.
 fn split_leaf(
     leaf: &mut Leaf,
     slot: usize,
@@ -280,8 +281,8 @@ fn put_in_inner(
     Put { old, split: Some((separator, Node::Inner(Arc::new(right)))) }
 }
 
-/// Moves the first keys of the full leaf `at` to its left neighbour, if that has room. Otherwise keys that arrive nearly
-/// in order would leave every leaf half empty.
+/// Moves the first keys of the full leaf `at` to its left neighbour, if that has room. Otherwise
+/// keys that arrive nearly in order would leave every leaf half empty.
 fn shift_left(inner: &mut Inner, at: usize, history: &Segments) -> bool {
     let [.., before, full] = &mut inner.children[..=at] else { return false };
     let room = LEAF.saturating_sub(before.counts.entries as usize);

@@ -2,8 +2,8 @@
 
 use super::common_prefix;
 
-/// Keys in order. Each is greater than all keys of the child to its left and not greater than any to its right. As in a
-/// leaf, the bytes after the common prefix decide most comparisons.
+/// Keys in order. Each is greater than all keys of the child to its left and not greater than any
+/// to its right. As in a leaf, the bytes after the common prefix decide most comparisons.
 #[derive(Clone, Default)]
 pub(super) struct Separators {
     keys: Vec<Box<[u8]>>,

@@ -1,4 +1,5 @@
-//! The stored form of the index: its leaves in order. The inner nodes are rebuilt from their separators.
+//! The stored form of the index: its leaves in order. The inner nodes are rebuilt from their
+//! separators.
 
 use std::sync::Arc;
 

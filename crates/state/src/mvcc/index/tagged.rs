@@ -1,7 +1,9 @@
-//! A leaf's word for an entry: its packed sub revision and, in the bits that this leaves free, a hash of its key.
+//! A leaf's word for an entry: its packed sub revision and, in the bits that this leaves free, a
+//! hash of its key.
 //!
-//! Keys such as `/pods/a/web-1` and `/pods/a/web-2` have the same head in a leaf that also holds `/pods/b/`. The hash
-//! finds one of them with one read from history, where a binary search takes up to seven.
+//! Keys such as `/pods/a/web-1` and `/pods/a/web-2` have the same head in a leaf that also holds
+//! `/pods/b/`. The hash finds one of them with one read from history, where a binary search takes
+//! up to seven.
 
 /// The bits of the packed sub revision in a word with a tag.
 const SUB_BITS: u32 = 23;

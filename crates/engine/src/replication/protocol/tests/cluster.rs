@@ -1,4 +1,5 @@
-//! A synchronous driver for the transcripts: real protocols and state machines, a vector as the journal, no latency.
+//! A synchronous driver for the transcripts: real protocols and state machines, a vector as the
+//! journal, no latency.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -23,7 +24,8 @@ struct Member {
     connected_to: Option<MemberId>,
     /// Repeated failures to connect are printed once.
     connect_failed: bool,
-    /// An append waits for the journal. When that is back, the protocol is left to ask for it again.
+    /// An append waits for the journal. When that is back, the protocol is left to ask for it
+    /// again.
     appending: bool,
 }
 

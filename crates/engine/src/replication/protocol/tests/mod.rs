@@ -1,8 +1,9 @@
 //! Golden transcripts of the protocol, in `../transcripts/`.
 //!
-//! A line at the margin is a command or a `#` comment; the indented lines after it are what members did, with the time
-//! in milliseconds. Each file starts with the connected members m1 (the leader), m2 and m3, an election time-out of one
-//! second, and two entries in the journal. Add commands, run `REWRITE=1 cargo test -p engine transcripts`, read the diff.
+//! A line at the margin is a command or a `#` comment; the indented lines after it are what members
+//! did, with the time in milliseconds. Each file starts with the connected members m1 (the leader),
+//! m2 and m3, an election time-out of one second, and two entries in the journal. Add commands, run
+//! `REWRITE=1 cargo test -p engine transcripts`, read the diff.
 //!
 //! | command | |
 //! |---|---|
