@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use engine::etcd::{Export, Member};
-use state::{Command, Entry, Position, Put, State};
+use state::{Command, Entry, Put, Slot, State};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -53,7 +53,7 @@ fn filled(keys: usize, bytes: usize) -> State {
         let commands = (first..keys.min(first + 1000)).map(put).collect();
         let entry =
             Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() };
-        state.apply(Position(state.position().0 + 1), &entry);
+        state.apply(state.slot().next(), &entry);
     }
     state
 }

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Append, Journal, JournalError, Nonce, Record, Slot};
 use rand::Rng;
-use state::{Command, Entry, Level, Outcome, Position, State};
+use state::{Command, Entry, Level, Outcome, State};
 
 use crate::clock::Clock;
 use crate::entries::read_entry;
@@ -108,13 +108,13 @@ pub(crate) async fn append_and_apply(
     commands: Vec<Command>,
     own: Level,
 ) -> Result<Option<Vec<Outcome>>, OpenError> {
-    let slot = Slot(state.position().0).next();
+    let slot = state.slot().next();
     let entry = Entry { epoch: state.epoch(), clock: clock.wall(), commands, origins: Vec::new() };
     match append_until_known(Arc::clone(journal), (slot, random_nonce()), entry.encode(), own).await
     {
-        AppendOutcome::Committed => Ok(Some(state.apply(Position(slot.0), &entry))),
+        AppendOutcome::Committed => Ok(Some(state.apply(slot, &entry))),
         AppendOutcome::Lost(winner, _) => {
-            state.apply(Position(slot.0), &winner);
+            state.apply(slot, &winner);
             OpenError::check_decided(state).map(|()| None)
         }
         AppendOutcome::Refused(why) => Err(OpenError::Journal(why)),

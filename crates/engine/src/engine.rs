@@ -391,8 +391,8 @@ async fn try_to_enter(parts: &Parts) -> Result<Entered, OpenError> {
 fn first_status(state: &State, checkpoint: Written, options: &Options) -> Status {
     Status {
         quota: options.quota,
-        durable: state.position(),
-        checkpoint: checkpoint.position,
+        durable: state.slot(),
+        checkpoint: checkpoint.slot,
         checkpoint_at: checkpoint.at,
         checkpoint_bytes: checkpoint.bytes,
         damage: Arc::new(damage::report_at_start(state)),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use journal::{Journal, JournalError, Nonce, Objects, Record, Slot};
-use state::{DecodeError, Entry, Level, Outcome, Position, Reply, State};
+use state::{DecodeError, Entry, Level, Outcome, Reply, State};
 
 use crate::error::{NEWER, OpenError, REPLACE};
 use crate::level::check_stored;
@@ -58,7 +58,7 @@ pub(crate) fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, Open
 /// Such a journal begins at slot 1 like that of a new store, but in the epoch of its source.
 /// Applied to the empty state, all its entries would be void, and the result an empty store.
 pub(crate) fn check_origin(state: &State, entry: &Entry) -> Result<(), OpenError> {
-    if state.position() > Position(0) || entry.epoch <= state.epoch() {
+    if state.slot() > Slot(0) || entry.epoch <= state.epoch() {
         return Ok(());
     }
     Err(OpenError::Checkpoint(format!(

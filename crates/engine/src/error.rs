@@ -71,7 +71,7 @@ pub enum OpenError {
     Entry(String),
     /// The entry at this slot has begun a timeline with a base, which only a member's recovery
     /// loads.
-    Superseded(state::Position),
+    Superseded(state::Slot),
     /// A file could not be read or written.
     Io(String),
     /// The journal's disk failed during the start, or a part of the store panicked.
@@ -83,7 +83,7 @@ impl OpenError {
     /// timeline with a base.
     pub(crate) fn check_decided(state: &state::State) -> Result<(), Self> {
         if state::superseded(state).is_some() {
-            return Err(Self::Superseded(state.position()));
+            return Err(Self::Superseded(state.slot()));
         }
         state::undecided(state)
             .map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
@@ -95,9 +95,9 @@ impl fmt::Display for OpenError {
         match self {
             Self::Journal(error) => error.fmt(f),
             Self::Failed(failure) => failure.fmt(f),
-            Self::Superseded(position) => write!(
+            Self::Superseded(slot) => write!(
                 f,
-                "a new timeline begins at slot {position}, and its state has not been loaded yet: \
+                "a new timeline begins at slot {slot}, and its state has not been loaded yet: \
                  start the server once, which does that"
             ),
             Self::Checkpoint(what) | Self::Newer(what) | Self::Entry(what) | Self::Io(what) => {

@@ -8,7 +8,7 @@ use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
-use state::{Command, Entry, Epoch, Level, MemberId, Position, Revision, State, Superseded};
+use state::{Command, Entry, Epoch, Level, MemberId, Revision, State, Superseded};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_apply;
@@ -217,7 +217,7 @@ pub(crate) async fn recover(
     loop {
         let mut values = no_values.clone();
         let (state, checkpoint) = from_checkpoint(folder, encryption, &mut values, &mut |_, _| {})?;
-        let begun = state.position();
+        let begun = state.slot();
         check_stored(state.cluster().level(), own, format!("the checkpoint at slot {begun}"))?;
         if objects.is_some() {
             compare(journal, folder, begun).await?;
@@ -247,7 +247,7 @@ pub(crate) async fn recover(
             }
             // Without a folder there is no room for a base.
             Ok(found) if state::superseded(&found.state).is_some() => {
-                return Err(OpenError::Superseded(found.state.position()));
+                return Err(OpenError::Superseded(found.state.slot()));
             }
             done => return done,
         }
@@ -258,10 +258,10 @@ pub(crate) async fn recover(
 async fn compare(
     journal: &dyn Journal,
     folder: Option<&Path>,
-    checkpoint: Position,
+    checkpoint: Slot,
 ) -> Result<(), OpenError> {
     let applied = folder.and_then(checkpoint::read_applied);
-    let checkpoint = Mark { slot: Slot(checkpoint.0), nonce: None };
+    let checkpoint = Mark { slot: checkpoint, nonce: None };
     let mut marks: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
     marks.sort_by_key(|mark| mark.slot);
     for Mark { slot, nonce } in marks.into_iter().filter(|mark| mark.slot > Slot(0)) {
@@ -271,7 +271,7 @@ async fn compare(
     Ok(())
 }
 
-fn newest_position(folder: Option<&Path>) -> Position {
+fn newest_position(folder: Option<&Path>) -> Slot {
     let newest = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten());
     newest.and_then(|path| checkpoint::position_of(&path)).unwrap_or_default()
 }
@@ -289,7 +289,7 @@ pub(crate) async fn replay(
 ) -> Result<Recovered, OpenError> {
     let found = replay_timeline(journal, state, values, checkpoint, own, applied).await?;
     match state::superseded(&found.state) {
-        Some(_) => Err(OpenError::Superseded(found.state.position())),
+        Some(_) => Err(OpenError::Superseded(found.state.slot())),
         None => Ok(found),
     }
 }
@@ -306,12 +306,12 @@ async fn replay_timeline(
     let started = Instant::now();
     let tail = tail(journal).await?;
     let mut tail_bytes = 0;
-    let mut next = Slot(state.position().0).next();
+    let mut next = state.slot().next();
     if tail < next {
         return Err(OpenError::Entry(format!(
             "the checkpoint stands at slot {}, but the journal ends before slot {tail}: the journal's \
              files are not those that belong to this checkpoint",
-            state.position()
+            state.slot()
         )));
     }
     let mut progress = ProgressLog::new("replaying the journal", tail.0 - next.0);
@@ -320,7 +320,7 @@ async fn replay_timeline(
             let entry = decode(record.slot, &record.body, own)?;
             check_origin(&state, &entry)?;
             tail_bytes += record.body.len() as u64;
-            state.apply(Position(record.slot.0), &entry);
+            state.apply(record.slot, &entry);
             if state::undecided(&state).is_some() || state::superseded(&state).is_some() {
                 return Ok(Recovered { state, values, checkpoint, tail_bytes });
             }
@@ -335,8 +335,8 @@ async fn replay_timeline(
     }
     while state.maintain(usize::MAX) {}
     tracing::info!(
-        checkpoint = %checkpoint.position,
-        position = %state.position(),
+        checkpoint = %checkpoint.slot,
+        position = %state.slot(),
         revision = %state.revision(),
         took = ?started.elapsed(),
         "recovered"
@@ -374,13 +374,8 @@ pub(crate) fn from_checkpoint(
 
     let state = loaded.state;
     let full_due_in = loaded.manifest.map(|manifest| manifest.full_due_in);
-    let written = Written {
-        position: state.position(),
-        bytes: file.len(),
-        full_due_in,
-        at,
-        ..Written::default()
-    };
+    let written =
+        Written { slot: state.slot(), bytes: file.len(), full_due_in, at, ..Written::default() };
     Ok((state, written))
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use encryption::Encryption;
 use journal::remote::Mark;
 use journal::{Journal, JournalError};
-use state::{KvRef, Position, Revision, State, View};
+use state::{KvRef, Revision, Slot, State, View};
 
 use crate::checkpoint::{self, PRESERVED, repaired};
 use crate::restore::StoreError;
@@ -29,7 +29,7 @@ pub enum Keep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Side {
     /// The newest entry in it.
-    pub position: Position,
+    pub slot: Slot,
     /// The newest revision.
     pub revision: Revision,
     /// How many keys there are.
@@ -52,7 +52,7 @@ pub enum MemberSide {
     /// this one has stopped before.
     Mark {
         /// That slot.
-        applied: Position,
+        applied: Slot,
         /// Whether the database has that entry; `None` if it was trimmed or its nonce is not known.
         is_in_database: Option<bool>,
     },
@@ -113,7 +113,7 @@ impl Repair {
                 difference: Difference::between(&theirs, &state.view()),
             },
             (None, Some(mark)) => MemberSide::Mark {
-                applied: Position(mark.slot.0),
+                applied: mark.slot,
                 is_in_database: holds(&*journal, mark).await?,
             },
             (None, None) => MemberSide::Empty,
@@ -138,7 +138,7 @@ impl Repair {
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
         let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
         let content = match keep {
-            Keep::Database if self.comparison.database.position == Position(0) => {
+            Keep::Database if self.comparison.database.slot == Slot(0) => {
                 return Err(empty());
             }
             Keep::Database => None,
@@ -169,7 +169,7 @@ fn applied_state(
         let listing = checkpoint::list(&folder).map_err(|error| StoreError::io(&folder, &error))?;
         files.extend(listing.checkpoints);
     }
-    let applied = mark.map(|mark| Position(mark.slot.0));
+    let applied = mark.map(|mark| mark.slot);
     files.retain(|path| checkpoint::position_of(path) >= applied);
     files.sort_by_key(|path| checkpoint::position_of(path));
 
@@ -212,7 +212,7 @@ fn not_whole() -> StoreError {
 }
 
 fn side(state: &State) -> Side {
-    Side { position: state.position(), revision: state.revision(), keys: state.view().len() as u64 }
+    Side { slot: state.slot(), revision: state.revision(), keys: state.view().len() as u64 }
 }
 
 /// Whether the journal has the entry of `mark`, if that can be told.

@@ -14,7 +14,7 @@ use encryption::Encryption;
 use journal::{FileJournal, FileOptions, Journal, Record, Slot};
 use state::{
     Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
-    Position, Revision, State, StoredValues, Txn, Undecided,
+    Revision, State, StoredValues, Txn, Undecided,
 };
 
 use crate::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
@@ -204,7 +204,7 @@ impl Salvage {
     async fn replace_history(&mut self, revision: Revision) -> Result<(), StoreError> {
         // The deletions follow from the assumption, so they go into the checkpoint only. An empty
         // entry takes their slot, in a segment of its own so that all before it can be trimmed.
-        let position = Position(self.state.position().0 + 1);
+        let slot = self.state.slot().next();
         let mut entry = Entry {
             epoch: self.state.epoch(),
             clock: self.state.clock(),
@@ -212,7 +212,7 @@ impl Salvage {
             origins: Vec::new(),
         };
         self.journal.start_segment();
-        let place = (Slot(position.0), random_nonce());
+        let place = (slot, random_nonce());
         let append = append_until_known(self.journal.clone(), place, entry.encode(), Level::NEWEST);
         if !matches!(append.await, AppendOutcome::Committed) {
             return Err(StoreError("the journal takes no entry; check the disk".to_owned()));
@@ -220,7 +220,7 @@ impl Salvage {
 
         entry.commands = self.deletions();
         let state = &mut self.state;
-        check(&state.apply(position, &entry))?;
+        check(&state.apply(slot, &entry))?;
         let by = revision.0.abs_diff(state.revision().0);
         state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::file::Shortage;
-use state::{Alarm, Cluster, Epoch, MemberId, Position, Revision, State, Timestamp};
+use state::{Alarm, Cluster, Epoch, MemberId, Revision, Slot, State, Timestamp};
 
 use crate::values::{DamageReport, ValueStatus};
 
@@ -55,9 +55,9 @@ pub struct Status {
     /// This member's role.
     pub role: Role,
     /// The newest slot known to be durable.
-    pub durable: Position,
+    pub durable: Slot,
     /// The newest entry applied.
-    pub applied: Position,
+    pub applied: Slot,
     /// The current epoch.
     pub epoch: Epoch,
     /// The newest revision.
@@ -93,7 +93,7 @@ pub struct Status {
     /// Bytes appended since the start.
     pub appended_bytes: u64,
     /// Position of the newest durable checkpoint.
-    pub checkpoint: Position,
+    pub checkpoint: Slot,
     /// When it was written; none, if there is none.
     pub checkpoint_at: Option<Timestamp>,
     /// Its size.
@@ -129,7 +129,7 @@ impl Status {
         if std::mem::replace(&mut self.leader, leader) != leader && leader.0 != 0 {
             self.leader_changes += 1;
         }
-        self.applied = state.position();
+        self.applied = state.slot();
         self.epoch = state.epoch();
         self.revision = state.revision();
         let sizes = state.sizes();

@@ -3,26 +3,9 @@
 
 use std::fmt;
 
+pub use basics::Slot;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-
-/// The number of a slot. The first slot of a log is 1, so that 0 can mean "none".
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Slot(pub u64);
-
-impl Slot {
-    /// The slot after this one.
-    #[must_use]
-    pub const fn next(self) -> Self {
-        Self(self.0 + 1)
-    }
-}
-
-impl fmt::Display for Slot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
 
 /// Identifies an append across retries: an append that finds its own nonce in the slot is
 /// committed. The caller chooses it at random and never reuses it for another entry.

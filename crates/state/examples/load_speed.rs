@@ -12,7 +12,7 @@ use std::process::Command as Process;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use state::{CheckpointLoader, Command, Entry, LeaseId, Position, Put, Revision, State};
+use state::{CheckpointLoader, Command, Entry, LeaseId, Put, Revision, Slot, State};
 
 /// Counts the allocated bytes.
 struct Counting;
@@ -120,7 +120,7 @@ fn apply(state: &mut State, command: Command) {
         commands: vec![command],
         origins: Vec::new(),
     };
-    state.apply(Position(state.position().0 + 1), &entry);
+    state.apply(state.slot().next(), &entry);
 }
 
 fn load(file: &str) {

@@ -3,13 +3,13 @@
 use std::fmt;
 
 /// A checksum over everything in a state that a client or member can observe. Two members at the
-/// same position must have the same. Records that compaction has yet to remove do not count,
+/// same slot must have the same. Records that compaction has yet to remove do not count,
 /// because each member removes them at its own pace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest {
     /// etcd's HashKV at the newest revision.
     pub keys: u32,
-    /// Everything else: position, epoch, clock, revisions, alarms, leases, users, cluster.
+    /// Everything else: slot, epoch, clock, revisions, alarms, leases, users, cluster.
     pub rest: u32,
 }
 

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+pub use basics::Slot;
+
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*
@@ -25,10 +27,6 @@ number! {
 number! {
     /// The id of a lease. Clients may choose any number, also a negative one; 0 means "no lease".
     LeaseId(i64)
-}
-number! {
-    /// The slot of the newest entry that the state machine has applied; 0 before the first entry.
-    Position(u64)
 }
 number! {
     /// The leader's term. An entry claims it; an entry with another epoch than the current one has

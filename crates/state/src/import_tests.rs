@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::command::{AlarmType, Command, DeleteRange, Entry, Put};
-use crate::ids::{MemberId, Position, Timestamp};
+use crate::ids::{MemberId, Slot, Timestamp};
 use crate::range::KeyRange;
 
 fn hash() -> KeyHash {
@@ -18,7 +18,7 @@ fn apply(state: &mut State, command: Command) {
         commands: vec![command],
         origins: Vec::new(),
     };
-    let outcomes = state.apply(Position(state.position().0 + 1), &entry);
+    let outcomes = state.apply(state.slot().next(), &entry);
     assert!(outcomes[0].result.is_ok(), "{outcomes:?}");
 }
 
@@ -86,7 +86,7 @@ fn a_state_is_imported_from_its_records() {
     let never = Revision::NEVER_COMPACTED;
     let again = imported(&state, never, never);
     same(&state, &again);
-    assert_eq!((again.position(), again.epoch()), (Position(0), Epoch(3)));
+    assert_eq!((again.slot(), again.epoch()), (Slot(0), Epoch(3)));
     assert_eq!(again.alarms().collect::<Vec<_>>(), [alarm]);
 }
 

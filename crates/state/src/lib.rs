@@ -56,7 +56,7 @@ pub use command::{
 };
 pub use digest::Digest;
 pub use entry::EntryWriter;
-pub use ids::{AuthRevision, Epoch, LeaseId, MemberId, ModRevision, Position, Revision, Timestamp};
+pub use ids::{AuthRevision, Epoch, LeaseId, MemberId, ModRevision, Revision, Slot, Timestamp};
 pub use import::{Import, ImportError, ImportedAuth, ImportedUser};
 pub use incremental::{IncrementalCheckpoint, Manifest};
 pub use lease::{Lease, Leases, MAX_LEASE_TTL};

@@ -10,7 +10,7 @@ use crate::checkpoint::block::{self, Kind};
 use crate::checkpoint::{INCREMENTAL_FORMAT, MAGIC, auth, cluster, record};
 use crate::codec::{DecodeError, Reader, fields};
 use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, MemberId, ModRevision, Position, Revision, Timestamp};
+use crate::ids::{Epoch, LeaseId, MemberId, ModRevision, Revision, Slot, Timestamp};
 use crate::incremental::Manifest;
 use crate::mvcc::{ImageLoader, KeyHash, KeyTable, Layout, Loader, RecordHasher, Sizes, View};
 use crate::outcome::Alarm;
@@ -237,7 +237,7 @@ impl CheckpointLoader {
             let (what, understood) = ("checkpoint format", INCREMENTAL_FORMAT);
             return Err(DecodeError::Newer { what, found, understood, offset });
         }
-        self.state.position = Position(reader.unsigned()?);
+        self.state.slot = Slot(reader.unsigned()?);
         self.state.epoch = Epoch(reader.unsigned()?);
         self.state.clock = Timestamp(reader.unsigned()?);
         let revision = Revision(reader.signed()?);

@@ -9,7 +9,7 @@ use crate::checkpoint::Checkpoint;
 use crate::cluster::Cluster;
 use crate::command::{AuthChange, Command, Entry, Identity};
 use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, Position, Revision, Timestamp};
+use crate::ids::{Epoch, LeaseId, Revision, Slot, Timestamp};
 use crate::keyspace::{Deleted, Keyspace};
 use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, StoredValues, View};
@@ -18,15 +18,15 @@ use crate::timeline::{Base, REVISION_LIMIT, Timeline};
 use crate::undecided::{Assumption, Undecided};
 use crate::{presence, txn};
 
-/// The state after the journal's entries up to a position. The same on every member at that
-/// position.
+/// The state after the journal's entries up to a slot. The same on every member at that
+/// slot.
 #[derive(Default)]
 pub struct State {
     pub(crate) keyspace: Keyspace,
     pub(crate) alarms: Alarms,
     pub(crate) auth: Arc<Auth>,
     pub(crate) cluster: Cluster,
-    pub(crate) position: Position,
+    pub(crate) slot: Slot,
     pub(crate) epoch: Epoch,
     pub(crate) clock: Timestamp,
     undecided: Option<Undecided>,
@@ -42,7 +42,7 @@ impl State {
         Self::default()
     }
 
-    /// Applies the next entry, which has the slot `position`. Returns the outcome of each command.
+    /// Applies the next entry, which has the slot `slot`. Returns the outcome of each command.
     ///
     /// Every member does this, and again at every replay, so it only decides the next state: the
     /// records of a response are not found, read or sorted here. They are in the [`State::view`]
@@ -51,11 +51,11 @@ impl State {
     /// # Panics
     /// If an entry is skipped or repeated, or the state is [`undecided`] or [`superseded`]. The
     /// member must not continue then.
-    pub fn apply(&mut self, position: Position, entry: &Entry) -> Vec<Outcome> {
+    pub fn apply(&mut self, slot: Slot, entry: &Entry) -> Vec<Outcome> {
         assert_eq!(self.undecided, None, "no entry follows one that was not applied in full");
         assert_eq!(self.superseded, None, "the entries of a timeline follow its base");
-        assert_eq!(position.0, self.position.0 + 1, "entries are applied in order");
-        self.position = position;
+        assert_eq!(slot.0, self.slot.0 + 1, "entries are applied in order");
+        self.slot = slot;
         if entry.epoch != self.epoch {
             let stale = Outcome { revision: self.revision(), result: Ok(Reply::Void) };
             return vec![stale; entry.commands.len()];
@@ -86,7 +86,7 @@ impl State {
         while let Err(Refusal::Unreadable(at)) = result {
             let value = StoredValues::of(&self.view()).describe(at);
             let Some(assumption) = &mut self.assumption else {
-                self.undecided = Some(Undecided { position: self.position, value });
+                self.undecided = Some(Undecided { slot: self.slot, value });
                 break;
             };
             let command = assumed.get_or_insert_with(|| command.clone());
@@ -181,8 +181,8 @@ impl State {
 
     /// The slot of the newest applied entry.
     #[must_use]
-    pub fn position(&self) -> Position {
-        self.position
+    pub fn slot(&self) -> Slot {
+        self.slot
     }
 
     /// The current epoch.
@@ -287,7 +287,7 @@ impl State {
         assert_eq!(self.undecided, None, "a checkpoint holds whole entries");
         assert_eq!(self.superseded, None, "a checkpoint of a timeline holds its base");
         Checkpoint {
-            position: self.position,
+            slot: self.slot,
             epoch: self.epoch,
             clock: self.clock,
             alarms: self.alarms.iter().collect(),
@@ -298,7 +298,7 @@ impl State {
         }
     }
 
-    /// The digest, which must be the same on all members at this position. Reads all records.
+    /// The digest, which must be the same on all members at this slot. Reads all records.
     #[must_use]
     pub fn digest(&self) -> Digest {
         self.checkpoint().digest()
@@ -323,7 +323,7 @@ impl State {
     /// Turns this into the state before the first entry of another journal. Its members are
     /// removed, so that any member may claim the first epoch.
     pub fn start_new_journal(&mut self) {
-        self.position = Position::default();
+        self.slot = Slot::default();
         self.cluster.clear_members();
     }
 }
@@ -403,8 +403,8 @@ impl Superseded {
 
     /// The slot of its entry.
     #[must_use]
-    pub const fn position(&self) -> Position {
-        self.rest.position
+    pub const fn slot(&self) -> Slot {
+        self.rest.slot
     }
 
     /// The state after the timeline's entry, which is the same on every member.
@@ -437,11 +437,11 @@ fn change_auth(auth: &mut Arc<Auth>, change: &AuthChange) -> Result<Reply, Refus
     Ok(Reply::Auth)
 }
 
-/// Prints only position, epoch and revision.
+/// Prints only slot, epoch and revision.
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("State")
-            .field("position", &self.position)
+            .field("slot", &self.slot)
             .field("epoch", &self.epoch)
             .field("revision", &self.revision())
             .finish_non_exhaustive()

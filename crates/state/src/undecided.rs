@@ -10,7 +10,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::command::{Command, CompareResult, CompareTarget, Op, Put, Txn};
-use crate::ids::Position;
+use crate::ids::Slot;
 use crate::mvcc::DamagedValue;
 
 /// The command at which a state has stopped. The commands before it in the entry have been applied,
@@ -19,14 +19,14 @@ use crate::mvcc::DamagedValue;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undecided {
     /// The slot of the entry.
-    pub position: Position,
+    pub slot: Slot,
     /// The value that the command needs.
     pub value: DamagedValue,
 }
 
 impl fmt::Display for Undecided {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the entry at slot {} cannot be applied, because {}", self.position, self.value)
+        write!(f, "the entry at slot {} cannot be applied, because {}", self.slot, self.value)
     }
 }
 

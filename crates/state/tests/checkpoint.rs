@@ -6,13 +6,13 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use state::{
-    CheckpointError, CheckpointLoader, Command, Entry, KeyRange, LeaseId, Position, Put,
-    RangeQuery, Revision, State, check,
+    CheckpointError, CheckpointLoader, Command, Entry, KeyRange, LeaseId, Put, RangeQuery,
+    Revision, Slot, State, check,
 };
 
 fn apply(state: &mut State, commands: Vec<Command>) {
     let entry = Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() };
-    state.apply(Position(state.position().0 + 1), &entry);
+    state.apply(state.slot().next(), &entry);
 }
 
 fn put(key: String, value: Vec<u8>, lease: i64) -> Command {
@@ -45,7 +45,7 @@ fn load(portions: &[&[u8]]) -> Result<State, CheckpointError> {
 
 fn same(one: &State, other: &State) {
     assert_eq!(one.digest(), other.digest());
-    assert_eq!(one.position(), other.position());
+    assert_eq!(one.slot(), other.slot());
     for (id, _) in one.leases().iter() {
         assert_eq!(one.leases().get(id), other.leases().get(id));
     }

@@ -2,14 +2,14 @@
 
 use state::{
     CheckpointError, CheckpointLoader, Cluster, ClusterVersion, Command, DecodeError, Entry, Epoch,
-    Level, Member, MemberId, Position, Refusal, Reply, State,
+    Level, Member, MemberId, Refusal, Reply, Slot, State,
 };
 
 fn order(state: &mut State, command: Command) -> Result<Reply, Refusal> {
     let (epoch, clock) = (state.epoch(), state.clock());
     let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
     let entry = Entry::decode(&entry.encode()).expect("an entry just written");
-    state.apply(Position(state.position().0 + 1), &entry).remove(0).result
+    state.apply(state.slot().next(), &entry).remove(0).result
 }
 
 fn add(member: u64, peer_urls: Vec<String>, learner: bool) -> Command {
@@ -134,7 +134,7 @@ fn members_and_their_attributes_are_limited() {
         for command in [add(5, urls(), false), update(urls()), publish(2, "n", urls(), 7)] {
             assert_eq!(order(&mut state, command), Err(Refusal::MemberTooLarge));
         }
-        assert_ne!(state.digest().rest, before, "the position is another");
+        assert_ne!(state.digest().rest, before, "the slot is another");
     }
     let name = "n".repeat(longest + 1);
     assert_eq!(order(&mut state, publish(2, &name, Vec::new(), 7)), Err(Refusal::MemberTooLarge));
@@ -178,7 +178,7 @@ fn the_digest_covers_members() {
     });
     digests.sort_unstable();
     assert!(digests.windows(2).all(|two| two[0] != two[1]), "{digests:?}");
-    // The leader, with the same epoch and position.
+    // The leader, with the same epoch and slot.
     let [one, two] = [1, 2].map(|member| {
         let mut state = cluster();
         assert!(claims(&mut state, member));

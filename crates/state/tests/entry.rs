@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 use state::{
     ClusterVersion, Command, DecodeError, Digest, Entry, EntryWriter, Epoch, LeaseId, Level,
-    MAX_TXN_DEPTH, MemberId, Op, Origin, Position, Put, Revision, Timestamp, Txn,
+    MAX_TXN_DEPTH, MemberId, Op, Origin, Put, Revision, Slot, Timestamp, Txn,
 };
 
 fn entry() -> impl Strategy<Value = Entry> {
@@ -209,7 +209,7 @@ fn commands_between_members_have_the_documented_bytes() {
         Command::LeaseRenew { ids: vec![LeaseId(-1), LeaseId(64)] },
         Command::DigestDue,
         Command::DigestIs {
-            position: Position(9),
+            slot: Slot(9),
             digest: Digest { keys: 0x0403_0201, rest: 0x0807_0605 },
         },
     ];

@@ -11,8 +11,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use responses::{Responded, respond};
 use state::{
-    CheckpointLoader, Command, Entry, Epoch, LeaseId, Level, Member, MemberId, Outcome, Position,
-    RangeQuery, Reply, Revision, State, Timestamp, View, check,
+    CheckpointLoader, Command, Entry, Epoch, LeaseId, Level, Member, MemberId, Outcome, RangeQuery,
+    Reply, Revision, Slot, State, Timestamp, View, check,
 };
 
 /// An action on the state.
@@ -72,8 +72,8 @@ fn entry(epoch: Epoch, step: (&[Command], u64, bool)) -> Entry {
     Entry { epoch, clock: Timestamp(clock), commands: commands.to_vec(), origins: Vec::new() }
 }
 
-fn next(state: &State) -> Position {
-    Position(state.position().0 + 1)
+fn next(state: &State) -> Slot {
+    state.slot().next()
 }
 
 /// Leases, alarms, members, epoch, clock and the newest keys are the same.
@@ -323,7 +323,7 @@ proptest! {
 #[test]
 #[should_panic(expected = "entries are applied in order")]
 fn skipping_an_entry_is_a_bug() {
-    State::new().apply(Position(2), &entry(Epoch(0), (&[], 0, false)));
+    State::new().apply(Slot(2), &entry(Epoch(0), (&[], 0, false)));
 }
 
 /// `count` keys of `length` bytes, written by transactions of `together` puts.
@@ -339,7 +339,7 @@ fn filled(count: usize, length: usize, together: usize) -> State {
     let (mut state, commands) =
         (State::new(), (0..count).step_by(together).map(transaction).collect());
     state.apply(
-        Position(1),
+        Slot(1),
         &Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() },
     );
     assert_eq!(state.view().len(), count);

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use state::{
-    CheckpointLoader, Cluster, ClusterVersion, Command, Entry, Epoch, Level, MemberId, Position,
-    Presence, Refusal, Reply, Start, State, Timestamp,
+    CheckpointLoader, Cluster, ClusterVersion, Command, Entry, Epoch, Level, MemberId, Presence,
+    Refusal, Reply, Slot, Start, State, Timestamp,
 };
 
 const FIRST: Start = Start { number: 1, process: 70 };
@@ -12,7 +12,7 @@ const SECOND: Start = Start { number: 2, process: 30 };
 fn order(state: &mut State, command: Command) -> Result<Reply, Refusal> {
     let (epoch, clock) = (state.epoch(), state.clock());
     let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
-    state.apply(Position(state.position().0 + 1), &entry).remove(0).result
+    state.apply(state.slot().next(), &entry).remove(0).result
 }
 
 fn add(member: u64) -> Command {

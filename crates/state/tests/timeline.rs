@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use state::{
     AlarmAction, AlarmType, AuthChange, Base, Command, Entry, Epoch, LeaseId, Level, MemberId,
-    Outcome, Position, Put, REVISION_LIMIT, Refusal, Reply, Revision, State, Superseded, Timeline,
+    Outcome, Put, REVISION_LIMIT, Refusal, Reply, Revision, Slot, State, Superseded, Timeline,
     Timestamp,
 };
 
@@ -15,7 +15,7 @@ fn entry(epoch: Epoch, commands: Vec<Command>) -> Entry {
 
 fn apply(state: &mut State, command: Command) -> Outcome {
     let entry = entry(state.epoch(), vec![command]);
-    state.apply(Position(state.position().0 + 1), &entry).remove(0)
+    state.apply(state.slot().next(), &entry).remove(0)
 }
 
 fn put(key: &'static str, value: &'static str) -> Command {
@@ -91,14 +91,14 @@ fn a_base_replaces_keys_and_leases_and_voids_the_entries_in_flight() {
 
         assert!(apply(&mut state, timeline(FIRST, Some(taken))).result.is_ok());
         let mut state = Superseded::of(state).unwrap().continue_with(base);
-        assert_eq!((state.position(), state.revision()), (Position(6), FIRST));
+        assert_eq!((state.slot(), state.revision()), (Slot(6), FIRST));
         assert_eq!((value(&state, "kept"), value(&state, "later")), (Some(b"base".to_vec()), None));
         assert_eq!(state.leases().iter().collect::<Vec<_>>(), [(LeaseId(1), 5)]);
         assert!(state.cluster().members().contains_key(&member));
         assert_eq!(*state.auth() == users, keeps_users);
         assert_eq!(state.alarms().count(), usize::from(keeps_users));
 
-        let in_flight = state.apply(Position(7), &entry(epoch, vec![put("stale", "")]));
+        let in_flight = state.apply(Slot(7), &entry(epoch, vec![put("stale", "")]));
         assert_eq!(in_flight[0].result, Ok(Reply::Void));
     }
 }

@@ -10,8 +10,8 @@ use futures::executor::block_on;
 use journal::file::{ReadOnlyDisk, Survey, UnsyncedDisk};
 use journal::{FileJournal, FileOptions, Journal, JournalError, Slot};
 use state::{
-    CheckpointLoader, Command, Entry, Epoch, KeyRange, LeaseId, MemberId, Position, Put, Revision,
-    State, Timestamp, Txn,
+    CheckpointLoader, Command, Entry, Epoch, KeyRange, LeaseId, MemberId, Put, Revision, State,
+    Timestamp, Txn,
 };
 
 use super::assert_message;
@@ -62,12 +62,12 @@ pub(super) fn entries() -> Vec<Vec<u8>> {
 
 fn some_state() -> State {
     let mut state = State::new();
-    let mut position = 0;
+    let mut slot = 0;
     let mut apply = |epoch, command| {
-        position += 1;
+        slot += 1;
         let (epoch, clock) = (Epoch(epoch), Timestamp(9));
         let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
-        state.apply(Position(position), &entry);
+        state.apply(Slot(slot), &entry);
     };
     apply(0, Command::Claim { epoch: Epoch(1), member: MemberId(2) });
     apply(1, Command::LeaseGrant { id: LeaseId(5), ttl: 100 });

@@ -194,7 +194,7 @@ fn collect_digests(world: &mut World) -> BTreeMap<String, (u64, u64)> {
         let (Some(engine), Some(running)) = (member.engine(), &member.running) else { continue };
         let (found, node, workload) = (Arc::clone(&found), member.node, world.workload.clone());
         running.host.spawn(async move {
-            let result = engine.inspect(|state| (state.position(), state.digest())).await;
+            let result = engine.inspect(|state| (state.slot(), state.digest())).await;
             let Ok((position, digest)) = result else { return };
             found.lock().insert(node.to_string(), (position.0, pack_digest(digest)));
             workload.history.lock().digests.push(DigestAt {

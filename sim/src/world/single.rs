@@ -96,8 +96,8 @@ impl SingleServer {
     /// Puts all files of the server on a volume that can be filled, and that never loses power.
     pub(crate) fn move_to(&mut self, volume: Volume) {
         let handler = volume.clone();
-        entropy::on_write(Some(Box::new(move |file, position, length| {
-            handler.admits_write(file, position, length)
+        entropy::on_write(Some(Box::new(move |file, slot, length| {
+            handler.admits_write(file, slot, length)
         })));
         entropy::on_sync(None);
 
@@ -245,9 +245,8 @@ impl SingleServer {
 
     /// Checks the recovered state against the replayed journal.
     pub(crate) async fn check(self, engine: Engine) {
-        let result =
-            engine.inspect(|state| (state.position(), state.checkpoint().try_digest())).await;
-        let Ok((position, digest)) = result else { return };
+        let result = engine.inspect(|state| (state.slot(), state.checkpoint().try_digest())).await;
+        let Ok((slot, digest)) = result else { return };
         let _charging = heap::charge(None);
 
         // A state with a flipped bit has no digest. It is compared at the end, when the bit is put
@@ -257,17 +256,17 @@ impl SingleServer {
         };
         let bodies: Vec<_> = {
             let database = self.database.lock();
-            let known = database.committed.iter().filter(|record| record.slot.0 <= position.0);
+            let known = database.committed.iter().filter(|record| record.slot.0 <= slot.0);
             known.map(|record| (record.slot, record.body.clone())).collect()
         };
         match replay(&bodies) {
-            Ok(replayed) if replayed.position != position.0 => {
+            Ok(replayed) if replayed.slot != slot.0 => {
                 self.report(format!(
-                    "the state is at slot {position}, but not all earlier slots were committed"
+                    "the state is at slot {slot}, but not all earlier slots were committed"
                 ));
             }
             Ok(replayed) if differs(replayed.digest) => {
-                self.report(format!("the state at slot {position} is not the journal's"));
+                self.report(format!("the state at slot {slot} is not the journal's"));
             }
             Ok(_) => {}
             Err(reason) => self.report(format!("the journal cannot be replayed: {reason}")),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::replication::{Hello, Peers};
 use journal::Nonce;
 use meridian::peers::{Dialer, PeerClient};
-use state::{Epoch, MemberId, Position};
+use state::{Epoch, MemberId, Slot};
 use tokio::runtime::Handle;
 
 use super::rng::Rng;
@@ -61,7 +61,7 @@ fn hello(flaw: Flaw, workload: &Workload, rng: &mut Rng) -> Hello {
         member: UNLISTED,
         session: rng.number(),
         epoch: Epoch(1),
-        applied: Position(applied),
+        applied: Slot(applied),
         proof: None,
     };
     match flaw {

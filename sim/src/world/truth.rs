@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use journal::Slot;
-use state::{Cluster, Command, Digest, Entry, KvRef, Position, State};
+use state::{Cluster, Command, Digest, Entry, KvRef, State};
 
 use super::value_reads::ValueReads;
 use crate::oracle::history::{Event, EventKind, Kv, LeaseId, Log, Revision};
@@ -20,7 +20,7 @@ pub(crate) struct Replayed {
     /// How often the cluster's level rose.
     pub(crate) raises: u64,
     /// The first entry whose apply read a value that it does not need.
-    pub(crate) needless_read: Option<Position>,
+    pub(crate) needless_read: Option<Slot>,
 }
 
 impl Replayed {
@@ -53,13 +53,13 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
         let mut entry = Entry::decode(body).map_err(|error| format!("slot {slot}: {error}"))?;
         check_level(&exact, &entry).map_err(|reason| format!("slot {slot}: {reason}"))?;
         let level = exact.cluster().level();
-        value_reads.apply(&mut exact, Position(slot.0), &entry);
+        value_reads.apply(&mut exact, slot, &entry);
         raises += u64::from(exact.cluster().level() > level);
         // The second state skips compactions, so that it keeps all events.
         entry.commands.retain(|command| !matches!(command.bare(), Command::Compact { .. }));
         entry.origins.clear();
         let before = uncompacted.revision();
-        uncompacted.apply(Position(slot.0), &entry);
+        uncompacted.apply(slot, &entry);
         let view = uncompacted.view();
         let from = state::Revision(before.0 + 1);
         if uncompacted.revision() >= from {
@@ -74,7 +74,7 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
     let log = Log { member: 0, from, to, events };
     let cluster = exact.cluster().clone();
     Ok(Replayed {
-        position: exact.position().0,
+        position: exact.slot().0,
         digest: exact.digest(),
         log,
         cluster,

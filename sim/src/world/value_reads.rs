@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use state::{Command, CompareTarget, Entry, KeyTable, Layout, Op, Position, State, Txn, ValueFile};
+use state::{Command, CompareTarget, Entry, KeyTable, Layout, Op, Slot, State, Txn, ValueFile};
 
 /// The entries between two moves of the values to a file.
 const MOVE_EVERY: u64 = 32;
@@ -19,20 +19,20 @@ const MOVE_EVERY: u64 = 32;
 pub(super) struct ValueReads {
     reads: Arc<AtomicU64>,
     /// The first entry whose apply read more values than it compares.
-    pub(super) first_needless: Option<Position>,
+    pub(super) first_needless: Option<Slot>,
 }
 
 impl ValueReads {
-    pub(super) fn apply(&mut self, state: &mut State, position: Position, entry: &Entry) {
+    pub(super) fn apply(&mut self, state: &mut State, slot: Slot, entry: &Entry) {
         let before = self.reads.load(Relaxed);
-        state.apply(position, entry);
+        state.apply(slot, entry);
         let reads = self.reads.load(Relaxed) - before;
         if reads > entry.commands.iter().map(compared_values).sum() {
-            self.first_needless.get_or_insert(position);
+            self.first_needless.get_or_insert(slot);
         }
 
-        if position.0.is_multiple_of(MOVE_EVERY) {
-            self.move_values(state.into(), position.0);
+        if slot.0.is_multiple_of(MOVE_EVERY) {
+            self.move_values(state.into(), slot.0);
         }
     }
 

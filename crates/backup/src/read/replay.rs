@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::{OpenError, ValueFolder};
 use futures::{StreamExt, stream};
 use journal::Slot;
-use state::{CheckpointLoader, DecodeError, Entry, Level, Position, Revision, State, Timestamp};
+use state::{CheckpointLoader, DecodeError, Entry, Level, Revision, State, Timestamp};
 
 use crate::catalog::{Checkpoint, Step, Timeline, last_good};
 use crate::error::Error;
@@ -226,11 +226,11 @@ fn no_room(error: OpenError) -> Error {
 }
 
 fn apply(state: &mut State, entry: &Entry) {
-    state.apply(Position(state.position().0 + 1), entry);
+    state.apply(state.slot().next(), entry);
 }
 
 /// Applies commands until the state has `revision`, which can be in the middle of the entry. Each
-/// command then counts as an entry, so the state's position no longer matches the slot; a restore
+/// command then counts as an entry, so the state's slot no longer matches the slot; a restore
 /// resets it anyway.
 fn apply_until(state: &mut State, entry: Entry, revision: Revision) {
     let distance = revision.0.abs_diff(state.revision().0);

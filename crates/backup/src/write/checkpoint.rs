@@ -46,15 +46,14 @@ impl Pinned {
     /// with it then covers all the time in which clients have seen it, however long the archiver
     /// took to get there.
     pub(super) async fn since_last_entry(self, context: &Context) -> Result<Self, Error> {
-        let record =
-            lineage::record_at(&*context.journal, Slot(self.checkpoint.position().0)).await?;
+        let record = lineage::record_at(&*context.journal, self.checkpoint.slot()).await?;
         let time = Entry::decode(&record.body).map_or(self.time, |entry| entry.clock);
         Ok(Self { time, ..self })
     }
 
     /// The last entry in the state.
     pub(super) async fn link(&self, context: &Context) -> Result<Link, Error> {
-        Ok(lineage::link_at(&*context.journal, Slot(self.checkpoint.position().0)).await?)
+        Ok(lineage::link_at(&*context.journal, self.checkpoint.slot()).await?)
     }
 }
 

@@ -68,10 +68,10 @@ pub(super) fn read(
 }
 
 fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
-    let (position, revision) = (state.position(), state.revision());
-    report.checkpoints.push(Checkpoint { file: path.to_path_buf(), bytes, position, revision });
-    if let Some(named) = checkpoint::position_of(path).filter(|named| *named != position) {
-        let what = format!("the name says slot {named}, but the content is of slot {position}");
+    let (slot, revision) = (state.slot(), state.revision());
+    report.checkpoints.push(Checkpoint { file: path.to_path_buf(), bytes, slot, revision });
+    if let Some(named) = checkpoint::position_of(path).filter(|named| *named != slot) {
+        let what = format!("the name says slot {named}, but the content is of slot {slot}");
         let found = Finding::new(Severity::Damage, path, what);
         report.findings.push(
             found
@@ -89,7 +89,7 @@ fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
 fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Finding {
     if let Some(base) = base {
         return Finding::new(Severity::Harmless, path, what)
-            .means(format!("nothing: a newer checkpoint, of slot {}, is intact", base.position()))
+            .means(format!("nothing: a newer checkpoint, of slot {}, is intact", base.slot()))
             .advice("remove it, and check the disk");
     }
     let means = if newest {
@@ -117,7 +117,7 @@ pub(super) fn excuse_replayed(report: &mut Report) {
     let intact: Vec<&Path> = report.checkpoints.iter().map(|intact| &*intact.file).collect();
     for finding in &mut report.findings {
         let is_replayed = checkpoint::position_of(&finding.file)
-            .is_some_and(|position| reached.from < position && position <= reached.position);
+            .is_some_and(|slot| reached.from < slot && slot <= reached.slot);
         if is_replayed && !intact.contains(&&*finding.file) {
             finding.severity = Severity::Harmless;
             finding.means = "nothing: the journal still has the entries that lead to it".to_owned();

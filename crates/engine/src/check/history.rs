@@ -7,7 +7,7 @@ use std::sync::Arc;
 use encryption::Encryption;
 use journal::file::{Readable, Survey};
 use journal::{Journal, JournalError, Record, Slot};
-use state::{Command, Digest, Entry, Epoch, Level, MemberId, Position, State};
+use state::{Command, Digest, Entry, Epoch, Level, MemberId, State};
 
 use super::{Finding, Progress, Reached, Report, Severity, log, values};
 use crate::checkpoint::Written;
@@ -32,7 +32,7 @@ pub(super) async fn verify(
     progress: Progress<'_>,
 ) -> Result<(), StoreError> {
     let base = base.unwrap_or_default();
-    let begin = Slot(base.position().0).next();
+    let begin = base.slot().next();
     for (first, next) in survey.stretches() {
         let Some(journal) = survey.readable(first) else { continue };
         let journal = encryption.for_other_store().journal(Arc::new(journal));
@@ -40,10 +40,10 @@ pub(super) async fn verify(
     }
     let Some(journal) = entries_from(dir, survey, begin, report) else { return Ok(()) };
     let journal = encryption.journal(Arc::new(with_earlier_segments(survey, begin, journal).await));
-    let from = base.position();
+    let from = base.slot();
     let tail = log::tail(survey).0;
     let mut replay = ReplayCheck::new(&base);
-    let written = Written { position: from, ..Written::default() };
+    let written = Written { slot: from, ..Written::default() };
     let mut applied = |record: &Record, entry: &Entry, state: &State| {
         replay.applied(record, entry, state);
         progress("replaying the journal, slots", record.slot.0 - from.0, tail - begin.0);
@@ -182,14 +182,14 @@ struct ReplayCheck {
     member: Option<MemberId>,
     void: u64,
     digests: u64,
-    computed: BTreeMap<Position, Digest>,
+    computed: BTreeMap<Slot, Digest>,
     wrong: Vec<(Slot, String)>,
 }
 
 impl ReplayCheck {
     fn new(base: &State) -> Self {
         Self {
-            next: Slot(base.position().0).next(),
+            next: base.slot().next(),
             epoch: base.epoch(),
             member: None,
             void: 0,
@@ -226,32 +226,32 @@ impl ReplayCheck {
             Command::DigestDue => {
                 // A damaged value is reported by itself, if the store still needs it.
                 let Ok(digest) = state.checkpoint().try_digest() else { return };
-                self.computed.insert(Position(slot.0), digest);
+                self.computed.insert(slot, digest);
                 if self.computed.len() > DIGESTS {
                     self.computed.pop_first();
                 }
             }
-            Command::DigestIs { position, digest } => self.compare(slot, *position, *digest),
+            Command::DigestIs { slot: digested, digest } => self.compare(slot, *digested, *digest),
             _ => {}
         }
     }
 
-    fn compare(&mut self, slot: Slot, position: Position, recorded: Digest) {
-        let Some(computed) = self.computed.remove(&position) else { return };
+    fn compare(&mut self, slot: Slot, digested: Slot, recorded: Digest) {
+        let Some(computed) = self.computed.remove(&digested) else { return };
         self.digests += 1;
         if computed != recorded {
             let what = format!(
-                "slot {slot}: the state at slot {position} has the digest {computed}, but the \
+                "slot {slot}: the state at slot {digested} has the digest {computed}, but the \
                  leader recorded {recorded}"
             );
             self.wrong.push((slot, what));
         }
     }
 
-    fn reached(&self, from: Position, state: &State) -> Reached {
+    fn reached(&self, from: Slot, state: &State) -> Reached {
         Reached {
             from,
-            position: state.position(),
+            slot: state.slot(),
             revision: state.revision(),
             compacted: state.compact_revision(),
             epoch: state.epoch(),

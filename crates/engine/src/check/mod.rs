@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use encryption::Encryption;
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
-use state::{Digest, Epoch, MemberId, Position, Revision};
+use state::{Digest, Epoch, MemberId, Revision};
 
 pub use finding::{Finding, Severity};
 
@@ -32,7 +32,7 @@ pub struct Checkpoint {
     /// Its size.
     pub bytes: u64,
     /// The last slot that it includes.
-    pub position: Position,
+    pub slot: Slot,
     /// The newest revision in it.
     pub revision: Revision,
 }
@@ -54,9 +54,9 @@ pub struct Segment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reached {
     /// The checkpoint from which the replay began.
-    pub from: Position,
+    pub from: Slot,
     /// The newest entry.
-    pub position: Position,
+    pub slot: Slot,
     /// The newest revision.
     pub revision: Revision,
     /// The compacted revision.
@@ -118,7 +118,7 @@ pub async fn check(
         progress("reading the journal", done, of);
     });
     let survey = survey.map_err(|error| StoreError(error.to_string()))?;
-    let covered = base.as_ref().map_or(Slot(0), |state| Slot(state.position().0));
+    let covered = base.as_ref().map_or(Slot(0), |state| state.slot());
     log::verify(dir, &survey, covered, &mut report);
     history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
     checkpoints::excuse_replayed(&mut report);

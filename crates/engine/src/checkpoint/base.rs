@@ -12,7 +12,7 @@ use std::{fs, io};
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::{Objects, Slot};
-use state::{Checkpoint, Position, Revision, Superseded};
+use state::{Checkpoint, Revision, Superseded};
 
 use super::file::{self, Room};
 use super::parallel::write_at_once;
@@ -91,14 +91,14 @@ pub(crate) async fn install(
     encryption: &Encryption,
     values: &ValueFolder,
 ) -> Result<(), OpenError> {
-    let (first, position) = (superseded.timeline().first, superseded.position());
+    let (first, slot) = (superseded.timeline().first, superseded.slot());
     let (folder, reserve) = (folder(checkpoints), values.reserve());
-    tracing::info!(%position, revision = %first, "loading the state of a new timeline");
+    tracing::info!(position = %slot, revision = %first, "loading the state of a new timeline");
 
     if let Some(objects) = objects {
         // A leader deletes the base once it has shared a checkpoint of the timeline, which may
         // happen at any moment.
-        let before = Position(position.0 - 1);
+        let before = Slot(slot.0 - 1);
         let fetch_later = || shared::fetch(objects, checkpoints, before, reserve);
         if fetch_later().await? {
             return Ok(());
@@ -107,7 +107,7 @@ pub(crate) async fn install(
         match shared::download(objects, &name, &folder, number(first), &Room::default()).await {
             Ok(true) => {}
             _ if fetch_later().await? => return Ok(()),
-            Ok(false) => return Err(unusable(position, &format!("the object {name} is missing"))),
+            Ok(false) => return Err(unusable(slot, &format!("the object {name} is missing"))),
             Err(error) => return Err(error),
         }
     }
@@ -115,13 +115,13 @@ pub(crate) async fn install(
     let path = folder.join(shared::name(number(first)));
     let mut scratch = values.scratch_in(folder);
     let base = match reader::load(&path, &encryption.for_other_store(), &mut scratch, &mut |_| {}) {
-        Err(OpenError::Checkpoint(why)) => return Err(unusable(position, without_remedy(&why))),
+        Err(OpenError::Checkpoint(why)) => return Err(unusable(slot, without_remedy(&why))),
         loaded => loaded?.state,
     };
 
     let state = superseded.continue_with(base);
     let written = write_at_once(checkpoints, &state.checkpoint(), &mut |_| {}, encryption);
-    written.and_then(|_| file::remove_before(checkpoints, position, reserve)).map_err(no_room)
+    written.and_then(|_| file::remove_before(checkpoints, slot, reserve)).map_err(no_room)
 }
 
 /// Removes the local files of bases. Call it only when the member has passed every entry that names
@@ -136,13 +136,13 @@ fn folder(checkpoints: &Path) -> PathBuf {
 }
 
 /// A base's file has its timeline's first revision where a checkpoint has its slot.
-const fn number(first: Revision) -> Position {
-    Position(first.0.unsigned_abs())
+const fn number(first: Revision) -> Slot {
+    Slot(first.0.unsigned_abs())
 }
 
-fn unusable(position: Position, why: &str) -> OpenError {
+fn unusable(slot: Slot, why: &str) -> OpenError {
     OpenError::Entry(format!(
-        "a new timeline begins at slot {position}, and its state cannot be read: {why}; {REPLACE}"
+        "a new timeline begins at slot {slot}, and its state cannot be read: {why}; {REPLACE}"
     ))
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use encryption::CheckpointSealer;
 use journal::file::{Purpose, Reserve};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
-use state::{DamagedValue, Position};
+use state::{DamagedValue, Slot};
 
 use super::parity::Parity;
 use crate::space::{self, ReservedFile, companion};
@@ -43,12 +43,12 @@ pub(crate) struct Room {
 /// Writes a checkpoint durably to `folder`. Returns the file's size and the time of the final sync.
 pub(crate) fn write(
     folder: &Path,
-    position: Position,
+    slot: Slot,
     chunks: impl Iterator<Item = Result<Bytes, DamagedValue>>,
     sealer: &mut CheckpointSealer,
     room: &Room,
 ) -> io::Result<(u64, Duration)> {
-    let mut file = Unfinished::begin(folder, position, sealer.header(), room)?;
+    let mut file = Unfinished::begin(folder, slot, sealer.header(), room)?;
     let mut unsynced = 0;
     for chunk in chunks {
         let chunk = chunk.map_err(io::Error::other)?;
@@ -101,18 +101,18 @@ impl Unfinished {
     /// Creates the file. An encrypted one has a `header`.
     pub(super) fn begin(
         folder: &Path,
-        position: Position,
+        slot: Slot,
         header: Option<&[u8]>,
         room: &Room,
     ) -> io::Result<Self> {
-        let mut unfinished = Self::create(folder, position, room)?;
+        let mut unfinished = Self::create(folder, slot, room)?;
         write_start(&mut Output(&mut unfinished), header)?;
         Ok(unfinished)
     }
 
     /// Creates an empty file, for a copy of a whole checkpoint.
-    pub(super) fn create(folder: &Path, position: Position, room: &Room) -> io::Result<Self> {
-        let named = folder.join(format!("{:020}{SUFFIX}", position.0));
+    pub(super) fn create(folder: &Path, slot: Slot, room: &Room) -> io::Result<Self> {
+        let named = folder.join(format!("{:020}{SUFFIX}", slot.0));
         let path = named.with_extension("unfinished");
         let file = ReservedFile::create(&room.reserve, &path, room.bytes, Purpose::Checkpoint)?;
         let reserve = room.reserve.clone();
@@ -253,27 +253,23 @@ pub(crate) fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
     }
 }
 
-/// Removes the checkpoints older than the one at `position`.
-pub(crate) fn remove_before(
-    folder: &Path,
-    position: Position,
-    reserve: &Reserve,
-) -> io::Result<()> {
+/// Removes the checkpoints older than the one at `slot`.
+pub(crate) fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result<()> {
     let listing = list(folder)?;
     for path in listing.checkpoints.into_iter().chain(listing.with_parity) {
-        if position_of(&path).is_some_and(|older| older < position) {
+        if position_of(&path).is_some_and(|older| older < slot) {
             space::remove(reserve, &path)?;
         }
     }
     Ok(())
 }
 
-/// The position in a checkpoint's name; `None` for another file.
-pub(crate) fn position_of(path: &Path) -> Option<Position> {
+/// The slot in a checkpoint's name; `None` for another file.
+pub(crate) fn position_of(path: &Path) -> Option<Slot> {
     let number = path.file_name()?.to_str()?.strip_suffix(SUFFIX)?;
-    // The fixed width makes names sort by position.
+    // The fixed width makes names sort by slot.
     let well_formed = number.len() == 20 && number.bytes().all(|byte| byte.is_ascii_digit());
-    number.parse().ok().filter(|_| well_formed).map(Position)
+    number.parse().ok().filter(|_| well_formed).map(Slot)
 }
 
 #[cfg(test)]
@@ -284,7 +280,7 @@ mod tests {
     fn an_unfinished_file_is_deleted() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut file =
-            Unfinished::begin(dir.path(), Position(7), None, &Room::default()).expect("begun");
+            Unfinished::begin(dir.path(), Slot(7), None, &Room::default()).expect("begun");
         file.write(b"block").expect("written");
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 1);
         drop(file);
@@ -294,7 +290,7 @@ mod tests {
         fs::create_dir(dir.path().join(format!("{:020}{SUFFIX}", 8))).expect("made");
         let checkpoint = state::State::new().checkpoint();
         let mut file =
-            Unfinished::begin(dir.path(), Position(8), None, &Room::default()).expect("begun");
+            Unfinished::begin(dir.path(), Slot(8), None, &Room::default()).expect("begun");
         checkpoint.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
         assert!(file.finish().is_err());
         assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 0);

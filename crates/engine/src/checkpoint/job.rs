@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use encryption::CheckpointSealer;
 use journal::file::{Disk, RealDisk, is_full};
 use journal::{Journal, Objects, Slot};
-use state::{Checkpoint, IncrementalCheckpoint, Position, Timestamp};
+use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
 
 use super::file::{self, Room, newest, position_of};
 use super::shared;
@@ -20,7 +20,7 @@ use crate::values::Named;
 /// A checkpoint that is durable. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Written {
-    pub(crate) position: Position,
+    pub(crate) slot: Slot,
     /// The size of the file.
     pub(crate) bytes: u64,
     /// For an incremental checkpoint: the journal bytes after which a full one is to be shared.
@@ -86,8 +86,8 @@ impl Job {
                 (own.full(), Some(*due_in), Box::new(own.chunks().map(Ok)))
             }
         };
-        let (position, begun) = (full.position(), Instant::now());
-        let written = file::write(&folder, position, chunks, &mut sealer, &room);
+        let (slot, begun) = (full.slot(), Instant::now());
+        let written = file::write(&folder, slot, chunks, &mut sealer, &room);
         let took = begun.elapsed();
 
         // After any other failure, the checkpoint may have got its name all the same.
@@ -100,7 +100,7 @@ impl Job {
         let replaced = self.replaced;
         let remove_replaced = || replaced.iter().try_for_each(|path| retired.remove(path));
         let removed = match &written {
-            Ok(_) => file::remove_before(&folder, position, &room.reserve).and(remove_replaced()),
+            Ok(_) => file::remove_before(&folder, slot, &room.reserve).and(remove_replaced()),
             // Writes through other members can outgrow the reserve. The cluster has the state, so
             // the last checkpoint may go, and with it the value files that it keeps on the disk.
             Err(error) if is_full(error) && !replaced.is_empty() && scope.has_copy(&*journal) => {
@@ -119,12 +119,12 @@ impl Job {
         let (bytes, sync) = written.map_err(|error| error.to_string())?;
 
         match scope {
-            Scope::Alone => trim_behind(&folder, position, &*journal)?,
+            Scope::Alone => trim_behind(&folder, slot, &*journal)?,
             Scope::Shared(objects, mut sealer) => {
                 let shared = if full_due_in.is_some() {
                     shared::share_state(full, &mut sealer, &stopping, &*journal, &*objects)
                 } else {
-                    shared::share_file(&folder, position, &*journal, &*objects)
+                    shared::share_file(&folder, slot, &*journal, &*objects)
                 };
                 match shared {
                     Ok(()) => remove_bases(&*objects, full),
@@ -133,7 +133,7 @@ impl Job {
             }
             Scope::Local(_) => {}
         }
-        Ok(Written { position, bytes, full_due_in, took, sync, at: None })
+        Ok(Written { slot, bytes, full_due_in, took, sync, at: None })
     }
 }
 
@@ -147,17 +147,17 @@ fn remove_bases(objects: &dyn Objects, shared: &Checkpoint) {
 
 /// Removes all checkpoints durably, so that none comes back without its value files.
 fn remove_all(folder: &Path, room: &Room) -> io::Result<()> {
-    file::remove_before(folder, Position(u64::MAX), &room.reserve)?;
+    file::remove_before(folder, Slot(u64::MAX), &room.reserve)?;
     RealDisk.sync_dir(folder)
 }
 
-/// Trims the slots up to and including `position`.
-fn trim_behind(folder: &Path, position: Position, journal: &dyn Journal) -> Result<(), String> {
+/// Trims the slots up to and including `slot`.
+fn trim_behind(folder: &Path, slot: Slot, journal: &dyn Journal) -> Result<(), String> {
     let newest = newest(folder).map_err(|error| error.to_string())?;
     // Check the folder itself, because recovery relies on nothing else.
     let durable = newest.and_then(|path| position_of(&path)).unwrap_or_default();
-    assert!(position <= durable, "trim never passes the newest durable checkpoint");
-    if let Err(error) = futures::executor::block_on(journal.trim(Slot(position.0).next())) {
+    assert!(slot <= durable, "trim never passes the newest durable checkpoint");
+    if let Err(error) = futures::executor::block_on(journal.trim(slot.next())) {
         tracing::warn!(%error, "cannot trim the journal behind the checkpoint");
     }
     Ok(())

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::TryStreamExt;
 use journal::{JournalError, Objects};
 use parking_lot::Mutex;
-use state::Position;
+use state::Slot;
 
 use super::file::{self, BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
 use super::{PRESERVED, shared};
@@ -24,7 +24,7 @@ pub struct CheckpointKeys {
     folder: PathBuf,
     objects: Option<Arc<dyn Objects>>,
     /// The keys of the shared checkpoints, which never change.
-    shared: BTreeMap<Position, String>,
+    shared: BTreeMap<Slot, String>,
     /// The keys of the value files, which never change either.
     values: Mutex<BTreeMap<PathBuf, String>>,
 }
@@ -59,11 +59,11 @@ impl CheckpointKeys {
     pub async fn shared(&mut self) -> Result<BTreeSet<String>, String> {
         let Some(objects) = &self.objects else { return Ok(BTreeSet::new()) };
         let failed = |error: JournalError| format!("cannot read the shared checkpoints: {error}");
-        let mut positions = shared::positions(&**objects).await.map_err(failed)?;
-        self.shared.retain(|position, _| positions.contains(position));
-        positions.retain(|position| !self.shared.contains_key(position));
-        for position in positions {
-            let name = shared::name(position);
+        let mut slots = shared::slots(&**objects).await.map_err(failed)?;
+        self.shared.retain(|slot, _| slots.contains(slot));
+        slots.retain(|slot| !self.shared.contains_key(slot));
+        for slot in slots {
+            let name = shared::name(slot);
             let Some(mut pieces) = objects.get(&name).await.map_err(failed)? else { continue };
             let mut start = Vec::new();
             while start.len() < HEADER_BYTES
@@ -71,7 +71,7 @@ impl CheckpointKeys {
             {
                 start.extend_from_slice(&piece);
             }
-            self.shared.insert(position, key_of(Path::new(&name), &start)?);
+            self.shared.insert(slot, key_of(Path::new(&name), &start)?);
         }
         Ok(self.shared.values().cloned().collect())
     }

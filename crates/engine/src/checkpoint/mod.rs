@@ -167,13 +167,12 @@ impl Checkpointer {
         let Some(folder) = self.folder.as_ref().map(|folder| folder.join(PRESERVED)) else {
             return;
         };
-        let (position, revision, folder_name) =
-            (state.position(), state.revision(), folder.display());
-        let mut sealer = self.encryption.seal_checkpoint(Slot(position.0));
+        let (slot, revision, folder_name) = (state.slot(), state.revision(), folder.display());
+        let mut sealer = self.encryption.seal_checkpoint(slot);
         let pinned = state.checkpoint();
-        match file::write(&folder, position, pinned.try_chunks(), &mut sealer, &Room::default()) {
+        match file::write(&folder, slot, pinned.try_chunks(), &mut sealer, &Room::default()) {
             Ok(_) => {
-                tracing::warn!(folder = %folder_name, %position, %revision, "kept this member's state")
+                tracing::warn!(folder = %folder_name, position = %slot, %revision, "kept this member's state")
             }
             Err(error) => {
                 tracing::error!(folder = %folder_name, %error, "cannot keep this member's state")
@@ -213,8 +212,8 @@ impl Checkpointer {
         // Waiting for the size of the last one bounds both the write amplification and the time to
         // replay.
         let has_grown = self.since_last >= self.after.max(self.last.bytes);
-        let due = (has_grown || self.encryption.wants_checkpoint())
-            && state.position() > self.last.position;
+        let due =
+            (has_grown || self.encryption.wants_checkpoint()) && state.slot() > self.last.slot;
         let is_short = self.began_full || self.keeper.reserve().shortage().is_some();
         let pause = if is_short { RETRY_IN_SHORTAGE } else { RETRY };
         let may_retry = self.failed_at.is_none_or(|at| now >= at.saturating_add(pause));
@@ -227,8 +226,8 @@ impl Checkpointer {
     /// About the size of a checkpoint that begins now.
     fn expected_bytes(&self, state: &State, mover: &Mover) -> u64 {
         let most = plan::checkpoint_bytes(state.sizes(), mover.has_files());
-        let is_repeat = state.position() == self.last.position
-            && self.last.full_due_in.is_some() == mover.has_files();
+        let is_repeat =
+            state.slot() == self.last.slot && self.last.full_due_in.is_some() == mover.has_files();
         if is_repeat { most.min(self.last.bytes) } else { most }
     }
 
@@ -242,13 +241,13 @@ impl Checkpointer {
             return false;
         }
         let replaced = mover.replaced_bytes();
-        if replaced == 0 && state.position() == self.last.position {
+        if replaced == 0 && state.slot() == self.last.slot {
             return false;
         }
 
         // Older segments go once a checkpoint covers all slots before the active one.
         let segment = self.keeper.reserve().active_segment();
-        let first_slots = self.last.position.0 + 2..=state.position().0 + 1;
+        let first_slots = self.last.slot.0 + 2..=state.slot().0 + 1;
         let trims = segment.is_some_and(|segment| first_slots.contains(&segment.first.0));
         let trade = Trade {
             next_checkpoint: self.expected_bytes(state, mover),
@@ -291,7 +290,7 @@ impl Checkpointer {
         if shares {
             self.full_due_in = self.after.max(state.sizes().in_use);
         }
-        let sealer = || self.encryption.seal_checkpoint(Slot(state.position().0));
+        let sealer = || self.encryption.seal_checkpoint(state.slot());
         let scope = match self.objects.clone() {
             None => Scope::Alone,
             Some(objects) if is_leader && shares => Scope::Shared(objects, Box::new(sealer())),
@@ -334,7 +333,7 @@ impl Checkpointer {
         let began_with = std::mem::take(&mut self.before_job);
         match &done {
             Ok(written) => {
-                assert!(written.position >= self.last.position, "checkpoints go forward");
+                assert!(written.slot >= self.last.slot, "checkpoints go forward");
                 self.last = *written;
                 self.failed_at = None;
             }

@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use bytes::Bytes;
 use encryption::{CheckpointSealer, Encryption};
 use journal::Slot;
-use state::{Checkpoint, Digest, Position};
+use state::{Checkpoint, Digest};
 
 use super::file::{Room, Unfinished};
 
@@ -27,7 +27,7 @@ pub(crate) fn write_at_once(
     written: &mut dyn FnMut(u64),
     encryption: &Encryption,
 ) -> io::Result<(u64, Digest)> {
-    let file = ParallelWriter::begin(folder, checkpoint.position(), encryption)?;
+    let file = ParallelWriter::begin(folder, checkpoint.slot(), encryption)?;
     thread::scope(|scope| {
         let computing = thread::Builder::new().name("digest".to_owned());
         let computing = computing.spawn_scoped(scope, || checkpoint.try_digest())?;
@@ -55,14 +55,10 @@ pub(crate) struct ParallelWriter {
 }
 
 impl ParallelWriter {
-    /// Creates the file for `position` in `folder`.
-    pub(crate) fn begin(
-        folder: &Path,
-        position: Position,
-        encryption: &Encryption,
-    ) -> io::Result<Self> {
-        let sealer = encryption.seal_checkpoint(Slot(position.0));
-        let file = Unfinished::begin(folder, position, sealer.header(), &Room::default())?;
+    /// Creates the file for `slot` in `folder`.
+    pub(crate) fn begin(folder: &Path, slot: Slot, encryption: &Encryption) -> io::Result<Self> {
+        let sealer = encryption.seal_checkpoint(slot);
+        let file = Unfinished::begin(folder, slot, sealer.header(), &Room::default())?;
         let (blocks, made) = mpsc::sync_channel(AHEAD);
         let thread = thread::Builder::new().name("write".to_owned());
         let writing = thread.spawn(move || write(file, sealer, made))?;

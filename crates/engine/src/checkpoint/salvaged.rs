@@ -11,7 +11,7 @@ use std::{fs, io};
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk, Reserve};
 use journal::{Journal, Slot};
-use state::{Checkpoint, Position};
+use state::Checkpoint;
 
 use super::file::{self, SPARE};
 use super::parallel::write_at_once;
@@ -42,11 +42,11 @@ pub(crate) async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), 
 
     // An earlier version ignores the checkpoint. If it has appended since, its history is the one
     // that counts.
-    if let Some((path, position)) = waiting(folder).map_err(failed)?
-        && journal.tail().await? == Slot(position.0).next()
+    if let Some((path, slot)) = waiting(folder).map_err(failed)?
+        && journal.tail().await? == slot.next()
     {
-        journal.trim(Slot(position.0)).await?;
-        move_in(folder, &path, position).map_err(failed)?;
+        journal.trim(slot).await?;
+        move_in(folder, &path, slot).map_err(failed)?;
     }
     fs::remove_dir_all(folder.join(WAITING)).map_err(failed)
 }
@@ -63,14 +63,14 @@ pub(crate) fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
     )))
 }
 
-fn waiting(folder: &Path) -> io::Result<Option<(PathBuf, Position)>> {
+fn waiting(folder: &Path) -> io::Result<Option<(PathBuf, Slot)>> {
     let newest = file::list(&folder.join(WAITING))?.checkpoints.pop();
-    Ok(newest.and_then(|path| file::position_of(&path).map(|position| (path, position))))
+    Ok(newest.and_then(|path| file::position_of(&path).map(|slot| (path, slot))))
 }
 
-fn move_in(folder: &Path, checkpoint: &Path, position: Position) -> io::Result<()> {
+fn move_in(folder: &Path, checkpoint: &Path, slot: Slot) -> io::Result<()> {
     // The old checkpoints and spare copies go first, so that nothing is ever mended from them.
-    file::remove_before(folder, position, &Reserve::default())?;
+    file::remove_before(folder, slot, &Reserve::default())?;
     for name in RealDisk.list(folder)? {
         let path = folder.join(name);
         if path.extension().is_some_and(|extension| extension == SPARE) {

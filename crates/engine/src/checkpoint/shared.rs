@@ -13,7 +13,7 @@ use futures::executor::block_on;
 use futures::{StreamExt, future, stream};
 use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
-use state::{Checkpoint, Position, Revision};
+use state::{Checkpoint, Revision};
 
 use super::file::{self, Room, SUFFIX, Unfinished, position_of, remove_before};
 use crate::entries::object_names;
@@ -30,15 +30,15 @@ const PIECE: usize = 256 << 10;
 /// from the members.
 const BASE: &str = "store.base.";
 
-/// Shares the full checkpoint at `position` in `folder`.
+/// Shares the full checkpoint at `slot` in `folder`.
 pub(super) fn share_file(
     folder: &Path,
-    position: Position,
+    slot: Slot,
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), String> {
-    let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
-    block_on(share(pieces(file).boxed(), position, journal, objects))
+    let file = File::open(folder.join(name(slot))).map_err(|error| error.to_string())?;
+    block_on(share(pieces(file).boxed(), slot, journal, objects))
 }
 
 /// Shares a state as a full checkpoint, which is encoded during the upload and takes no local
@@ -50,7 +50,7 @@ pub(super) fn share_state(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), String> {
-    let upload = |pieces| share(pieces, checkpoint.position(), journal, objects);
+    let upload = |pieces| share(pieces, checkpoint.slot(), journal, objects);
     encode_during(upload, checkpoint, sealer, stopping)
 }
 
@@ -83,28 +83,28 @@ pub(super) fn encode_during<F: Future<Output = Result<(), String>>>(
 /// catch up after a short absence.
 async fn share(
     pieces: Pieces,
-    position: Position,
+    slot: Slot,
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), String> {
     let failed = |error: JournalError| error.to_string();
     // Fails if the database has lost entries that this checkpoint includes.
     journal.tail().await.map_err(failed)?;
-    match objects.put(&name(position), pieces).await {
+    match objects.put(&name(slot), pieces).await {
         // `Occupied` means that an earlier attempt succeeded.
         Ok(()) | Err(JournalError::Occupied(_)) => {}
         Err(error) => return Err(failed(error)),
     }
-    let mut kept = positions(objects).await.map_err(failed)?;
+    let mut kept = slots(objects).await.map_err(failed)?;
     // The list may not show the new object yet.
-    if let Err(at) = kept.binary_search(&position) {
-        kept.insert(at, position);
+    if let Err(at) = kept.binary_search(&slot) {
+        kept.insert(at, slot);
     }
     // A later checkpoint may predate a restore of the database, so it justifies no trim.
-    let covered = kept.iter().rev().filter(|kept| **kept <= position);
+    let covered = kept.iter().rev().filter(|kept| **kept <= slot);
     let Some(&oldest) = covered.take(KEPT).last() else { return Ok(()) };
-    journal.trim(Slot(oldest.0).next()).await.map_err(failed)?;
-    for old in kept.into_iter().filter(|position| *position < oldest) {
+    journal.trim(oldest.next()).await.map_err(failed)?;
+    for old in kept.into_iter().filter(|slot| *slot < oldest) {
         objects.delete(&name(old)).await.map_err(failed)?;
     }
     Ok(())
@@ -147,10 +147,10 @@ pub(crate) async fn remove_beyond_end(
     objects: &dyn Objects,
 ) -> Result<(), JournalError> {
     // In this order, a checkpoint that a running leader has just shared is below the tail.
-    let listed = positions(objects).await?;
+    let listed = slots(objects).await?;
     let tail = journal.tail().await?;
-    for position in listed.into_iter().filter(|position| position.0 >= tail.0) {
-        objects.delete(&name(position)).await?;
+    for slot in listed.into_iter().filter(|slot| slot.0 >= tail.0) {
+        objects.delete(&name(slot)).await?;
     }
     Ok(())
 }
@@ -164,24 +164,24 @@ pub(crate) async fn replace(
     objects: &dyn Objects,
     encryption: &Encryption,
 ) -> Result<(), String> {
-    let (position, failed) = (checkpoint.position(), |error: JournalError| error.to_string());
-    let mut sealer = encryption.seal_checkpoint(Slot(position.0));
-    file::write(folder, position, checkpoint.try_chunks(), &mut sealer, &Room::default())
+    let (slot, failed) = (checkpoint.slot(), |error: JournalError| error.to_string());
+    let mut sealer = encryption.seal_checkpoint(slot);
+    file::write(folder, slot, checkpoint.try_chunks(), &mut sealer, &Room::default())
         .map_err(|error| error.to_string())?;
-    let file = File::open(folder.join(name(position))).map_err(|error| error.to_string())?;
-    objects.put(&name(position), pieces(file).boxed()).await.map_err(failed)?;
+    let file = File::open(folder.join(name(slot))).map_err(|error| error.to_string())?;
+    objects.put(&name(slot), pieces(file).boxed()).await.map_err(failed)?;
     // A later one is from a leader that has gone on meanwhile, and may have trimmed the journal
     // behind it.
-    for other in positions(objects).await.map_err(failed)? {
-        if other < position {
+    for other in slots(objects).await.map_err(failed)? {
+        if other < slot {
             objects.delete(&name(other)).await.map_err(failed)?;
         }
     }
-    journal.trim(Slot(position.0).next()).await.map_err(failed)
+    journal.trim(slot.next()).await.map_err(failed)
 }
 
 /// The error for a gap between all known checkpoints and the journal's first slot.
-pub(crate) fn unreachable(first: Slot, local: Position) -> OpenError {
+pub(crate) fn unreachable(first: Slot, local: Slot) -> OpenError {
     OpenError::Checkpoint(format!(
         "the journal begins at slot {first}, this member's checkpoint ends at \
          {local}, and no shared checkpoint lies between: all members must name the \
@@ -193,10 +193,10 @@ pub(crate) fn unreachable(first: Slot, local: Position) -> OpenError {
 pub(crate) async fn fetch(
     objects: &dyn Objects,
     folder: &Path,
-    after: Position,
+    after: Slot,
     reserve: &Reserve,
 ) -> Result<bool, OpenError> {
-    let newest = positions(objects).await?.into_iter().next_back();
+    let newest = slots(objects).await?.into_iter().next_back();
     let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
     let Some(pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
     tracing::info!(position = %newest, "fetching a shared checkpoint");
@@ -214,27 +214,22 @@ pub(crate) async fn fetch(
     Ok(true)
 }
 
-/// Downloads the object `name` as the checkpoint of `position`. Returns false if there is no such
+/// Downloads the object `name` as the checkpoint of `slot`. Returns false if there is no such
 /// object.
 pub(super) async fn download(
     objects: &dyn Objects,
     name: &str,
     folder: &Path,
-    position: Position,
+    slot: Slot,
     room: &Room,
 ) -> Result<bool, OpenError> {
     let Some(pieces) = objects.get(name).await? else { return Ok(false) };
-    save(pieces, folder, position, room).await.map(|()| true)
+    save(pieces, folder, slot, room).await.map(|()| true)
 }
 
-async fn save(
-    mut pieces: Pieces,
-    folder: &Path,
-    position: Position,
-    room: &Room,
-) -> Result<(), OpenError> {
+async fn save(mut pieces: Pieces, folder: &Path, slot: Slot, room: &Room) -> Result<(), OpenError> {
     let failed = |error| cannot_save(folder, &error);
-    let mut file = Unfinished::create(folder, position, room).map_err(failed)?;
+    let mut file = Unfinished::create(folder, slot, room).map_err(failed)?;
     while let Some(piece) = pieces.next().await {
         file.copy(&piece?).map_err(failed)?;
     }
@@ -275,20 +270,20 @@ pub(super) async fn can_rebuild(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<bool, JournalError> {
-    let newest = positions(objects).await?.pop();
+    let newest = slots(objects).await?.pop();
     if let Some(newest) = newest
         && objects.get(&name(newest)).await?.is_none()
     {
         return Ok(false);
     }
-    match journal.read(Slot(newest.unwrap_or_default().0).next(), 1).await {
+    match journal.read(newest.unwrap_or_default().next(), 1).await {
         Err(JournalError::Trimmed { .. }) => Ok(false),
         read => read.map(|_| true),
     }
 }
 
 /// The positions of the shared checkpoints, oldest first.
-pub(super) async fn positions(objects: &dyn Objects) -> Result<Vec<Position>, JournalError> {
+pub(super) async fn slots(objects: &dyn Objects) -> Result<Vec<Slot>, JournalError> {
     let listed = objects.list().await?;
     let mut kept: Vec<_> =
         listed.iter().filter_map(|object| position_of(Path::new(&object.name))).collect();
@@ -296,8 +291,8 @@ pub(super) async fn positions(objects: &dyn Objects) -> Result<Vec<Position>, Jo
     Ok(kept)
 }
 
-pub(super) fn name(position: Position) -> String {
-    format!("{:020}{SUFFIX}", position.0)
+pub(super) fn name(slot: Slot) -> String {
+    format!("{:020}{SUFFIX}", slot.0)
 }
 
 fn pieces(file: File) -> impl futures::Stream<Item = Result<Bytes, JournalError>> {

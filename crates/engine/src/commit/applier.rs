@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use journal::remote::Mark;
-use state::{Command, Entry, Outcome, Position, Reply, State};
+use state::{Command, Entry, Outcome, Reply, Slot, State};
 
 use super::backlog::is_compaction;
 use super::shared::Shared;
@@ -79,14 +79,15 @@ impl Applier {
         times: EntryTimes,
         progress: Progress,
     ) -> Vec<Outcome> {
-        let (position, bytes) = (Position(stored.slot.0), stored.body.len() as u64);
+        let slot = stored.slot;
+        let bytes = stored.body.len() as u64;
         self.checkpointer.appended(bytes);
         if entry.commands.iter().any(is_compaction) {
             self.hub.before_compaction(self.shared.view());
             self.compacting_since = Some(times.durable);
         }
         let started = self.shared.clock.monotonic();
-        let outcomes = self.state.apply(position, entry);
+        let outcomes = self.state.apply(slot, entry);
         if state::undecided(&self.state).is_some() {
             return outcomes;
         }
@@ -102,7 +103,7 @@ impl Applier {
         {
             let mut status = self.shared.status.lock();
             status.values = values;
-            status.durable = position;
+            status.durable = slot;
             status.batches += 1;
             status.committed += outcomes.len() as u64;
             status.appended_bytes += bytes;
@@ -229,19 +230,16 @@ impl Applier {
 
     pub(super) fn checkpoint_finished(&mut self, result: Result<Written, String>) {
         match result {
-            Ok(Written { position, bytes, took, sync, .. }) => {
-                assert!(
-                    position <= self.state.position(),
-                    "a checkpoint holds only applied entries"
-                );
+            Ok(Written { slot, bytes, took, sync, .. }) => {
+                assert!(slot <= self.state.slot(), "a checkpoint holds only applied entries");
                 self.observer.checkpointed(&Checkpointed { took, sync });
                 let mut status = self.shared.status.lock();
-                status.checkpoint = position;
+                status.checkpoint = slot;
                 status.checkpoint_at = Some(self.shared.clock.wall());
                 status.checkpoint_bytes = bytes;
                 drop(status);
-                tracing::info!(%position, bytes, ?took, "checkpoint is durable");
-                self.shared.admission.checkpointed(position);
+                tracing::info!(position = %slot, bytes, ?took, "checkpoint is durable");
+                self.shared.admission.checkpointed(slot);
                 self.mover.removed(self.checkpointer.removes);
                 self.move_values_if_due();
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use state::Position;
+use state::Slot;
 
 /// Only an append shows whether there is room again, and an idle store makes none.
 const REMEMBERED: Duration = Duration::from_secs(60);
@@ -15,16 +15,16 @@ pub(crate) struct JournalRoom(Mutex<Option<Refusal>>);
 
 #[derive(Clone, Copy)]
 struct Refusal {
-    applied: Position,
+    applied: Slot,
     at: Duration,
 }
 
 impl JournalRoom {
-    pub(super) fn refused(&self, applied: Position, now: Duration) {
+    pub(super) fn refused(&self, applied: Slot, now: Duration) {
         *self.0.lock() = Some(Refusal { applied, at: now });
     }
 
-    pub(crate) fn is_full(&self, applied: Position, now: Duration) -> bool {
+    pub(crate) fn is_full(&self, applied: Slot, now: Duration) -> bool {
         self.0.lock().is_some_and(|last| last.applied == applied && now < last.at + REMEMBERED)
     }
 }

@@ -49,7 +49,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(shared: Arc<Shared>, journal: Arc<dyn Journal>, applier: Applier) -> Self {
-        let next_slot = Slot(applier.state.position().0).next();
+        let next_slot = applier.state.slot().next();
         let is_halted = state::undecided(&applier.state).is_some();
         Self {
             backlog: Backlog::default(),
@@ -81,8 +81,7 @@ impl Node {
     /// True if the next append directly follows the applied state, so that a decision made on this
     /// state still holds if that append is committed.
     pub(crate) fn is_at_tail(&self) -> bool {
-        self.pipeline.is_empty()
-            && self.pipeline.next_slot == Slot(self.state().position().0).next()
+        self.pipeline.is_empty() && self.pipeline.next_slot == self.state().slot().next()
     }
 
     /// The next batch to append. While an append is in flight a small batch waits for more
@@ -302,7 +301,7 @@ impl Node {
     /// flight still complete, unless the journal has lost entries.
     pub(crate) fn stop(&mut self, reason: StopReason, mut why: String) -> EngineError {
         if reason == StopReason::Diverged {
-            let (slot, revision) = (self.state().position(), self.state().revision());
+            let (slot, revision) = (self.state().slot(), self.state().revision());
             why = format!(
                 "the journal's database has lost entries: {why}. This member has applied all up to slot {slot} \
                  (revision {revision})"

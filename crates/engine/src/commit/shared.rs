@@ -78,7 +78,7 @@ impl Shared {
             status: Mutex::new(status),
             published: watch::Sender::new(Arc::new(state.view())),
             auth: watch::Sender::new(Arc::clone(state.auth())),
-            next_append: AtomicU64::new(state.position().0 + 1),
+            next_append: AtomicU64::new(state.slot().0 + 1),
             alarm_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),

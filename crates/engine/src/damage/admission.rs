@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use encryption::Encryption;
 use state::{
-    Allowance, Command, CompareTarget, DamagedValue, KeyRange, KvRef, Op, Pause, Position, Put,
-    RangeQuery, Records, Selection, State, Turn, Txn, Value, Values, View,
+    Allowance, Command, CompareTarget, DamagedValue, KeyRange, KvRef, Op, Pause, Put, RangeQuery,
+    Records, Selection, Slot, State, Turn, Txn, Value, Values, View,
 };
 use tokio::sync::{Semaphore, oneshot};
 
@@ -38,7 +38,7 @@ impl Admission {
         encryption: &Encryption,
         state: &State,
     ) -> Self {
-        let spares = folder.map(|folder| Spares::new(folder, encryption.clone(), state.position()));
+        let spares = folder.map(|folder| Spares::new(folder, encryption.clone(), state.slot()));
         Self { spawner, jobs: Arc::new(Semaphore::new(JOBS)), spares: spares.map(Arc::new) }
     }
 
@@ -59,7 +59,7 @@ impl Admission {
         &self,
         ranges: Vec<KeyRange>,
         view: Arc<View>,
-        applied: Position,
+        applied: Slot,
     ) -> Result<Option<DamagedValue>, EngineError> {
         if view.sizes().on_disk == 0 {
             return Ok(None);
@@ -82,10 +82,10 @@ impl Admission {
         result.await.map_err(|_| EngineError::TooManyRequests)
     }
 
-    /// Tells that the checkpoint at `position` is durable.
-    pub(crate) fn checkpointed(&self, position: Position) {
+    /// Tells that the checkpoint at `slot` is durable.
+    pub(crate) fn checkpointed(&self, slot: Slot) {
         if let Some(spares) = &self.spares {
-            spares.checkpointed(position);
+            spares.checkpointed(slot);
         }
     }
 }
@@ -114,7 +114,7 @@ fn add_txn(txn: &Txn, ranges: &mut Vec<KeyRange>) {
 /// The check of one command.
 struct Reader {
     view: Arc<View>,
-    applied: Position,
+    applied: Slot,
     spares: Option<Arc<Spares>>,
 }
 

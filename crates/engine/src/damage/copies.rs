@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use futures::executor::block_on;
 use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Record, Slot};
-use state::{DamagedValue, KvRef, Position, Revision, State, StoredValues, Value, View};
+use state::{DamagedValue, KvRef, Revision, State, StoredValues, Value, View};
 
 use crate::checkpoint;
 use crate::entries::{check_origin, decode};
@@ -92,7 +92,7 @@ impl Copies {
         let base = older.pop();
 
         let state = self.rebuild(base.as_deref(), None, self.options.values.memory_limit)?;
-        if damaged.is_some_and(|damaged| state.position() < damaged) {
+        if damaged.is_some_and(|damaged| state.slot() < damaged) {
             return Err(OpenError::Io("the journal ends before the checkpoint".to_owned()));
         }
 
@@ -101,7 +101,7 @@ impl Copies {
         let encryption = &self.options.encryption;
         checkpoint::write_at_once(&self.folder, &state.checkpoint(), &mut |_| {}, encryption)
             .and_then(|_| {
-                checkpoint::remove_before(&self.folder, state.position(), &Reserve::default())
+                checkpoint::remove_before(&self.folder, state.slot(), &Reserve::default())
             })
             .map_err(|error| {
                 OpenError::Io(format!("cannot save it in {}: {error}", self.folder.display()))
@@ -158,7 +158,7 @@ impl Copies {
     fn journal_start(&self, values: ValueFolder) -> Result<State, OpenError> {
         let Some(objects) = &self.objects else { return self.empty_state() };
         let scratch = self.scratch();
-        block_on(checkpoint::fetch(&**objects, &scratch, Position(0), &Reserve::default()))?;
+        block_on(checkpoint::fetch(&**objects, &scratch, Slot(0), &Reserve::default()))?;
 
         let newest = checkpoint::newest(&scratch).map_err(|error| {
             OpenError::Io(format!("cannot list {}: {error}", scratch.display()))
@@ -171,7 +171,7 @@ impl Copies {
     fn empty_state(&self) -> Result<State, OpenError> {
         let oldest =
             checkpoint::list(&self.folder).unwrap_or_default().checkpoints.into_iter().next();
-        if oldest.and_then(|path| checkpoint::position_of(&path)) == Some(Position(0)) {
+        if oldest.and_then(|path| checkpoint::position_of(&path)) == Some(Slot(0)) {
             return Err(OpenError::Io("the journal continues a restored store".to_owned()));
         }
         Ok(State::new())
@@ -191,14 +191,14 @@ impl Copies {
     ) -> Result<State, OpenError> {
         let is_done = |state: &State| needed.is_some_and(|needed| state.revision() >= needed);
         while !is_done(&state) {
-            let records = self.read(Slot(state.position().0).next(), READ_BYTES)?;
+            let records = self.read(state.slot().next(), READ_BYTES)?;
             if records.is_empty() {
                 break;
             }
             for record in records {
                 let entry = decode(record.slot, &record.body, self.options.level)?;
                 check_origin(&state, &entry)?;
-                state.apply(Position(record.slot.0), &entry);
+                state.apply(record.slot, &entry);
                 OpenError::check_decided(&state)?;
                 // A later entry could compact the value that this member still has to serve.
                 if is_done(&state) {

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use parking_lot::Mutex;
-use state::{KvRef, ModRevision, Position, Revision, Value, View};
+use state::{KvRef, ModRevision, Revision, Slot, Value, View};
 
 use crate::checkpoint::SPARE;
 
@@ -42,26 +42,26 @@ struct Files {
     /// The file that takes new copies. Each start and each checkpoint begins another.
     current: Option<Current>,
     /// The earlier files, each with the slot that was applied when it got its last copy.
-    closed: Vec<(PathBuf, Position)>,
+    closed: Vec<(PathBuf, Slot)>,
 }
 
 struct Current {
     path: PathBuf,
     bytes: usize,
     kept: BTreeSet<ModRevision>,
-    applied: Position,
+    applied: Slot,
 }
 
 impl Spares {
     /// Takes over the files of earlier runs, for a member that has recovered up to `applied`.
-    pub(crate) fn new(folder: &Path, encryption: Encryption, applied: Position) -> Self {
+    pub(crate) fn new(folder: &Path, encryption: Encryption, applied: Slot) -> Self {
         let closed = list(folder).into_iter().map(|path| (path, applied)).collect();
         let files = Mutex::new(Files { current: None, closed });
         Self { folder: folder.to_owned(), encryption, files }
     }
 
     /// Keeps a copy of `value` for a command that will get a slot after `applied`.
-    pub(super) fn keep(&self, kv: &KvRef<'_>, value: &[u8], applied: Position) {
+    pub(super) fn keep(&self, kv: &KvRef<'_>, value: &[u8], applied: Slot) {
         let mut files = self.files.lock();
         let current = files.current.get_or_insert_with(|| Current {
             path: self.folder.join(format!("{:016x}.{SPARE}", rand::random::<u64>())),
@@ -87,12 +87,12 @@ impl Spares {
         }
     }
 
-    /// Removes the copies for commands that the checkpoint at `position` includes.
-    pub(crate) fn checkpointed(&self, position: Position) {
+    /// Removes the copies for commands that the checkpoint at `slot` includes.
+    pub(crate) fn checkpointed(&self, slot: Slot) {
         let mut files = self.files.lock();
         let current = files.current.take();
         files.closed.extend(current.map(|current| (current.path, current.applied)));
-        for (path, _) in files.closed.extract_if(.., |(_, applied)| *applied < position) {
+        for (path, _) in files.closed.extract_if(.., |(_, applied)| *applied < slot) {
             // After the next start, the removal is tried again.
             drop(fs::remove_file(path));
         }

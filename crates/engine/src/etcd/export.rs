@@ -120,8 +120,8 @@ fn visit(checkpoint: &Checkpoint, member: &Member, pass: &mut impl Pass) -> io::
     pass.pairs(bucket::MEMBERS_REMOVED, member::encode_removed(checkpoint.cluster()))?;
     let compacted = checkpoint.view().compact_revision();
     // A compaction is always exported as finished: records that it has yet to remove are omitted.
-    let (position, epoch) = (checkpoint.position(), checkpoint.epoch());
-    let meta = Meta { position, epoch, compacted, scheduled: compacted };
+    let (slot, epoch) = (checkpoint.slot(), checkpoint.epoch());
+    let meta = Meta { slot, epoch, compacted, scheduled: compacted };
     pass.pairs(bucket::META, meta.encode(&members, version(checkpoint)))
 }
 

@@ -1,6 +1,6 @@
-//! The `meta` bucket: log position, compaction revisions, voters and storage version.
+//! The `meta` bucket: log slot, compaction revisions, voters and storage version.
 
-use state::{ClusterVersion, Epoch, Position, Revision};
+use state::{ClusterVersion, Epoch, Revision, Slot};
 
 use super::key::{decode_main, encode_main};
 use super::{Malformed, Member, Pair, number};
@@ -12,11 +12,11 @@ pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 pub(crate) const VERSION: &[u8] = b"storageVersion";
 pub(crate) const TERM: &[u8] = b"term";
 
-/// The log position and compaction state of a store.
+/// The log slot and compaction state of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Meta {
     /// etcd's consistent index.
-    pub(crate) position: Position,
+    pub(crate) slot: Slot,
     /// etcd's Raft term.
     pub(crate) epoch: Epoch,
     /// The revision of the last finished compaction.
@@ -29,7 +29,7 @@ pub(crate) struct Meta {
 impl Default for Meta {
     fn default() -> Self {
         Self {
-            position: Position(0),
+            slot: Slot(0),
             epoch: Epoch(0),
             compacted: Revision::NEVER_COMPACTED,
             scheduled: Revision::NEVER_COMPACTED,
@@ -47,7 +47,7 @@ impl Meta {
     /// Returns all entries in key order, including `confState` and `storageVersion`.
     pub(crate) fn encode(&self, members: &[Member], version: ClusterVersion) -> Vec<Pair> {
         let voters = conf_state(members);
-        let index = self.position.0.to_be_bytes().to_vec();
+        let index = self.slot.0.to_be_bytes().to_vec();
         let mut pairs =
             vec![(CONF_STATE.to_vec(), voters.into_bytes()), (CONSISTENT_INDEX.to_vec(), index)];
         let compactions =
@@ -65,7 +65,7 @@ impl Meta {
         let revision = |error| decode_main(value).ok_or(Malformed(error));
         match key {
             CONSISTENT_INDEX => {
-                self.position = Position(number(value, "its consistent index is not a number")?);
+                self.slot = Slot(number(value, "its consistent index is not a number")?);
             }
             TERM => self.epoch = Epoch(number(value, "its term is not a number")?),
             FINISHED_COMPACTION => self.compacted = revision("its compacted revision is invalid")?,

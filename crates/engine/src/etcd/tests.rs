@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use state::{
     Alarm, AlarmAction, AlarmType, AuthChange, ClusterVersion, Command, DeleteRange, Entry, Epoch,
     ImportedAuth, KeyRange, KvRef, LeaseId, Level, MemberId, ModRevision, PasswordHash, Permission,
-    PermissionType, Position, Put, Revision, State, Txn,
+    PermissionType, Put, Revision, Slot, State, Txn,
 };
 
 use super::meta::{
@@ -21,7 +21,7 @@ use super::{Export, Malformed, Member, alarm, auth, bucket, key, lease, member};
 
 fn apply(state: &mut State, commands: Vec<Command>) {
     let entry = Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() };
-    for outcome in state.apply(Position(state.position().0 + 1), &entry) {
+    for outcome in state.apply(state.slot().next(), &entry) {
         outcome.result.expect("not refused");
     }
 }
@@ -117,7 +117,7 @@ fn export_round_trips() {
     assert_eq!(alarms, state.alarms().collect::<Vec<_>>());
     let compacted = Revision(1500);
     let epoch = Epoch(7);
-    let expected = Meta { position: state.position(), epoch, compacted, scheduled: compacted };
+    let expected = Meta { slot: state.slot(), epoch, compacted, scheduled: compacted };
     assert_eq!(meta(&reader), expected);
 }
 

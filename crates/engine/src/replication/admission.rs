@@ -1,7 +1,7 @@
 //! Decides whether the caller of a peer connection belongs to the cluster.
 
 use journal::{Journal, Nonce, Slot};
-use state::{MemberId, Position};
+use state::MemberId;
 
 use super::handle::DriverHandle;
 use super::message::Hello;
@@ -40,10 +40,10 @@ pub(super) fn is_removed(driver: &DriverHandle, member: MemberId) -> bool {
 }
 
 /// The nonce of an entry; `None` if it cannot be read.
-pub(super) async fn nonce_at(journal: &dyn Journal, position: Position) -> Option<Nonce> {
-    if position == Position::default() {
+pub(super) async fn nonce_at(journal: &dyn Journal, slot: Slot) -> Option<Nonce> {
+    if slot == Slot::default() {
         return None;
     }
-    let records = journal.read(Slot(position.0), 1).await.ok()?;
+    let records = journal.read(slot, 1).await.ok()?;
     records.first().map(|record| record.nonce)
 }

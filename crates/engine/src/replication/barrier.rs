@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::BoxFuture;
 use journal::{Journal, JournalError, Slot};
-use state::Position;
 
 /// Lets all waiting reads share one request for the end of the journal, as Raft's read index does.
 #[derive(Default)]
@@ -20,7 +19,7 @@ struct Round {
     /// The reads that had arrived when the request was sent.
     arrived: u64,
     /// The last entry of the journal.
-    end: Position,
+    end: Slot,
     /// The request in flight, with its `arrived`. It outlives a read that times out. Otherwise,
     /// once reads have queued up to their time-out, each would cancel its own request and none
     /// would ever finish.
@@ -28,8 +27,8 @@ struct Round {
 }
 
 impl Barrier {
-    /// The position of the last entry that may have been acknowledged before this call.
-    pub(crate) async fn pass(&self, journal: &Arc<dyn Journal>) -> Result<Position, JournalError> {
+    /// The slot of the last entry that may have been acknowledged before this call.
+    pub(crate) async fn pass(&self, journal: &Arc<dyn Journal>) -> Result<Slot, JournalError> {
         let ticket = self.arrived.fetch_add(1, Ordering::AcqRel) + 1;
         let mut round = self.latest.lock().await;
         loop {
@@ -47,7 +46,7 @@ impl Barrier {
             let (arrived, result) = (*arrived, request.await);
             round.next = None;
             let Slot(tail) = result?;
-            (round.arrived, round.end) = (arrived, Position(tail.saturating_sub(1)));
+            (round.arrived, round.end) = (arrived, Slot(tail.saturating_sub(1)));
         }
     }
 }
@@ -71,7 +70,7 @@ mod tests {
                 tokio::spawn(async move { barrier.pass(&journal).await })
             });
             for passed in futures::future::join_all(readers).await {
-                assert_eq!(passed.unwrap(), Ok(Position(slot)));
+                assert_eq!(passed.unwrap(), Ok(Slot(slot)));
             }
         }
     }
@@ -84,8 +83,8 @@ mod tests {
         barrier.latest.try_lock().unwrap().next = Some((2, response.map(Result::unwrap).boxed()));
         assert_eq!(barrier.pass(&journal).now_or_never(), None);
         respond.send(Ok(Slot(8))).unwrap();
-        assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Position(7))));
+        assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Slot(7))));
         // The third read arrived after that round began, so it asks the journal.
-        assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Position(0))));
+        assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Slot(0))));
     }
 }

@@ -60,7 +60,7 @@ impl Driver {
             max_message_bytes: node.shared.options.max_batch_bytes,
         };
         let (handle, inputs) =
-            DriverHandle::new(Arc::clone(&node.shared), journal, node.state().position());
+            DriverHandle::new(Arc::clone(&node.shared), journal, node.state().slot());
         let mut driver = Self {
             protocol: Protocol::new(config, node.state(), node.shared.clock.monotonic()),
             attendance: Attendance::new(node, options.clone()),
@@ -136,9 +136,9 @@ impl Driver {
             }
             Action::ReadJournal(from) => self.read_journal(from),
             Action::ProbeJournal { timeout } => self.handle.probe_journal(timeout),
-            Action::RepeatReadWaiting { position, after } => self.handle.spawn(async move {
+            Action::RepeatReadWaiting { slot, after } => self.handle.spawn(async move {
                 tokio::time::sleep(after).await;
-                Input::Event(Event::ReadWaiting(position))
+                Input::Event(Event::ReadWaiting(slot))
             }),
             Action::Connect { leader, urls, hello } => self.leader.connect(leader, urls, hello),
             Action::Disconnect => self.leader.close(),
@@ -231,14 +231,14 @@ impl Driver {
     }
 
     fn journal_read(&mut self, node: &mut Node, result: Result<Vec<Record>, JournalError>) {
-        let before = node.state().position();
+        let before = node.state().slot();
         for record in result.iter().flatten() {
             self.step(node, Event::Entry(record.into()));
             if node.stopped {
                 return;
             }
         }
-        let advanced = node.state().position() > before;
+        let advanced = node.state().slot() > before;
         self.step(node, Event::JournalRead(result.map(|_| advanced)));
     }
 
@@ -263,9 +263,9 @@ impl Driver {
         if state::undecided(node.state()).is_some() {
             return outcomes;
         }
-        self.handle.applied.send_replace(node.state().position());
+        self.handle.applied.send_replace(node.state().slot());
         if times.append.is_some() {
-            self.handle.applied_own.send_replace(node.state().position());
+            self.handle.applied_own.send_replace(node.state().slot());
         }
         self.step(node, Event::Applied { entry, outcomes: &outcomes, append: times.append });
         outcomes
@@ -290,7 +290,7 @@ impl Driver {
             // different state.
             match state.try_digest() {
                 Ok(digest) => {
-                    let event = Event::DigestComputed(state.position(), digest);
+                    let event = Event::DigestComputed(state.slot(), digest);
                     drop(inputs.blocking_send(Input::Event(event)));
                 }
                 Err(error) => tracing::warn!(%error, "cannot compute the digest"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use journal::{Journal, JournalError, Record};
 use parking_lot::Mutex;
-use state::{MemberId, Position};
+use state::{MemberId, Slot};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::barrier::Barrier;
@@ -66,9 +66,9 @@ pub(crate) struct DriverHandle {
     pub(super) checking_proof: tokio::sync::Mutex<()>,
     barrier: Barrier,
     /// The newest published entry.
-    pub(super) applied: watch::Sender<Position>,
+    pub(super) applied: watch::Sender<Slot>,
     /// The newest published entry that this member appended.
-    pub(super) applied_own: watch::Sender<Position>,
+    pub(super) applied_own: watch::Sender<Slot>,
     /// True while streams that require a leader must end.
     pub(super) leader_gone: watch::Sender<bool>,
 }
@@ -77,7 +77,7 @@ impl DriverHandle {
     pub(super) fn new(
         shared: Arc<Shared>,
         journal: Arc<dyn Journal>,
-        applied: Position,
+        applied: Slot,
     ) -> (Arc<Self>, mpsc::Receiver<Input>) {
         let (inputs, receiver) = mpsc::channel(MAX_INPUTS);
         let handle = Self {
@@ -89,7 +89,7 @@ impl DriverHandle {
             checking_proof: tokio::sync::Mutex::default(),
             barrier: Barrier::default(),
             applied: watch::Sender::new(applied),
-            applied_own: watch::Sender::new(Position::default()),
+            applied_own: watch::Sender::new(Slot::default()),
             leader_gone: watch::Sender::new(false),
         };
         (Arc::new(handle), receiver)
@@ -112,7 +112,7 @@ impl DriverHandle {
         let journal = Arc::clone(&self.journal);
         self.spawn(async move {
             let end = match tokio::time::timeout(timeout, journal.tail()).await {
-                Ok(Ok(tail)) => Some(Position(tail.0.saturating_sub(1))),
+                Ok(Ok(tail)) => Some(Slot(tail.0.saturating_sub(1))),
                 Ok(Err(JournalError::Diverged(why))) => {
                     return Input::Stop(StopReason::Diverged, why);
                 }
@@ -134,7 +134,7 @@ impl DriverHandle {
 
     /// Waits until every entry is published that any member may have acknowledged before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
-        let next_append = Position(self.shared.next_append.load(Ordering::Acquire));
+        let next_append = Slot(self.shared.next_append.load(Ordering::Acquire));
         let caught_up = async {
             tokio::select! {
                 biased;
@@ -160,7 +160,7 @@ impl DriverHandle {
         self.shared.check_not_diverged()
     }
 
-    async fn end_of_journal(&self) -> Result<Position, EngineError> {
+    async fn end_of_journal(&self) -> Result<Slot, EngineError> {
         let mut backoff = MIN_BACKOFF;
         loop {
             match self.barrier.pass(&self.journal).await {
@@ -177,14 +177,6 @@ impl DriverHandle {
     }
 }
 
-async fn wait_for(
-    positions: &watch::Sender<Position>,
-    position: Position,
-) -> Result<(), EngineError> {
-    positions
-        .subscribe()
-        .wait_for(|now| *now >= position)
-        .await
-        .map(drop)
-        .map_err(|_| EngineError::Stopped)
+async fn wait_for(slots: &watch::Sender<Slot>, slot: Slot) -> Result<(), EngineError> {
+    slots.subscribe().wait_for(|now| *now >= slot).await.map(drop).map_err(|_| EngineError::Stopped)
 }

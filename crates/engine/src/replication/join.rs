@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use journal::{Journal, JournalError, Slot};
 use state::{
-    Cluster, Command, Entry, Identity, Level, Member, MemberId, Outcome, Position, Presence,
-    Refusal, State,
+    Cluster, Command, Entry, Identity, Level, Member, MemberId, Outcome, Presence, Refusal, State,
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -155,7 +154,7 @@ impl Joiner<'_> {
         commands: &[Command],
     ) -> Result<Attempt, OpenError> {
         let (session, epoch) = (rand::random(), self.state.epoch());
-        let applied = self.state.position();
+        let applied = self.state.slot();
         let is_listed = self.state.cluster().members().contains_key(&member);
         let proof = if is_listed { None } else { nonce_at(&**self.journal, applied).await };
         let hello = Hello { member, session, epoch, applied, proof };
@@ -267,7 +266,7 @@ impl Joiner<'_> {
     ) -> Result<Read, OpenError> {
         let mut found = false;
         while !found {
-            let next = Slot(self.state.position().0).next();
+            let next = self.state.slot().next();
             let records = match self.journal.read(next, READ_BYTES).await {
                 Ok(records) if records.is_empty() => return Ok(Read::Ended),
                 Ok(records) => records,
@@ -277,7 +276,7 @@ impl Joiner<'_> {
 
             for record in records {
                 let entry = decode(record.slot, &record.body, self.level)?;
-                let outcomes = self.state.apply(Position(record.slot.0), &entry);
+                let outcomes = self.state.apply(record.slot, &entry);
                 OpenError::check_decided(self.state)?;
                 self.heard.extend(entry.commands.iter().filter_map(registered_member));
                 found |= !is_void(&outcomes) && wanted(&entry, &outcomes)?;

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use journal::{Nonce, Slot};
-use state::{Command, Entry, Epoch, LeaseId, MemberId, Position, Timestamp};
+use state::{Command, Entry, Epoch, LeaseId, MemberId, Timestamp};
 
 use crate::error::EngineError;
 
@@ -19,7 +19,7 @@ pub struct Hello {
     /// The follower's current epoch.
     pub epoch: Epoch,
     /// The follower's newest applied entry.
-    pub applied: Position,
+    pub applied: Slot,
     /// The nonce of that entry, from a process that wants to join. Only the journal and members
     /// know nonces, so it proves that the caller could as well add itself through the journal.
     pub proof: Option<Nonce>,

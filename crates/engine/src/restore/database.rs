@@ -79,7 +79,7 @@ impl Database {
     /// The newest raft entry it holds; 0 if it does not say.
     #[must_use]
     pub const fn index(&self) -> u64 {
-        self.meta.position.0
+        self.meta.slot.0
     }
 
     /// That entry's term; 0 if it does not say, as before etcd 3.5.

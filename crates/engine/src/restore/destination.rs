@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
-use state::{Digest, Position, State};
+use state::{Digest, Slot, State};
 
 use super::StoreError;
 use crate::checkpoint::{self, ParallelWriter};
@@ -94,8 +94,8 @@ impl Destination {
     }
 
     /// Begins a checkpoint that is given block by block.
-    pub(super) fn parallel(&self, position: Position) -> Result<ParallelWriter, StoreError> {
-        let begun = ParallelWriter::begin(&self.checkpoints(), position, &self.encryption);
+    pub(super) fn parallel(&self, slot: Slot) -> Result<ParallelWriter, StoreError> {
+        let begun = ParallelWriter::begin(&self.checkpoints(), slot, &self.encryption);
         begun.map_err(|error| self.write_error(&error))
     }
 

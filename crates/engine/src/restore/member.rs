@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use state::{Command, Entry, Epoch, MemberId, Position, State, Timestamp};
+use state::{Command, Entry, Epoch, MemberId, Slot, State, Timestamp};
 
 use super::database::{Database, Loaded};
 use super::wal::{Owner, Proposal, VoterChange, Wal};
@@ -185,7 +185,7 @@ fn apply_command(state: &mut State, command: Command) {
         commands: vec![command],
         origins: Vec::new(),
     };
-    state.apply(Position(state.position().0 + 1), &entry);
+    state.apply(state.slot().next(), &entry);
 }
 
 /// The folder that contains `snap`: `dir/member` or `dir` itself.

@@ -69,7 +69,7 @@ impl Directory {
         let (folder, mut values) = (dir.join(CHECKPOINTS), ValueFolder::temporary());
         let (state, checkpoint) =
             recover::from_checkpoint(Some(&folder), &encryption, &mut values, progress)?;
-        let origin = format!("the checkpoint at slot {}", state.position());
+        let origin = format!("the checkpoint at slot {}", state.slot());
         check_stored(state.cluster().level(), Level::NEWEST, origin)?;
         Ok(Self { journal, state, values, checkpoint })
     }

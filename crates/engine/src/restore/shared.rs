@@ -12,7 +12,7 @@ use encryption::Encryption;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use journal::{Append, Journal, JournalError, Nonce, Object, Objects, Pieces, Slot};
-use state::{Digest, Entry, Position, State};
+use state::{Digest, Entry, State};
 use tokio::sync::watch;
 
 use super::{Destination, Progress, StoreError};
@@ -111,7 +111,7 @@ impl ReservedJournal {
         let (epoch, clock) = (state.epoch(), state.clock());
         let empty = Entry { epoch, clock, commands: Vec::new(), origins: Vec::new() };
         for slot in 1..=self.marker.0 {
-            state.apply(Position(slot), &empty);
+            state.apply(Slot(slot), &empty);
         }
         let (folder, pinned) = (scratch.checkpoints(), state.checkpoint());
         let (uploaded, mut changes) = watch::channel(0);

@@ -99,9 +99,9 @@ impl OpenStore {
 
         let timeline = Timeline { first, base: content.as_ref().map(|_| Base::Everything) };
         let before = self.append(timeline).await?;
-        let position = self.state.position();
+        let slot = self.state.slot();
         self.finish(timeline, content).await?;
-        Ok(Begun { position, revision: first, is_clock_wrong: chosen.is_clock_wrong, before })
+        Ok(Begun { slot, revision: first, is_clock_wrong: chosen.is_clock_wrong, before })
     }
 
     /// Appends the entry after whatever running members append. Returns the keys just before it.
@@ -109,7 +109,7 @@ impl OpenStore {
         let SharedStore { journal, clock, .. } = &self.store;
         let deadline = clock.monotonic() + CONTEST;
         while clock.monotonic() < deadline {
-            if tail(&**journal).await?.0 > self.state.position().0 + 1 {
+            if tail(&**journal).await?.0 > self.state.slot().0 + 1 {
                 let (state, values) = (std::mem::take(&mut self.state), ValueFolder::temporary());
                 let (written, mut ignore) = (Written::default(), |_: &_, _: &_, _: &_| {});
                 let replay =

@@ -10,7 +10,7 @@ mod difference;
 mod direct;
 mod rollback;
 
-use state::{Position, Revision, View};
+use state::{Revision, Slot, View};
 
 pub use self::difference::{Changes, Difference};
 pub use self::direct::{OpenStore, SharedStore};
@@ -21,7 +21,7 @@ use crate::engine::Engine;
 /// A timeline that a subcommand has begun.
 pub struct Begun {
     /// The slot of its entry.
-    pub position: Position,
+    pub slot: Slot,
     /// Its first revision. Everything before is compacted.
     pub revision: Revision,
     /// True if the revision could not be taken from the clock; see [`state::FirstRevision`].

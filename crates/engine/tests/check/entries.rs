@@ -2,7 +2,7 @@
 
 use engine::check::{Report, Severity};
 use journal::{Append, Body, Journal, Nonce, Slot};
-use state::{Command, Digest, Entry, Epoch, MemberId, Position, Put, State, Timestamp};
+use state::{Command, Digest, Entry, Epoch, MemberId, Put, State, Timestamp};
 
 use crate::support::{check_dir, files};
 
@@ -37,11 +37,11 @@ fn bodies(entries: &[Entry]) -> Vec<Body> {
 async fn digests_are_computed_again() {
     let mut entries = vec![claim(1), entry(1, vec![put(), Command::DigestDue])];
     let mut state = State::new();
-    for (position, entry) in (1..).map(Position).zip(&entries) {
-        state.apply(position, entry);
+    for (slot, entry) in (1..).map(Slot).zip(&entries) {
+        state.apply(slot, entry);
     }
-    let position = state.position();
-    let said = |digest| entry(1, vec![Command::DigestIs { position, digest }]);
+    let slot = state.slot();
+    let said = |digest| entry(1, vec![Command::DigestIs { slot, digest }]);
     entries.push(said(state.digest()));
     let report = check_entries(bodies(&entries)).await;
     assert!(!report.is_damaged(), "{:?}", report.findings);

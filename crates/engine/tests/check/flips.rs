@@ -29,7 +29,7 @@ async fn checked_severity(dir: &Path, file: &Path, expected: &Served, what: &str
     if severity < Severity::Damage {
         let reached = report.reached.unwrap_or_else(|| panic!("{what}: nothing replayed"));
         assert_eq!(reached.digest, Some(expected.digest), "{what}");
-        assert_eq!(reached.position, expected.position, "{what}");
+        assert_eq!(reached.slot, expected.slot, "{what}");
     }
     severity
 }

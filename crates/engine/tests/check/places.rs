@@ -41,7 +41,7 @@ async fn a_segment_missing_in_the_middle_is_damage() {
     let lost = format!("slots {} to {}", slot(first), slot(last) - 1);
     assert!(damage.means.contains(&lost), "{lost}: {damage}");
     let reached = report.reached.expect("as far as it goes");
-    assert_eq!(reached.position.0, slot(first) - 1);
+    assert_eq!(reached.slot.0, slot(first) - 1);
     assert!(start(&dir).await.expect_err("refused").contains(before));
 }
 

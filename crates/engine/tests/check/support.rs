@@ -12,7 +12,7 @@ use journal::file::UnsyncedDisk;
 use journal::{
     Append, Body, FileJournal, FileOptions, Journal, JournalError, Nonce, Record, Slot, Successor,
 };
-use state::{Command, DeleteRange, Digest, KeyRange, LeaseId, MemberId, Position, Put, Revision};
+use state::{Command, DeleteRange, Digest, KeyRange, LeaseId, MemberId, Put, Revision};
 
 pub(crate) const SEGMENT: u64 = 32 << 10;
 
@@ -76,7 +76,7 @@ fn parts(journal: Arc<dyn Journal>, dir: &Path, checkpoint_after: u64) -> Parts 
 pub(crate) struct Served {
     pub(crate) revision: Revision,
     pub(crate) digest: Digest,
-    pub(crate) position: Position,
+    pub(crate) slot: Slot,
 }
 
 /// A directory that an engine has left in good order, and what it served in the end.
@@ -185,7 +185,7 @@ async fn served(engine: &Engine) -> Served {
     let ask = |state: &state::State| Served {
         revision: state.revision(),
         digest: state.digest(),
-        position: state.position(),
+        slot: state.slot(),
     };
     engine.inspect(ask).await.expect("answers")
 }

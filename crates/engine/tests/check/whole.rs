@@ -20,8 +20,8 @@ async fn an_intact_directory_is_described() {
         assert!(report.segments.len() >= 5, "{:?}", report.segments);
         let reached = report.reached.expect("replayed");
         assert_eq!(
-            (reached.position, reached.revision),
-            (fixture.served.position, fixture.served.revision)
+            (reached.slot, reached.revision),
+            (fixture.served.slot, fixture.served.revision)
         );
         assert_eq!(reached.digest, Some(fixture.served.digest));
         assert_eq!((reached.epoch, reached.void), (Epoch(2), 0), "two starts");

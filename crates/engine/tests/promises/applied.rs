@@ -17,7 +17,7 @@ async fn applied_never_runs_ahead_of_durable() {
     let (shown_last, mut observed) = tokio::sync::watch::channel(0);
     let observer = std::thread::spawn(move || {
         while !engine.stopping() {
-            // Read the visible state first: the durable position can only have grown since.
+            // Read the visible state first: the durable slot can only have grown since.
             let (status, view) = (engine.status(), engine.view());
             let (committed, puts) =
                 (seen.committed.load(Ordering::SeqCst), seen.puts.load(Ordering::SeqCst));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use engine::restore::Destination;
 use engine::{Encryption, OpenError, Options};
 use journal::{Journal, MemoryJournal};
-use state::{Command, Entry, Epoch, MemberId, Position, Revision, State};
+use state::{Command, Entry, Epoch, MemberId, Revision, Slot, State};
 
 use crate::support::{Node, TestJournal, memory, put, put_on, reopen, until};
 
@@ -18,7 +18,7 @@ fn frequent_checkpoints() -> Options {
 }
 
 /// Returns the positions of the finished checkpoints.
-fn positions(folder: &Path) -> Vec<u64> {
+fn slots(folder: &Path) -> Vec<u64> {
     let Ok(files) = std::fs::read_dir(folder) else { return Vec::new() };
     let mut found: Vec<u64> = files
         .filter_map(|file| {
@@ -54,7 +54,7 @@ async fn trim_stays_behind_the_checkpoint() {
     let (trims, watched) = (Arc::new(AtomicU64::new(0)), folder.clone());
     let counted = Arc::clone(&trims);
     let on_trim = Box::new(move |before: journal::Slot| {
-        let newest = positions(&watched).last().copied().unwrap_or(0);
+        let newest = slots(&watched).last().copied().unwrap_or(0);
         assert!(before.0 <= newest + 1, "trim before {before} with a checkpoint at {newest}");
         let file = watched.join(format!("{newest:020}.checkpoint"));
         assert!(std::fs::metadata(file).unwrap().len() > 0);
@@ -69,7 +69,7 @@ async fn trim_stays_behind_the_checkpoint() {
     let (_, digest) = node.digest().await;
     node.stop().await;
     assert!(trims.load(Ordering::SeqCst) >= 4);
-    assert_eq!(positions(&folder).len(), 1, "older checkpoints are gone");
+    assert_eq!(slots(&folder).len(), 1, "older checkpoints are gone");
     // The remaining checkpoint and entries suffice for a restart.
     let node = Node::try_start(journal, Some(folder), frequent_checkpoints()).await.unwrap();
     let keys = node.engine.view().hash(Revision(0)).unwrap().hash;
@@ -90,7 +90,7 @@ async fn a_restart_from_checkpoint_and_tail_is_the_same_state() {
     let revision = Revision(node.engine.view().revision().0 - 5);
     node.engine.commit(state::Command::Compact { revision }).await.unwrap().result.unwrap();
     node.put("tail", "1").await.unwrap();
-    let (position, digest) = node.digest().await;
+    let (slot, digest) = node.digest().await;
     let lease = node.engine.inspect(|state| state.leases().get(state::LeaseId(7))).await.unwrap();
     let view = node.engine.view();
     let past: Vec<_> =
@@ -98,8 +98,8 @@ async fn a_restart_from_checkpoint_and_tail_is_the_same_state() {
     node.stop().await;
     // Only the key digest can be compared, because a restart adds a claim.
     let journal = reopen(&log);
-    let newest = *positions(&folder).last().unwrap();
-    assert!(newest > 0 && newest < position.0, "{newest} < {position}");
+    let newest = *slots(&folder).last().unwrap();
+    assert!(newest > 0 && newest < slot.0, "{newest} < {slot}");
     let node = Node::try_start(journal, Some(folder), frequent_checkpoints()).await.unwrap();
     let (_, again) = node.digest().await;
     assert_eq!(again.keys, digest.keys);
@@ -135,7 +135,7 @@ async fn checkpointed() -> (tempfile::TempDir, Arc<MemoryJournal>, PathBuf) {
         Node::try_start(shared, Some(dir.path().into()), frequent_checkpoints()).await.unwrap();
     write_until_checkpointed(&node, 1).await;
     node.stop().await;
-    let newest = *positions(dir.path()).last().unwrap();
+    let newest = *slots(dir.path()).last().unwrap();
     let file = dir.path().join(format!("{newest:020}.checkpoint"));
     (dir, journal, file)
 }
@@ -188,7 +188,7 @@ async fn the_journal_of_a_restored_store_never_replaces_its_checkpoint() {
     let claim = Command::Claim { epoch: Epoch(3), member: MemberId(1) };
     let commands = vec![claim, put("restored", "v")];
     let entry = Entry { epoch: Epoch(0), clock: state.clock(), commands, origins: Vec::new() };
-    state.apply(Position(1), &entry);
+    state.apply(Slot(1), &entry);
     state.start_new_journal();
 
     let dir = tempfile::tempdir().unwrap();
@@ -318,7 +318,7 @@ async fn recovery_restarts_after_a_concurrent_trim() {
     write_until_checkpointed(&node, 1).await;
     node.put("last", "1").await.unwrap();
     node.stop().await;
-    let newest = *positions(dir.path()).last().unwrap();
+    let newest = *slots(dir.path()).last().unwrap();
     let name = format!("{newest:020}.checkpoint");
     // The older checkpoint alone is not enough, because the entries after it are trimmed.
     let shared: Arc<dyn Journal> = Arc::<MemoryJournal>::clone(&journal);

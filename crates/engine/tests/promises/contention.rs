@@ -45,8 +45,8 @@ async fn assert_agree(journal: &dyn Journal, first: Node, second: Node, puts: i6
     second.put("last", "second").await.unwrap();
     first.put("last", "first").await.unwrap();
     for node in [first, second] {
-        let (position, digest) = node.digest().await;
-        assert_eq!(replay(journal, position).await.digest(), digest);
+        let (slot, digest) = node.digest().await;
+        assert_eq!(replay(journal, slot).await.digest(), digest);
         let view = node.engine.view();
         for (side, client) in (0..2).flat_map(|side| (0..4).map(move |client| (side, client))) {
             let key = format!("side{side}client{client}");

@@ -143,9 +143,9 @@ async fn a_restart_has_the_same_digest() {
     for n in 0..100 {
         node.put(&format!("k{}", n % 10), &n.to_string()).await.unwrap();
     }
-    let (position, digest) = node.digest().await;
+    let (slot, digest) = node.digest().await;
     node.stop().await;
-    assert_eq!(replay(&*journal, position).await.digest(), digest);
+    assert_eq!(replay(&*journal, slot).await.digest(), digest);
 }
 
 const CHILD: &str = "MERIDIAN_CRASH_DIR";

@@ -26,8 +26,8 @@ async fn a_full_journal_refuses_writes_until_there_is_room() {
     }
     backend.full.store(false, Ordering::SeqCst);
     assert_eq!(node.put("a", "3").await.unwrap().revision.0, 3);
-    let (position, digest) = node.digest().await;
-    assert_eq!(replay(&*backend.inner, position).await.digest(), digest);
+    let (slot, digest) = node.digest().await;
+    assert_eq!(replay(&*backend.inner, slot).await.digest(), digest);
     node.stop().await;
 }
 
@@ -93,8 +93,8 @@ async fn empty_entry_fills_a_refused_slot() {
     let succeeded: Vec<_> = outcomes.iter().map(Result::is_ok).collect();
     assert_eq!(succeeded, [false, true, true, true, true, true, true, true]);
     assert!(node.get("k0").is_none(), "the refused put took effect");
-    let (position, digest) = node.digest().await;
-    assert_eq!(replay(journal.inner(), position).await.digest(), digest);
+    let (slot, digest) = node.digest().await;
+    assert_eq!(replay(journal.inner(), slot).await.digest(), digest);
     node.stop().await;
 }
 

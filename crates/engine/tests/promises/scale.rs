@@ -15,7 +15,7 @@ async fn inspections_do_not_block_writes() {
     let node = Node::start(memory(), Options::default()).await;
     let engine = node.engine.clone();
     let mut inspections: Vec<_> =
-        (0..9_000).map(|_| engine.inspect(|state| state.position()).boxed()).collect();
+        (0..9_000).map(|_| engine.inspect(|state| state.slot()).boxed()).collect();
     for inspection in &mut inspections {
         assert!(inspection.as_mut().now_or_never().is_none());
     }

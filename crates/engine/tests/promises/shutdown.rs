@@ -24,7 +24,7 @@ async fn a_stop_answers_everything_accepted() {
     for commit in &mut commits {
         assert!(commit.as_mut().now_or_never().is_none());
     }
-    let inspection = engine.inspect(|state| state.position());
+    let inspection = engine.inspect(|state| state.slot());
     let stopped = node.stop();
     let (outcomes, answer, ()) =
         futures::future::join3(futures::future::join_all(commits), inspection, stopped).await;

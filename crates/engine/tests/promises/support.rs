@@ -14,7 +14,7 @@ use journal::{
 };
 use state::{
     Allowance, Command, DeleteRange, Digest, Entry, KeyRange, KeyValue, LeaseId, MemberId, Outcome,
-    Pause, Position, Put, Records, Reply, State, Timestamp, Turn, Values,
+    Pause, Put, Records, Reply, State, Timestamp, Turn, Values,
 };
 use tokio::task::JoinHandle;
 
@@ -102,9 +102,9 @@ impl Node {
         assert_eq!(granted.unwrap().result, Ok(Reply::LeaseGrant { id: LeaseId(id), ttl }));
     }
 
-    /// Returns the applied position and the state's digest.
-    pub(crate) async fn digest(&self) -> (Position, Digest) {
-        self.engine.inspect(|state| (state.position(), state.digest())).await.unwrap()
+    /// Returns the applied slot and the state's digest.
+    pub(crate) async fn digest(&self) -> (Slot, Digest) {
+        self.engine.inspect(|state| (state.slot(), state.digest())).await.unwrap()
     }
 }
 
@@ -167,12 +167,12 @@ pub(crate) fn reopen(dir: &std::path::Path) -> Arc<FileJournal> {
 }
 
 /// Replays the journal up to `end` on a new state.
-pub(crate) async fn replay(journal: &dyn Journal, end: Position) -> State {
+pub(crate) async fn replay(journal: &dyn Journal, end: Slot) -> State {
     let mut state = State::new();
-    while state.position() < end {
-        for record in journal.read(Slot(state.position().0 + 1), 1).await.unwrap() {
+    while state.slot() < end {
+        for record in journal.read(state.slot().next(), 1).await.unwrap() {
             let entry = Entry::decode(&record.body).unwrap();
-            state.apply(Position(record.slot.0), &entry);
+            state.apply(record.slot, &entry);
         }
     }
     state

@@ -45,10 +45,10 @@ async fn an_unknown_append_takes_effect_once() {
         let node = Node::try_start(faulty, None, options).await;
         let Ok(node) = node else { continue };
         load(&node, 8, 40).await;
-        let (position, digest) = node.digest().await;
+        let (slot, digest) = node.digest().await;
         journal.heal();
         node.stop().await;
-        assert_eq!(replay(journal.inner(), position).await.digest(), digest);
+        assert_eq!(replay(journal.inner(), slot).await.digest(), digest);
     }
 }
 

@@ -102,7 +102,7 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
         }
         say(format!(
             "repaired: all members begin at slot {} with revision {}, and everything before it compacted",
-            begun.position, begun.revision
+            begun.slot, begun.revision
         ));
         Ok(())
     })
@@ -159,8 +159,8 @@ fn describe(Comparison { database, member, is_repaired }: &Comparison) -> String
     lines.join("\n")
 }
 
-fn describe_side(name: &str, Side { position, revision, keys }: Side) -> String {
-    format!("{name}: slot {position}, revision {revision}, {keys} keys")
+fn describe_side(name: &str, Side { slot, revision, keys }: Side) -> String {
+    format!("{name}: slot {slot}, revision {revision}, {keys} keys")
 }
 
 /// What is lost with the side that is given up, which alone has `own_keys` keys.

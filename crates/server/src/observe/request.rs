@@ -110,8 +110,8 @@ pub fn of_command(command: &Command) -> String {
             put_text(&mut out, format_args!("timeline:<revision:{}>", timeline.first));
         }
         Command::DigestDue => put_text(&mut out, format_args!("digest_due:<>")),
-        Command::DigestIs { position, digest } => {
-            put_text(&mut out, format_args!("digest:<position:{position} digest:{digest}>"));
+        Command::DigestIs { slot, digest } => {
+            put_text(&mut out, format_args!("digest:<position:{slot} digest:{digest}>"));
         }
         Command::Downgrade { to } => {
             let to = to.map_or_else(String::new, |to| to.to_string());

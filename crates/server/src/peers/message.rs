@@ -8,7 +8,7 @@ use engine::StoreId;
 use engine::replication::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
 use journal::{Nonce, Slot};
 use prost::Message;
-use state::{Epoch, LeaseId, MemberId, Position};
+use state::{Epoch, LeaseId, MemberId};
 
 use crate::grpc::frame;
 use crate::wire::peer as pb;
@@ -66,7 +66,7 @@ pub fn decode_hello(message: Bytes) -> Result<Opening, String> {
         member: MemberId(message.member),
         session: message.session,
         epoch: Epoch(message.epoch),
-        applied: Position(message.applied),
+        applied: Slot(message.applied),
         proof: decode_nonce(&message.proof),
     };
     let heartbeat = match message.heartbeat_ms {
@@ -246,7 +246,7 @@ mod tests {
             member: MemberId(u64::MAX),
             session: 1 << 63,
             epoch: Epoch(7),
-            applied: Position(9),
+            applied: Slot(9),
             proof: Some(Nonce(5)),
         };
         let opening = Opening {

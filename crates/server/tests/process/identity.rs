@@ -12,7 +12,7 @@ use meridian::config::identity::shared_cluster_id;
 use meridian::member::DIVERGED;
 use meridian::peers::{Dialer, KnownStore, PeerClient};
 use meridian::wire::etcdserverpb as pb;
-use state::{Epoch, MemberId, Position};
+use state::{Epoch, MemberId, Slot};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 
@@ -278,8 +278,7 @@ async fn the_leader_serves_no_member_of_another_store_with_the_same_ids() {
         );
 
         let member = MemberId(listed.id);
-        let hello =
-            Hello { member, session: 1, epoch: Epoch(1), applied: Position(1), proof: None };
+        let hello = Hello { member, session: 1, epoch: Epoch(1), applied: Slot(1), proof: None };
         let connection =
             client.of_store(known).connect(member, listed.peer_ur_ls.clone(), hello).await;
         assert_eq!(connection.is_ok(), is_served, "{store:?}");

@@ -52,7 +52,7 @@ async fn strangers_get_one_refusal_whatever_they_guessed_right() {
     let (journal, members) = start_cluster(1).await;
     let leader = &members[0];
     let stranger = hello(leader, STRANGER);
-    let nonce = journal.read(Slot(stranger.applied.0), 1).await.unwrap()[0].nonce;
+    let nonce = journal.read(stranger.applied, 1).await.unwrap()[0].nonce;
 
     let refusal =
         call(leader, CLUSTER + 1, hello(leader, leader.id)).await.err().expect("a refusal");
@@ -63,8 +63,8 @@ async fn strangers_get_one_refusal_whatever_they_guessed_right() {
     for attempt in [
         stranger,
         Hello { proof: Some(Nonce(nonce.0 ^ 1)), ..stranger },
-        Hello { proof: Some(nonce), applied: state::Position(u64::MAX), ..stranger },
-        Hello { proof: Some(Nonce(0)), applied: state::Position(0), ..stranger },
+        Hello { proof: Some(nonce), applied: state::Slot(u64::MAX), ..stranger },
+        Hello { proof: Some(Nonce(0)), applied: state::Slot(0), ..stranger },
     ] {
         assert_eq!(call(leader, CLUSTER, attempt).await.err().as_ref(), Some(&refusal));
     }
@@ -93,7 +93,7 @@ async fn a_removed_member_is_cut_off_and_cannot_come_back() {
     })
     .await;
 
-    let nonce = journal.read(Slot(removed.applied.0), 1).await.unwrap()[0].nonce;
+    let nonce = journal.read(removed.applied, 1).await.unwrap()[0].nonce;
     for proof in [None, Some(nonce)] {
         assert!(call(leader, CLUSTER, Hello { proof, ..removed }).await.is_err());
     }

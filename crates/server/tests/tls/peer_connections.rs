@@ -16,7 +16,7 @@ use meridian::config::{Side, Tls};
 use meridian::peers::{Dialer, Leader, PeerClient, PeerService, Timing};
 use meridian::security::Credentials;
 use meridian::serve::Encryption;
-use state::{Epoch, LeaseId, MemberId, Position};
+use state::{Epoch, LeaseId, MemberId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -27,7 +27,7 @@ use crate::tls::support::{Leaf, TestPki};
 
 const CLUSTER: u64 = 0xc1;
 const HELLO: Hello =
-    Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Position(11), proof: None };
+    Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Slot(11), proof: None };
 
 type LeaderEnd = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);
 

@@ -1,4 +1,4 @@
-//! Checkpoints: the whole state at one position, encoded in blocks. Another thread can
+//! Checkpoints: the whole state at one slot, encoded in blocks. Another thread can
 //! encode one while the next entries are applied.
 //!
 //! `load` restores a state from them. `streamed` encodes one from the records of another store
@@ -46,7 +46,7 @@ use crate::auth::Auth;
 use crate::cluster::Cluster;
 use crate::codec::{fields, put_signed, put_unsigned};
 use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, ModRevision, Position, Revision, Timestamp};
+use crate::ids::{Epoch, LeaseId, ModRevision, Revision, Slot, Timestamp};
 use crate::mvcc::{DamagedValue, KvRef, StoredValues, View};
 use crate::outcome::{Alarm, Refusal};
 use crate::version::Level;
@@ -71,7 +71,7 @@ pub(crate) const BLOCK: usize = 1 << 20;
 
 /// A pinned state, which does not change when the next entries are applied.
 pub struct Checkpoint {
-    pub(crate) position: Position,
+    pub(crate) slot: Slot,
     pub(crate) epoch: Epoch,
     pub(crate) clock: Timestamp,
     pub(crate) alarms: Vec<Alarm>,
@@ -86,8 +86,8 @@ pub struct Checkpoint {
 impl Checkpoint {
     /// The slot of the newest entry that the state contains.
     #[must_use]
-    pub fn position(&self) -> Position {
-        self.position
+    pub fn slot(&self) -> Slot {
+        self.slot
     }
 
     /// The keys.
@@ -96,7 +96,7 @@ impl Checkpoint {
         &self.view
     }
 
-    /// The current epoch at that position.
+    /// The current epoch at that slot.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.epoch
@@ -167,7 +167,7 @@ impl Checkpoint {
 
     /// Position, epoch, clock, revisions and alarms.
     fn encode_head(&self, out: &mut impl BufMut) {
-        put_unsigned(out, self.position.0);
+        put_unsigned(out, self.slot.0);
         put_unsigned(out, self.epoch.0);
         put_unsigned(out, self.clock.0);
         put_signed(out, self.view.revision().0);

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::command::{Command, DeleteRange, Entry, Op, Put, Txn};
-use crate::ids::{Epoch, Position, Timestamp};
+use crate::ids::{Epoch, Slot, Timestamp};
 use crate::import::Import;
 use crate::range::KeyRange;
 use crate::state::State;
@@ -75,7 +75,7 @@ fn applied(steps: &[Step]) -> State {
             commands: vec![command],
             origins: Vec::new(),
         };
-        state.apply(Position(state.position().0 + 1), &entry);
+        state.apply(state.slot().next(), &entry);
     };
     leases.into_iter().for_each(|grant| apply(&mut state, grant));
     for step in steps {

@@ -13,7 +13,7 @@ mod secret;
 mod size;
 
 use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, MemberId, Position, Revision, Timestamp};
+use crate::ids::{Epoch, LeaseId, MemberId, Revision, Slot, Timestamp};
 use crate::timeline::Timeline;
 use crate::version::{ClusterVersion, Level};
 
@@ -133,8 +133,8 @@ pub enum Command {
     DigestDue,
     /// Compare with the leader's digest. A member with another one has a damaged state.
     DigestIs {
-        /// The position of the [`Command::DigestDue`].
-        position: Position,
+        /// The slot of the [`Command::DigestDue`].
+        slot: Slot,
         /// The leader's digest.
         digest: Digest,
     },

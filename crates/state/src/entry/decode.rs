@@ -6,7 +6,7 @@ use crate::command::{
     AlarmAction, Authenticated, Command, DeleteRange, MAX_TXN_DEPTH, Op, Origin, Put, Txn,
 };
 use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, MemberId, Position, Revision};
+use crate::ids::{Epoch, LeaseId, MemberId, Revision, Slot};
 use crate::range::{RangeQuery, Sort, SortOrder, SortTarget};
 use crate::timeline::{Base, Timeline};
 
@@ -86,7 +86,7 @@ fn tagged(reader: &mut Reader<'_>, tag: u8, at: usize) -> Result<Command, Decode
         }
         tag::DIGEST_COMPUTE => Command::DigestDue,
         tag::DIGEST_COMPARE => Command::DigestIs {
-            position: Position(reader.unsigned()?),
+            slot: Slot(reader.unsigned()?),
             digest: Digest { keys: reader.fixed32()?, rest: reader.fixed32()? },
         },
         tag::LEVEL_RAISE => Command::LevelRaise { level: fields::level(reader)? },

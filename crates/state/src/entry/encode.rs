@@ -57,9 +57,9 @@ pub(super) fn command(out: &mut BytesMut, command: &Command) {
         Command::Timeline(timeline) => self::timeline(out, *timeline),
         Command::Presence(command) => presence::encode(out, *command),
         Command::DigestDue => out.put_u8(tag::DIGEST_COMPUTE),
-        Command::DigestIs { position, digest } => {
+        Command::DigestIs { slot, digest } => {
             out.put_u8(tag::DIGEST_COMPARE);
-            put_unsigned(out, position.0);
+            put_unsigned(out, slot.0);
             out.put_u32_le(digest.keys);
             out.put_u32_le(digest.rest);
         }

@@ -46,10 +46,10 @@ fn the_digest_covers_users_roles_and_tokens() {
     let mut machine = with_users();
     let mut seen = vec![machine.0.digest().rest];
     let mut note = |machine: &Machine| {
-        // The position changes the digest as well, so compare with an empty state at the same
-        // position.
+        // The slot changes the digest as well, so compare with an empty state at the same
+        // slot.
         let mut plain = Machine::new();
-        while plain.0.position() < machine.0.position() {
+        while plain.0.slot() < machine.0.slot() {
             plain.apply(Command::Txn(state::Txn::default()));
         }
         let rest = machine.0.digest().rest;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use state::{
     AuthChange, AuthRevision, Command, Entry, Identity, KeyRange, LeaseId, Outcome, PasswordHash,
-    Permission, PermissionType, Position, Put, Refusal, Reply, State, TokenDigest,
+    Permission, PermissionType, Put, Refusal, Reply, Slot, State, TokenDigest,
 };
 
 /// A state that applies single commands.
@@ -28,8 +28,8 @@ impl Machine {
         let (epoch, clock) = (self.0.epoch(), self.0.clock());
         let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
         let entry = Entry::decode(&entry.encode()).expect("an encoded entry");
-        let position = Position(self.0.position().0 + 1);
-        self.0.apply(position, &entry).remove(0)
+        let slot = self.0.slot().next();
+        self.0.apply(slot, &entry).remove(0)
     }
 
     /// Applies a command of the server.

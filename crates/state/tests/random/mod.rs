@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use state::{
     AlarmAction, AlarmType, AuthChange, AuthRevision, ClusterVersion, Command, Compare,
     CompareResult, CompareTarget, DeleteRange, Digest, Epoch, Identity, KeyRange, LeaseId, Level,
-    MemberId, Op, PasswordHash, Permission, PermissionType, Position, Put, RangeQuery, Revision,
-    Sort, SortOrder, SortTarget, TokenDigest, Txn,
+    MemberId, Op, PasswordHash, Permission, PermissionType, Put, RangeQuery, Revision, Slot, Sort,
+    SortOrder, SortTarget, TokenDigest, Txn,
 };
 
 /// Any command, mostly those that change keys.
@@ -30,8 +30,8 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         8 => members(),
         1 => vec(lease(), 0..4).prop_map(|ids| Command::LeaseRenew { ids }),
         1 => Just(Command::DigestDue),
-        1 => (any::<u64>(), any::<u32>(), any::<u32>()).prop_map(|(position, keys, rest)| {
-            Command::DigestIs { position: Position(position), digest: Digest { keys, rest } }
+        1 => (any::<u64>(), any::<u32>(), any::<u32>()).prop_map(|(slot, keys, rest)| {
+            Command::DigestIs { slot: Slot(slot), digest: Digest { keys, rest } }
         }),
     ]
 }

@@ -2,7 +2,7 @@
 //! of its own, decoded and applied.
 
 use state::{
-    Allowance, CheckpointLoader, Command, Entry, Epoch, LeaseId, Position, ReadOnlyTxn, Revision,
+    Allowance, CheckpointLoader, Command, Entry, Epoch, LeaseId, ReadOnlyTxn, Revision, Slot,
     State, Timestamp, check,
 };
 
@@ -48,8 +48,8 @@ impl Machine {
             origins: Vec::new(),
         };
         let entry = Entry::decode(&entry.encode()).expect("an encoded entry");
-        let position = Position(self.state.position().0 + 1);
-        let outcomes = self.state.apply(position, &entry);
+        let slot = self.state.slot().next();
+        let outcomes = self.state.apply(slot, &entry);
         let view = self.state.view();
         outcomes
             .iter()

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use state::{
     AlarmAction, AlarmType, ClusterVersion, Command, Compare, CompareResult, CompareTarget,
-    DeleteRange, Digest, Epoch, KeyRange, LeaseId, Level, MemberId, Op, Position, Put, RangeQuery,
-    Revision, Sort, SortOrder, SortTarget, Txn,
+    DeleteRange, Digest, Epoch, KeyRange, LeaseId, Level, MemberId, Op, Put, RangeQuery, Revision,
+    Slot, Sort, SortOrder, SortTarget, Txn,
 };
 
 use super::words::Words;
@@ -46,7 +46,7 @@ pub(crate) fn command(verb: &str, words: &mut Words<'_>) -> Option<Command> {
         }
         "digest_due" => Command::DigestDue,
         "digest_is" => Command::DigestIs {
-            position: Position(words.number().unsigned_abs()),
+            slot: Slot(words.number().unsigned_abs()),
             digest: Digest { keys: words.number() as u32, rest: words.number() as u32 },
         },
         _ => return of_members(verb, words),

@@ -174,8 +174,7 @@ pub(super) async fn check_agreement(context: &Arc<Context>, site: &mut Site) {
             context
                 .ledger
                 .note_view(&endpoint.engine.view(), &format!("{} at the end", endpoint.label));
-            states
-                .extend(endpoint.engine.inspect(|state| (state.position(), state.digest())).await);
+            states.extend(endpoint.engine.inspect(|state| (state.slot(), state.digest())).await);
         }
         // Clients go on writing, so the members may be at different entries.
         if states.len() == site.machines.len() && states.iter().all(|state| *state == states[0]) {

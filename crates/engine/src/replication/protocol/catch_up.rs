@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use journal::{JournalError, Nonce, Slot};
-use state::Position;
 
 use super::event::{Action, Step};
 use crate::entries::Stored;
@@ -35,7 +34,7 @@ pub(super) struct CatchUp {
     /// Since when every read has succeeded.
     reachable_since: Option<Duration>,
     /// The newest entry that a linearizable read waits for.
-    wanted: Position,
+    wanted: Slot,
     /// Entries that the leader delivered after a gap. Without them a follower would hardly gain on
     /// a busy leader if reads take as long as appends.
     early: BTreeMap<Slot, (Option<Nonce>, Bytes)>,
@@ -49,7 +48,7 @@ impl CatchUp {
             latency: Duration::ZERO,
             last_read: now,
             reachable_since: None,
-            wanted: Position::default(),
+            wanted: Slot::default(),
             early: BTreeMap::new(),
         }
     }
@@ -60,7 +59,7 @@ impl CatchUp {
         if !self.reading && !step.local.appending {
             self.reading = true;
             self.read_began = step.now;
-            step.push(Action::ReadJournal(Slot(step.applied().0).next()));
+            step.push(Action::ReadJournal(step.applied().next()));
         }
     }
 
@@ -86,7 +85,7 @@ impl CatchUp {
     /// Applies a committed entry if it is the next one. A gap before it is read from the journal.
     pub(super) fn entry(&mut self, step: &mut Step<'_>, stored: Stored<'_>) {
         let Stored { slot, nonce, body } = stored;
-        let next = Slot(step.applied().0).next();
+        let next = step.applied().next();
         if slot > next {
             self.keep_early(stored);
             self.read(step);
@@ -138,22 +137,22 @@ impl CatchUp {
         }
         if self.wanted > step.applied() && !step.local.appending {
             // Without the delay, a journal that fails or lags would be read in a busy loop.
-            step.push(Action::RepeatReadWaiting { position: self.wanted, after: DELIVERY_DELAY });
+            step.push(Action::RepeatReadWaiting { slot: self.wanted, after: DELIVERY_DELAY });
         }
     }
 
-    /// Gets the entries up to `position` for a linearizable read. A `connected` leader has a moment
+    /// Gets the entries up to `slot` for a linearizable read. A `connected` leader has a moment
     /// to deliver them.
-    pub(super) fn want(&mut self, step: &mut Step<'_>, position: Position, connected: bool) {
-        if position <= step.applied() {
+    pub(super) fn want(&mut self, step: &mut Step<'_>, slot: Slot, connected: bool) {
+        if slot <= step.applied() {
             return;
         }
-        if connected && position > self.wanted {
-            step.push(Action::RepeatReadWaiting { position, after: DELIVERY_DELAY });
+        if connected && slot > self.wanted {
+            step.push(Action::RepeatReadWaiting { slot, after: DELIVERY_DELAY });
         } else {
             self.read(step);
         }
-        self.wanted = self.wanted.max(position);
+        self.wanted = self.wanted.max(slot);
     }
 
     /// For how long the journal has been reachable without interruption.

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use state::Position;
+use state::Slot;
 
 use super::event::{Action, Config, Step};
 
@@ -116,7 +116,7 @@ impl JournalContact {
     }
 
     /// A probe has found the last entry of the journal, or has failed.
-    pub(super) fn probe_ended(&mut self, step: &Step<'_>, end: Option<Position>) {
+    pub(super) fn probe_ended(&mut self, step: &Step<'_>, end: Option<Slot>) {
         self.probing = false;
         self.last_probe = step.now;
         let Some(end) = end else { return };

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use state::{Command, Digest, Position};
+use state::{Command, Digest, Slot};
 
 use super::event::{Action, Step};
 
@@ -18,14 +18,14 @@ const DISK_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// The newest digests of this member and of the leader, by slot. Either may arrive first.
 pub(super) struct Digests {
-    local: BTreeMap<Position, Digest>,
-    leader: BTreeMap<Position, Digest>,
+    local: BTreeMap<Slot, Digest>,
+    leader: BTreeMap<Slot, Digest>,
     proposed_at: Duration,
-    proposed_after: Position,
+    proposed_after: Slot,
 }
 
 impl Digests {
-    pub(super) fn new(now: Duration, applied: Position) -> Self {
+    pub(super) fn new(now: Duration, applied: Slot) -> Self {
         Self {
             local: BTreeMap::new(),
             leader: BTreeMap::new(),
@@ -49,9 +49,9 @@ impl Digests {
         for command in commands {
             match command.bare() {
                 Command::DigestDue => step.push(Action::ComputeDigest),
-                Command::DigestIs { position, digest } => {
-                    self.leader.insert(*position, *digest);
-                    step.actions.extend(self.compare(*position));
+                Command::DigestIs { slot, digest } => {
+                    self.leader.insert(*slot, *digest);
+                    step.actions.extend(self.compare(*slot));
                 }
                 _ => {}
             }
@@ -61,19 +61,19 @@ impl Digests {
     pub(super) fn computed(
         &mut self,
         step: &mut Step<'_>,
-        position: Position,
+        slot: Slot,
         digest: Digest,
         leads: bool,
     ) {
         if leads {
-            step.push(Action::Propose(Command::DigestIs { position, digest }));
+            step.push(Action::Propose(Command::DigestIs { slot, digest }));
         }
-        self.local.insert(position, digest);
-        step.actions.extend(self.compare(position));
+        self.local.insert(slot, digest);
+        step.actions.extend(self.compare(slot));
     }
 
-    fn compare(&mut self, position: Position) -> Option<Action> {
-        let pair = self.local.get(&position).copied().zip(self.leader.get(&position).copied());
+    fn compare(&mut self, slot: Slot) -> Option<Action> {
+        let pair = self.local.get(&slot).copied().zip(self.leader.get(&slot).copied());
         for digests in [&mut self.local, &mut self.leader] {
             if digests.len() > MAX_DIGESTS {
                 digests.pop_first();
@@ -81,7 +81,7 @@ impl Digests {
         }
         let (local, leader) = pair.filter(|(local, leader)| local != leader)?;
         let why = format!(
-            "this member's state differs from the leader's at slot {position}: its digest is {local}, the leader's \
+            "this member's state differs from the leader's at slot {slot}: its digest is {local}, the leader's \
              {leader}. The CORRUPT alarm is on and all members refuse writes. If only this member differs, empty its \
              --data-dir and start it again, so that it loads a shared checkpoint; then run `etcdctl alarm disarm`"
         );
@@ -108,18 +108,19 @@ mod tests {
             append_bytes: 0,
             at_tail: true,
         };
-        let mut digests = Digests::new(now, Position(0));
-        for slot in 0..100 {
+        let mut digests = Digests::new(now, Slot(0));
+        for number in 0..100 {
             let mut step = Step { now, config: config(MemberId(1)), local, actions: Vec::new() };
-            let (position, local_first, differs) = (Position(slot), slot % 2 == 0, slot % 3 == 0);
+            let slot = Slot(number);
+            let local_first = number % 2 == 0;
+            let differs = number % 3 == 0;
             let of_leader = Digest { keys: differs.into(), rest: 0 };
             for is_local in [local_first, !local_first] {
                 assert!(step.actions.is_empty());
                 if is_local {
-                    digests.computed(&mut step, position, Digest { keys: 0, rest: 0 }, false);
+                    digests.computed(&mut step, slot, Digest { keys: 0, rest: 0 }, false);
                 } else {
-                    digests
-                        .applied(&mut step, &[Command::DigestIs { position, digest: of_leader }]);
+                    digests.applied(&mut step, &[Command::DigestIs { slot, digest: of_leader }]);
                 }
             }
             assert_eq!(

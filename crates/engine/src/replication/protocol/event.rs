@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use journal::{JournalError, Nonce, Slot};
-use state::{Cluster, Command, Digest, Entry, Epoch, Level, MemberId, Outcome, Position, State};
+use state::{Cluster, Command, Digest, Entry, Epoch, Level, MemberId, Outcome, State};
 
 use crate::commit::ForwardedId;
 use crate::entries::Stored;
@@ -62,11 +62,11 @@ pub(crate) enum Event<'a> {
     /// [`Action::ReadJournal`] has ended; `true` if any of its entries was applied.
     JournalRead(Result<bool, JournalError>),
     /// [`Action::ProbeJournal`] has found the last entry, or has failed.
-    JournalProbed(Option<Position>),
+    JournalProbed(Option<Slot>),
     /// A lease's deadline has passed since the journal last answered.
     LeaseOverdue,
     /// A linearizable read waits for this entry.
-    ReadWaiting(Position),
+    ReadWaiting(Slot),
 
     /// [`Action::Connect`] has succeeded.
     Connected,
@@ -102,7 +102,7 @@ pub(crate) enum Event<'a> {
     /// The client of a lease request has timed out or left.
     LeaseCancelled(u64),
 
-    DigestComputed(Position, Digest),
+    DigestComputed(Slot, Digest),
     Shutdown,
 }
 
@@ -166,7 +166,7 @@ pub(crate) enum Action {
     },
     /// Deliver [`Event::ReadWaiting`] again after a delay.
     RepeatReadWaiting {
-        position: Position,
+        slot: Slot,
         after: Duration,
     },
 
@@ -232,8 +232,8 @@ impl<'a> Step<'a> {
         self.local.state.epoch()
     }
 
-    pub(super) fn applied(&self) -> Position {
-        self.local.state.position()
+    pub(super) fn applied(&self) -> Slot {
+        self.local.state.slot()
     }
 
     /// The command that makes `member` the leader of the next epoch.

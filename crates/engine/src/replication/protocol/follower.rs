@@ -119,7 +119,7 @@ impl Follower {
             }
             Event::JournalRead(Ok(true)) => self.detector.journal_advanced(step.now),
             Event::JournalRead(_) => self.behind = false,
-            Event::ReadWaiting(position) => catch_up.want(step, position, connected),
+            Event::ReadWaiting(slot) => catch_up.want(step, slot, connected),
             Event::Transfer(_) => {
                 step.push(Action::CompleteTransfer(Err(EngineError::not_leader())))
             }

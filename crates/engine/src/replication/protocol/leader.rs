@@ -81,7 +81,7 @@ impl Leader {
                     step.push(Action::SendToFollower { member, session, message });
                 }
             }
-            Event::ReadWaiting(position) => catch_up.want(step, position, false),
+            Event::ReadWaiting(slot) => catch_up.want(step, slot, false),
             Event::FollowerConnected { connection, member } => {
                 self.shut_down.remove(&member);
                 self.connections.insert(connection, member);

@@ -105,7 +105,7 @@ impl Protocol {
             leadership: Leadership::Present,
             missing_since: None,
             leases: LeaseRequests::default(),
-            digests: Digests::new(now, state.position()),
+            digests: Digests::new(now, state.slot()),
             refused: false,
             logged_level: None,
         }
@@ -230,8 +230,8 @@ impl Protocol {
                 self.leases.response(step, *id, response, route);
             }
             Event::LeaseCancelled(id) => self.leases.cancel(*id),
-            Event::DigestComputed(position, digest) => {
-                self.digests.computed(step, *position, *digest, leads)
+            Event::DigestComputed(slot, digest) => {
+                self.digests.computed(step, *slot, *digest, leads)
             }
             _ => {}
         }

@@ -56,7 +56,7 @@ pub(super) fn transcribe(
     let (rest, _) = finished.map_err(|error| database.invalid(0, error))?;
     let hashes = [unforeseeable_hash(), unforeseeable_hash()];
     let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);
-    let file = destination.parallel(rest.position())?;
+    let file = destination.parallel(rest.slot())?;
     transcript.first_blocks().all(|block| file.write(block));
     let done = transcribe_records(database, &mut transcript, &file, &mut notes, progress);
     let ended = done.and_then(|()| {

@@ -13,7 +13,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Journal, MemoryObjects};
 use parking_lot::Mutex;
-use state::{ClusterVersion, Digest, Level, MemberId, Position, Timestamp};
+use state::{ClusterVersion, Digest, Level, MemberId, Slot, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -130,8 +130,8 @@ impl TestMember {
         self.network.engines.lock().remove(&self.member);
     }
 
-    pub(crate) async fn digest(&self) -> (Position, Digest) {
-        self.engine.inspect(|state| (state.position(), state.digest())).await.unwrap()
+    pub(crate) async fn digest(&self) -> (Slot, Digest) {
+        self.engine.inspect(|state| (state.slot(), state.digest())).await.unwrap()
     }
 }
 
@@ -271,7 +271,7 @@ pub(crate) async fn assert_agree(of: &[&TestMember]) {
         for one in of {
             digests.push(one.digest().await);
         }
-        if digests.iter().all(|(position, _)| *position == digests[0].0) {
+        if digests.iter().all(|(slot, _)| *slot == digests[0].0) {
             assert!(digests.iter().all(|digest| digest == &digests[0]), "{digests:?}");
             return;
         }

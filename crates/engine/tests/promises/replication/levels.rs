@@ -10,7 +10,7 @@ use engine::replication::{Role, held_back};
 use engine::{Engine, EngineError};
 use journal::{JournalError, MemoryJournal, Slot};
 use parking_lot::Mutex;
-use state::{ClusterVersion, Command, Entry, Level, MemberId, Position, State};
+use state::{ClusterVersion, Command, Entry, Level, MemberId, State};
 use tokio::task::JoinHandle;
 
 use super::altered_journal::AlteredJournal;
@@ -301,11 +301,11 @@ async fn a_raise_waits_until_all_before_it_is_applied() {
         assert_agree(&[&first, &second, &third]).await;
         let mut state = State::default();
         let tail = cluster.journal.tail().await.unwrap();
-        while state.position().0 + 1 < tail.0 {
-            let from = Slot(state.position().0 + 1);
+        while state.slot().0 + 1 < tail.0 {
+            let from = state.slot().next();
             for record in cluster.journal.read(from, 1 << 20).await.unwrap() {
                 let entry = Entry::decode(&record.body).unwrap();
-                let outcomes = state.apply(Position(record.slot.0), &entry);
+                let outcomes = state.apply(record.slot, &entry);
                 for (command, outcome) in entry.commands.iter().zip(outcomes) {
                     if matches!(command, Command::LevelRaise { .. }) {
                         assert!(outcome.result.is_ok(), "{offset} ms: {outcome:?}");

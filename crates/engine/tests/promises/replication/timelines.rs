@@ -8,7 +8,7 @@ use engine::timeline::{Bases, RollbackError, RolledBack, check_rollback, roll_ba
 use engine::{Database, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
-use state::{Entry, Epoch, Level, Position, Revision, State, Timestamp};
+use state::{Entry, Epoch, Level, Revision, Slot, State, Timestamp};
 
 use super::cluster::{TestMember, assert_agree};
 use super::repair::{Site, until, value};
@@ -22,7 +22,7 @@ async fn roll_back_to_one_key(
     let mut earlier = State::new();
     let commands = vec![put("key", "earlier")];
     let entry = Entry { epoch: Epoch(0), clock: Timestamp(0), commands, origins: Vec::new() };
-    earlier.apply(Position(1), &entry);
+    earlier.apply(Slot(1), &entry);
 
     let objects = Arc::new(site.cluster.objects.clone());
     let bases = Bases::new(&site.dir().join("unused"), Some(objects), &Default::default());

@@ -16,10 +16,10 @@ pub(super) fn text(dir: &Path, report: &Report) -> String {
 fn write(out: &mut String, dir: &Path, report: &Report) -> std::fmt::Result {
     writeln!(out, "{}", dir.display())?;
     for checkpoint in &report.checkpoints {
-        let (position, revision) = (checkpoint.position, checkpoint.revision);
+        let (slot, revision) = (checkpoint.slot, checkpoint.revision);
         writeln!(
             out,
-            "checkpoint at slot {position}: revision {revision}, {}",
+            "checkpoint at slot {slot}: revision {revision}, {}",
             size(checkpoint.bytes)
         )?;
     }
@@ -72,7 +72,7 @@ fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
         out,
         "replayed: from slot {} to {}; revision {} ({compacted}), {} keys, {} leases, epoch {}, HashKV {}",
         reached.from,
-        reached.position,
+        reached.slot,
         reached.revision,
         reached.keys,
         reached.leases,

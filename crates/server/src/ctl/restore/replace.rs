@@ -6,7 +6,7 @@ use std::path::Path;
 use encryption::Encryption;
 use engine::restore::StoreError;
 use engine::timeline::{Difference, OpenStore};
-use state::{Position, Revision, State};
+use state::{Revision, Slot, State};
 use tokio::runtime::Runtime;
 
 use crate::config::Config;
@@ -22,7 +22,7 @@ pub(super) async fn open(
 ) -> Result<OpenStore, StoreError> {
     let store = start::shared_store(config, keys).await;
     let store = OpenStore::open(store.map_err(|why| StoreError(why.to_string()))?, scratch).await?;
-    if store.state().position() == Position(0) {
+    if store.state().slot() == Slot(0) {
         return Err(StoreError(format!(
             "the journal has no cluster with the token {:?}: check --journal and \
              --initial-cluster-token, or leave out --replace to create one",

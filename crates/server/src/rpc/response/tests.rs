@@ -9,8 +9,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message;
 use state::{
-    Allowance, Command, DeleteRange, Entry, KeyRange, Op, OpReply, Pause, Position, Put,
-    RangeQuery, Records, Reply, Revision, Selection, State, Turn, Txn, Values, View,
+    Allowance, Command, DeleteRange, Entry, KeyRange, Op, OpReply, Pause, Put, RangeQuery, Records,
+    Reply, Revision, Selection, Slot, State, Turn, Txn, Values, View,
 };
 
 use super::*;
@@ -29,7 +29,7 @@ fn apply(state: &mut State, command: Command) -> Reply {
         commands: vec![command],
         origins: Vec::new(),
     };
-    state.apply(Position(state.position().0 + 1), &entry).remove(0).result.unwrap()
+    state.apply(state.slot().next(), &entry).remove(0).result.unwrap()
 }
 
 fn put(key: usize, length: usize) -> Put {

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use journal::{JournalError, Slot};
-use state::{Command, Entry, Epoch, MemberId, Origin, Outcome, Position, Put, State, Timestamp};
+use state::{Command, Entry, Epoch, MemberId, Origin, Outcome, Put, State, Timestamp};
 
 use super::config;
 use crate::commit::ForwardedId;
@@ -88,7 +88,7 @@ impl Cluster {
                 for id in self.running() {
                     let Member { protocol, state, .. } = &self.members[&id];
                     let (role, epoch, slot, revision) =
-                        (protocol.role(), state.epoch(), state.position(), state.revision());
+                        (protocol.role(), state.epoch(), state.slot(), state.revision());
                     self.print(
                         id,
                         format!("{role:?}, epoch {epoch}, slot {slot}, revision {revision}"),
@@ -124,7 +124,7 @@ impl Cluster {
     fn start(&mut self, id: MemberId) {
         let mut state = State::new();
         for (slot, entry) in (1..).zip(&self.journal) {
-            state.apply(Position(slot), entry);
+            state.apply(Slot(slot), entry);
         }
         self.sessions += 1;
         let protocol =
@@ -297,7 +297,7 @@ impl Cluster {
     fn execute_rare(&mut self, id: MemberId, action: Action) {
         match action {
             Action::ProbeJournal { .. } => {
-                let end = Position(self.journal.len() as u64);
+                let end = Slot(self.journal.len() as u64);
                 self.step(id, Event::JournalProbed((!self.cut.contains(&id)).then_some(end)));
             }
             Action::DismissFollowers => {
@@ -326,7 +326,7 @@ impl Cluster {
         }
         let entries = self.journal[from.0 as usize - 1..].to_vec();
         for (slot, entry) in (from.0..).map(Slot).zip(&entries) {
-            if slot.0 > self.member(id).state.position().0 {
+            if slot.0 > self.member(id).state.slot().0 {
                 self.print(id, format!("reads slot {slot} from the journal"));
             }
             self.step(id, Event::Entry(Stored { slot, nonce: None, body: &entry.encode() }));
@@ -376,7 +376,7 @@ impl Cluster {
 
     /// Returns `None` if the slot is taken.
     fn append(&mut self, id: MemberId, entry: Entry) -> Option<Vec<Outcome>> {
-        let slot = Slot(self.member(id).state.position().0).next();
+        let slot = Slot(self.member(id).state.slot().0).next();
         if let Some(winner) = self.journal.get(slot.0 as usize - 1).cloned() {
             self.print(id, format!("loses slot {slot} to: {}", describe(&winner.commands)));
             self.apply(id, slot, &winner, None);
@@ -395,7 +395,7 @@ impl Cluster {
         append: Option<Duration>,
     ) -> Vec<Outcome> {
         self.broadcast(id, &LeaderMessage::Entry { slot, nonce: None, body: entry.encode() });
-        let outcomes = self.member(id).state.apply(Position(slot.0), entry);
+        let outcomes = self.member(id).state.apply(slot, entry);
         self.step(id, Event::Applied { entry, outcomes: &outcomes, append });
         outcomes
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use state::{Command, Epoch, MemberId, Position, Put, State};
+use state::{Command, Epoch, MemberId, Put, Slot, State};
 
 use super::cluster::{add, entry};
 use super::config;
@@ -14,7 +14,7 @@ use crate::replication::{LeaseRequest, LeaseResponse};
 fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
     let (leader, member, mut state) = (MemberId(1), MemberId(2), State::new());
     let claim = Command::Claim { epoch: Epoch(1), member: leader };
-    state.apply(Position(1), &entry(Epoch(0), vec![add(leader), add(member), claim]));
+    state.apply(Slot(1), &entry(Epoch(0), vec![add(leader), add(member), claim]));
     let mut protocol = Protocol::new(config(member), &state, Duration::ZERO);
     let mut step = move |seconds, event: Event<'_>| {
         let local = Local {
