@@ -1,0 +1,1 @@
+"""Tests the manual: runs its commands, and checks its flags and links. See ../README.md."""
