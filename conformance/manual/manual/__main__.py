@@ -15,6 +15,7 @@ from . import tools
 from .check import check_page
 from .commands import Run
 from .shell import REPOSITORY
+from .update import update
 
 
 @dataclass(frozen=True)
@@ -41,6 +42,8 @@ def main() -> int:
         for verdict in pool.map(partial(_judge, folder), pages):
             if arguments.transcript:
                 print(*verdict.run.transcript, sep="\n")
+            if arguments.update and verdict.run.mismatches:
+                update(verdict.page, verdict.run.mismatches)
             _print(verdict)
             if verdict.run.problems:
                 failed += 1
@@ -66,6 +69,9 @@ def _parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument(
         "--transcript", action="store_true", help="print each command with its real output"
+    )
+    parser.add_argument(
+        "--update", action="store_true", help="write the real output into the page where it differs"
     )
     parser.add_argument(
         "--jobs", metavar="N", type=int, default=4, help="pages that run at once (default: 4)"

@@ -11,11 +11,20 @@ from .steps import PROMPT, Step
 
 
 @dataclass(frozen=True)
+class Mismatch:
+    """A step that succeeded, with other output than the page shows."""
+
+    step: Step
+    real: list[str]
+
+
+@dataclass(frozen=True)
 class Run:
     """What was wrong, and the commands with their real output."""
 
     problems: list[Problem] = field(default_factory=list)
     transcript: list[str] = field(default_factory=list)
+    mismatches: list[Mismatch] = field(default_factory=list)
 
 
 def run(steps: list[Step], tools: Path) -> Run:
@@ -41,6 +50,7 @@ def run(steps: list[Step], tools: Path) -> Run:
                 both = f"{_quote('expected', step.expected)}\n{_quote('real', output)}"
                 message = f"the output differs\n{PROMPT}{step.command}\n{both}"
                 result.problems.append(Problem(step.number, message))
+                result.mismatches.append(Mismatch(step, output))
     return result
 
 

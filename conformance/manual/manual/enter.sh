@@ -16,9 +16,11 @@ mount --rbind "$folder" /home
 mount --bind /home/.tmp /tmp
 # PostgreSQL leaves its shared memory here when it is killed.
 mount -t tmpfs tmpfs /dev/shm
+mount -t tmpfs -o size=64m tmpfs /home/.small
 
 cd /home/you
 # No `exec`: this process stays to reap orphans, without which `pg_ctl stop` would wait for a
 # zombie. Meridian must not ask a cloud's metadata service for credentials.
 setpriv "$@" env -i HOME=/home/you PATH=/home/.tools:/usr/local/bin:/usr/bin:/bin \
-    LANG=C.UTF-8 TZ=UTC REPOSITORY=/home/.repository COSMOS_DISABLE_IMDS=1 bash --norc
+    LANG=C.UTF-8 TZ=UTC REPOSITORY=/home/.repository SMALL_DISK=/home/.small \
+    COSMOS_DISABLE_IMDS=1 bash --norc

@@ -115,7 +115,7 @@ def start(tools: Path) -> Iterator[Shell]:
 def _prepare(folder: Path) -> None:
     """Makes what becomes /home."""
     folder.chmod(0o755)
-    for name in ["you", ".steps", ".tmp", ".tools", ".repository"]:
+    for name in ["you", ".steps", ".tmp", ".small", ".tools", ".repository"]:
         (folder / name).mkdir()
         if os.geteuid() == 0:
             os.chown(folder / name, NOBODY, NOBODY)

@@ -67,7 +67,10 @@ def _command(first: Line, rest: Iterator[Line]) -> str:
     while texts[-1].endswith(CONTINUATIONS):
         texts.append(next_text())
 
-    if here_document := HERE_DOCUMENT.search("\n".join(texts)):
+    if texts[-1].endswith("{"):
+        while texts[-1] != "}":
+            texts.append(next_text())
+    elif here_document := HERE_DOCUMENT.search("\n".join(texts)):
         while texts[-1] != here_document[1]:
             texts.append(next_text())
     return "\n".join(texts).rstrip()

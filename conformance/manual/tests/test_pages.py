@@ -9,6 +9,7 @@ from unittest import mock
 
 from manual import shell
 from manual.check import check_page
+from manual.update import update
 
 MERIDIAN = """#!/bin/sh
 case $1 in
@@ -49,6 +50,11 @@ class Commands(unittest.TestCase):
                $ cat \\
                    file
                hello
+               $ greet() {
+                   echo "$word"
+               }
+               $ greet
+               hello
                $ sleep 1000 &
                $ kill -9 %1; wait
                ```
@@ -88,6 +94,16 @@ class Commands(unittest.TestCase):
 
     def test_output_without_a_command_fails(self) -> None:
         self.assertEqual(problems(console("ls")), ["2: a console block must begin with '$ '"])
+
+
+class Update(unittest.TestCase):
+    def test_only_output_that_differs_is_replaced(self) -> None:
+        same = ["$ echo 7", "8", "$ echo \\", "  real"]
+        with tempfile.TemporaryDirectory() as name:
+            page = Path(name) / "page.md"
+            page.write_text(console(*same, "old", "lines", "$ echo more"))
+            update(page, check_page(page, Path(name)).mismatches)
+            self.assertEqual(page.read_text(), console(*same, "real", "$ echo more", "more") + "\n")
 
 
 class Flags(unittest.TestCase):
