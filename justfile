@@ -30,7 +30,7 @@ deny:
     cargo deny --offline check bans licenses sources
 
 tidy:
-    cargo test -p meridian --test tidy
+    cargo test -p tidy
 
 # The planted faults still fit the tree
 planted:

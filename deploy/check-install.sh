@@ -34,4 +34,4 @@ check git --git "file://$root" --rev "$(git -C "$root" rev-parse HEAD)" meridian
 
 mkdir source
 tar -xmzf "$("$root/deploy/package.sh" "$work")" -C source --strip-components=1
-check package --path source/crates/server "$@"
+check package --path source/crates/meridian "$@"

@@ -3,7 +3,7 @@
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 bin="$here/../bin/clients"
-protos="$here:$here/../../crates/server/proto"
+protos="$here:$here/../../crates/wire/proto"
 mkdir -p "$bin"
 export CGO_ENABLED=0 GOGC="${GOGC:-400}"
 

@@ -154,7 +154,7 @@ func (j judge) profile() error {
 		return err
 	}
 	top, err := process.Run(ctx, "go", "tool", "pprof", "-top", "-nodecount=5000", path)
-	words := []string{"Type: cpu", "engine::", "meridian::grpc::"}
+	words := []string{"Type: cpu", "engine::", "grpc::"}
 	if j.itself() {
 		words = []string{"Type: cpu", "etcdserver."}
 	}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the recorded inputs of the tests in crates/server/tests/restore with a real etcd (ETCD, ETCDCTL):
+# Makes the recorded inputs of the tests in crates/meridian/tests/restore with a real etcd (ETCD, ETCDCTL):
 # a snapshot without and one with users, a data directory whose last writes are in the log alone, and what
 # etcd itself answers from them once restarted. Run by hand, into an empty folder: fixtures.sh FOLDER
 set -euo pipefail

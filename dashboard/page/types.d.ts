@@ -1,4 +1,4 @@
-// The responses of crates/server/src/dashboard. Keys are percent-encoded, times are milliseconds since 1970, and
+// The responses of crates/dashboard/src. Keys are percent-encoded, times are milliseconds since 1970, and
 // durations are seconds.
 
 export interface Calls {

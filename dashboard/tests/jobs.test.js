@@ -32,7 +32,7 @@ test("a restore serves its steps until it ends", async (t) => {
   // The command waits for its keys in this pipe, so the page opens in time on any machine.
   execFileSync("mkfifo", [`${dir}/keys`]);
   const flags = [`--data-dir=${dir}/data`, `--encryption-config=${dir}/keys`, `--listen-dashboard-urls=${url}`];
-  const { exited } = await meridian(["restore", "../crates/server/tests/data/restore/snapshot.db", ...flags], url);
+  const { exited } = await meridian(["restore", "../crates/meridian/tests/data/restore/snapshot.db", ...flags], url);
   const page = await open(t, url);
   await see(page, "meridian restore");
   await writeFile(`${dir}/keys`, JSON.stringify(KEYS));

@@ -1,3 +1,3 @@
-//! The targets of `cargo fuzz`. `crates/server/tests/hostile` runs the same ones on stable.
+//! The targets of `cargo fuzz`. `crates/meridian/tests/hostile` runs the same ones on stable.
 
 pub mod targets;

@@ -25,7 +25,7 @@
           <protocVersion>${protobuf}</protocVersion>
           <sourceDirectories>
             <sourceDirectory>${project.basedir}/..</sourceDirectory>
-            <sourceDirectory>${project.basedir}/../../../crates/server/proto</sourceDirectory>
+            <sourceDirectory>${project.basedir}/../../../crates/wire/proto</sourceDirectory>
           </sourceDirectories>
           <includes>
             <include>services.proto</include>

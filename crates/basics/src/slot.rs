@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// The number of a slot of the journal, and so of the entry in it. Clients see it as the Raft index.
+/// The number of a slot of the journal, and so of the entry in it. Clients see it as the Raft
+/// index.
 ///
 /// The first slot is 1. A state, a checkpoint or a member is *at* the slot of the last entry that
 /// it has applied, which is 0 before the first.

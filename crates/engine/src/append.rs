@@ -19,7 +19,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The final outcome of an append.
-pub(crate) enum AppendOutcome {
+pub enum AppendOutcome {
     /// The entry is durable.
     Committed,
     /// The slot holds another member's entry.
@@ -34,14 +34,14 @@ pub(crate) enum AppendOutcome {
     Diverged(String),
 }
 
-pub(crate) fn random_nonce() -> Nonce {
+pub fn random_nonce() -> Nonce {
     Nonce(rand::rng().random())
 }
 
 /// Appends `body` until the slot is seen occupied, always with the same nonce. A free slot proves
 /// nothing, because an append that timed out can still arrive. Another member's entry is decoded if
 /// its level is at most `own`.
-pub(crate) fn append_until_known(
+pub fn append_until_known(
     journal: Arc<dyn Journal>,
     (slot, nonce): (Slot, Nonce),
     body: Bytes,
@@ -101,7 +101,7 @@ async fn read_winner(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOut
 
 /// Appends to the next slot and applies its entry, for a member whose commit loop does not run yet.
 /// Returns the outcomes of the commands, or `None` if another member took the slot.
-pub(crate) async fn append_and_apply(
+pub async fn append_and_apply(
     state: &mut State,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,

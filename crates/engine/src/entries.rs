@@ -16,7 +16,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The body with which `meridian restore` blocks a shared journal until it has finished.
-pub(crate) const RESTORING: &[u8] = b"RESTORING";
+pub const RESTORING: &[u8] = b"RESTORING";
 
 /// A durable entry in its encoded form.
 #[derive(Clone, Copy)]
@@ -34,7 +34,7 @@ impl<'a> From<&'a Record> for Stored<'a> {
 }
 
 /// Decodes an entry. One above this member's `own` level is an error.
-pub(crate) fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, OpenError> {
+pub fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, OpenError> {
     if body == RESTORING {
         let why = "a restore into this journal is in progress or was interrupted: run `meridian restore` again";
         return Err(OpenError::Entry(why.to_owned()));
@@ -84,7 +84,7 @@ pub(crate) async fn read_entry(
 
 /// Reads from `slot`, which is known to be occupied. Retries while the backend lags or is
 /// unavailable.
-pub(crate) async fn read(
+pub async fn read(
     journal: &dyn Journal,
     slot: Slot,
     limit: usize,
@@ -105,7 +105,7 @@ pub(crate) async fn read(
 }
 
 /// The first free slot. Retries while the backend is unavailable.
-pub(crate) async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
+pub async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
     let mut pause = MIN_BACKOFF;
     for _ in 1..TRIES {
         match journal.tail().await {

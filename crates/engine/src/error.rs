@@ -6,11 +6,11 @@ use std::fmt;
 pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or a later one";
 
 /// The remedy for a file that is damaged beyond repair.
-pub(crate) const REPLACE: &str = "put the file back from a backup, or use `meridian restore` to \
+pub const REPLACE: &str = "put the file back from a backup, or use `meridian restore` to \
      make a new data directory from the archive or a snapshot";
 
 /// The message of an [`OpenError`] without its remedy, for a caller that has a better one.
-pub(crate) fn without_remedy(message: &str) -> &str {
+pub fn without_remedy(message: &str) -> &str {
     message.split_once("; ").map_or(message, |(cause, _)| cause)
 }
 

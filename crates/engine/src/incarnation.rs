@@ -117,10 +117,7 @@ pub(crate) async fn recorded(
 
 /// Records that the store has accounted for `present`: nothing was lost, or a timeline has begun
 /// since.
-pub(crate) async fn record(
-    objects: &dyn Objects,
-    present: Incarnation,
-) -> Result<(), JournalError> {
+pub async fn record(objects: &dyn Objects, present: Incarnation) -> Result<(), JournalError> {
     let name = present.name();
     match objects.put(&name, stream::empty().boxed()).await {
         Ok(()) | Err(JournalError::Occupied(_)) => {}

@@ -41,7 +41,7 @@ pub(crate) fn check_command(
 }
 
 /// Rejects stored data above this member's `own` level. `subject` names the data in the error.
-pub(crate) fn check_stored(
+pub fn check_stored(
     required: Level,
     own: Level,
     subject: impl std::fmt::Display,

@@ -2,38 +2,33 @@
 //!
 //! [`Engine`] is the entry point. The crate has no network code: gRPC is an adapter above it.
 
-mod append;
+pub mod append;
 mod archive;
-pub mod check;
-mod checkpoint;
+pub mod checkpoint;
 mod clock;
 mod commit;
 mod compactor;
-mod damage;
+pub mod damage;
 mod engine;
-mod entries;
-mod error;
-pub mod etcd;
+pub mod entries;
+pub mod error;
 mod held_views;
-mod incarnation;
+pub mod incarnation;
 mod leases;
-mod level;
+pub mod level;
 mod observer;
 mod options;
 mod progress;
 mod readers;
-mod recover;
+pub mod recover;
 mod refusal;
-pub mod repair;
 pub mod replication;
-pub mod restore;
-pub mod salvage;
 mod space;
 mod spawner;
 mod status;
 mod store_id;
 pub mod timeline;
-mod values;
+pub mod values;
 pub mod watch;
 
 pub use archive::Archive;

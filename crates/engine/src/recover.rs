@@ -29,8 +29,8 @@ const READ_BYTES: usize = 8 << 20;
 const MAINTAIN_EVERY: u64 = 256;
 
 /// The result of a recovery.
-pub(crate) struct Recovered {
-    pub(crate) state: State,
+pub struct Recovered {
+    pub state: State,
     pub(crate) values: ValueFolder,
     pub(crate) checkpoint: Written,
     /// Journal bytes after the checkpoint.
@@ -206,7 +206,7 @@ async fn discard(
 }
 
 /// Rebuilds the state up to the end of the journal. `no_values` says where its value files go.
-pub(crate) async fn recover(
+pub async fn recover(
     journal: &dyn Journal,
     folder: Option<&Path>,
     objects: Option<&dyn Objects>,
@@ -279,7 +279,7 @@ fn newest_position(folder: Option<&Path>) -> Slot {
 /// Applies all entries after a checkpoint. `applied` is called with each and the state after it.
 /// Ends early at a command that is [undecided](state::undecided). Fails at the entry of a timeline
 /// with a base.
-pub(crate) async fn replay(
+pub async fn replay(
     journal: &dyn Journal,
     state: State,
     values: ValueFolder,
@@ -346,7 +346,7 @@ async fn replay_timeline(
 
 /// The state of the newest checkpoint, and what is known of its file. `loaded` receives the bytes
 /// done and the total.
-pub(crate) fn from_checkpoint(
+pub fn from_checkpoint(
     folder: Option<&Path>,
     encryption: &Encryption,
     values: &mut ValueFolder,

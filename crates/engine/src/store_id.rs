@@ -88,7 +88,7 @@ impl StoreId {
 
     /// Gives a new identity to the store that a restore creates, in place of that of an interrupted
     /// attempt.
-    pub(crate) async fn renew(objects: &dyn Objects) -> Result<Self, JournalError> {
+    pub async fn renew(objects: &dyn Objects) -> Result<Self, JournalError> {
         objects.delete(OBJECT).await?;
         Self::random().assign(objects).await
     }

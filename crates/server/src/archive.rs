@@ -14,7 +14,7 @@ use futures::{FutureExt, TryFutureExt};
 use journal::{FolderObjects, JournalError, Object, Objects, Pieces, REPLACED};
 use object_journal::{Address, BucketObjects};
 
-use crate::config::{ArchiveUrl, Config};
+use config::{ArchiveUrl, Config};
 
 const BACKUP: &str = "backup";
 
@@ -41,7 +41,7 @@ pub(crate) fn location(url: &ArchiveUrl, token: &str) -> String {
 }
 
 /// Quotes `text` if a shell would take it apart.
-pub(crate) fn shell_word(text: &str) -> String {
+pub fn shell_word(text: &str) -> String {
     if text.chars().all(|c| c.is_ascii_alphanumeric() || "_/.:=,@%+?-".contains(c)) {
         return text.to_owned();
     }
@@ -92,16 +92,16 @@ impl Objects for OwnFolder {
 }
 
 /// Where a server finds the backups that [`find`] opens for a folder.
-pub(crate) struct FolderPlace {
+pub struct FolderPlace {
     /// The folder for `--archive`.
-    pub(crate) mounted: PathBuf,
+    pub mounted: PathBuf,
     /// The `--initial-cluster-token` that selects the subfolder.
-    pub(crate) token: String,
+    pub token: String,
 }
 
 impl FolderPlace {
     /// `None` if the backups are not in a subfolder that is named after a token.
-    pub(crate) fn of(folder: &Path) -> Option<Self> {
+    pub fn of(folder: &Path) -> Option<Self> {
         let own = only_cluster(folder).ok()?;
         let name = FolderObjects::name_of(&own)?;
         let token = name.strip_suffix(BACKUP)?.strip_suffix('.')?.to_owned();
@@ -121,7 +121,7 @@ pub(crate) fn create(url: &ArchiveUrl, token: &str) -> Result<(), Error> {
 }
 
 /// Opens the backups of the only cluster that has any below `url`. Changes nothing.
-pub(crate) fn find(url: &ArchiveUrl) -> Result<Arc<dyn Objects>, Error> {
+pub fn find(url: &ArchiveUrl) -> Result<Arc<dyn Objects>, Error> {
     match url {
         ArchiveUrl::Bucket(address) => bucket(address),
         ArchiveUrl::Folder(folder) => Ok(Arc::new(FolderObjects::at(only_cluster(folder)?))),

@@ -1,7 +1,7 @@
 //! Shares the process's file descriptors between connections and files, so that neither can take
 //! what the other needs.
 
-use crate::observe::process;
+use observe::process;
 
 /// The descriptors that connections never get, as in etcd. They are for the journal, checkpoints,
 /// listeners, outgoing connections and [`MIN_VALUE_FILES`].

@@ -21,14 +21,13 @@ pub(crate) use self::archiver::ArchiverThread;
 pub(crate) use self::lock::DirectoryLock;
 pub use self::outcome::{DIVERGED, MemberError, PANICKED, Stopped};
 pub(crate) use self::thread::CommitThread;
-use crate::grpc;
 use crate::http::Access;
-use crate::observe::journal::SharedJournal;
-use crate::observe::metrics::Metrics;
-use crate::observe::spans::Exporter;
-use crate::peers::PeerService;
-use crate::rpc::{Authentication, Identity, Limits, ServerState, Services};
 use crate::serve::{self, DRAIN, Listener, Lobby};
+use observe::journal::SharedJournal;
+use observe::metrics::Metrics;
+use observe::spans::Exporter;
+use peers::PeerService;
+use services::{Authentication, Identity, Limits, ServerState, Services};
 
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);

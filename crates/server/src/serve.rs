@@ -19,16 +19,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::dashboard::Dashboard;
-use crate::grpc;
 use crate::http::Access;
-use crate::peers::PeerService;
-use crate::rpc::Services;
-use crate::security::Credentials;
 use accept::{Acceptor, Shared};
+use dashboard::Dashboard;
 use entrance::Entrance;
 use lobby::Handover;
 pub(crate) use lobby::Lobby;
+use peers::PeerService;
+use security::Credentials;
+use services::Services;
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
 
 /// The time for lists, snapshots and other calls in progress to finish after a shutdown has begun.

@@ -22,33 +22,32 @@ use std::sync::Arc;
 use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
 use encryption::{Encryption, unblock};
-use engine::restore::EmptyJournal;
 use engine::timeline::{self, Bases};
 use engine::{Options, SystemClock, Threads};
 use futures::FutureExt;
+use offline::restore::EmptyJournal;
 use state::MemberId;
 
 use self::archive::BoundArchive;
 use self::directory::SharedDirectory;
-pub(crate) use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
+pub use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
 use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
 pub use self::stopped::repair;
-pub(crate) use self::stopped::shared_store;
+pub use self::stopped::shared_store;
 pub use self::store::ConfirmedStore;
-use crate::config::{AutoCompaction, Config, Identity as Ids, Url};
-use crate::dashboard::Dashboard;
-use crate::grpc;
 use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, DirectoryLock, Member, MemberError, Setup};
-use crate::observe::metrics::{Metrics, Settings};
-use crate::observe::spans::Spans;
-use crate::observe::store::StoreMetrics;
-use crate::peers::Dialer;
-use crate::rpc::{Authentication, Identity, Limits, Services};
-use crate::security::{Passwords, Tokens};
 use crate::serve::Lobby;
+use config::{AutoCompaction, Config, Identity as Ids, Url};
+use dashboard::Dashboard;
+use observe::metrics::{Metrics, Settings};
+use observe::spans::Spans;
+use observe::store::StoreMetrics;
+use peers::Dialer;
+use security::{Passwords, Tokens};
+use services::{Authentication, Identity, Limits, Services};
 
 /// A larger request, with its framing, would exceed the maximum journal entry.
 const MAX_REQUEST_BYTES: u64 = 60 << 20;
@@ -355,7 +354,7 @@ fn check_request_limit(config: &Config) -> Result<(), StartError> {
 }
 
 /// Opens the shared journal that `meridian restore` is to fill, and checks that it is empty.
-pub(crate) async fn restore_target(
+pub async fn restore_target(
     config: &Config,
     keys: &Encryption,
 ) -> Result<EmptyJournal, StartError> {

@@ -12,7 +12,7 @@ use std::process::Command as Process;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use state::{CheckpointLoader, Command, Entry, LeaseId, Put, Revision, Slot, State};
+use state::{CheckpointLoader, Command, Entry, LeaseId, Put, Revision, State};
 
 /// Counts the allocated bytes.
 struct Counting;

@@ -7,7 +7,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use state::{
     CheckpointError, CheckpointLoader, Command, Entry, KeyRange, LeaseId, Put, RangeQuery,
-    Revision, Slot, State, check,
+    Revision, State, check,
 };
 
 fn apply(state: &mut State, commands: Vec<Command>) {

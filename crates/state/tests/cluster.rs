@@ -2,7 +2,7 @@
 
 use state::{
     CheckpointError, CheckpointLoader, Cluster, ClusterVersion, Command, DecodeError, Entry, Epoch,
-    Level, Member, MemberId, Refusal, Reply, Slot, State,
+    Level, Member, MemberId, Refusal, Reply, State,
 };
 
 fn order(state: &mut State, command: Command) -> Result<Reply, Refusal> {

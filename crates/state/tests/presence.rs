@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use state::{
     CheckpointLoader, Cluster, ClusterVersion, Command, Entry, Epoch, Level, MemberId, Presence,
-    Refusal, Reply, Slot, Start, State, Timestamp,
+    Refusal, Reply, Start, State, Timestamp,
 };
 
 const FIRST: Start = Start { number: 1, process: 70 };

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::restore::Database;
 use futures::executor::block_on;
 use journal::file::{ReadOnlyDisk, Survey, UnsyncedDisk};
 use journal::{FileJournal, FileOptions, Journal, JournalError, Slot};
+use offline::restore::Database;
 use state::{
     CheckpointLoader, Command, Entry, Epoch, KeyRange, LeaseId, MemberId, Put, Revision, State,
     Timestamp, Txn,
@@ -141,7 +141,7 @@ fn temp_file(data: &[u8]) -> (tempfile::TempDir, PathBuf) {
 pub fn checkpoint(data: &[u8]) {
     let (_dir, path) = temp_file(data);
     if let Err(error) =
-        engine::restore::checkpoint(&path, &engine::Encryption::default(), &mut |_, _| {})
+        offline::restore::checkpoint(&path, &engine::Encryption::default(), &mut |_, _| {})
     {
         assert_message(&error);
         assert!(error.0.contains("file"), "the file is named");
@@ -179,7 +179,7 @@ pub fn database(data: &[u8]) {
 }
 
 pub(super) fn databases() -> Vec<Vec<u8>> {
-    let data = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/server/tests/data/restore");
+    let data = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/meridian/tests/data/restore");
     let here = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/restore");
     let folder = if Path::new(data).is_dir() { data } else { here };
     let files = ["rights.db", "snapshot.db", "killed/member/snap/db"];

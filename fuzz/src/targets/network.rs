@@ -7,17 +7,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::{Engine, Options, Parts, SystemClock, Threads};
 use futures::{StreamExt, stream};
+use grpc::{Context, Decoder, Kind, Messages, Service};
 use journal::MemoryJournal;
-use meridian::grpc::{Context, Decoder, Kind, Messages, Service};
-use meridian::observe::metrics::Settings;
-use meridian::peers::message;
-use meridian::rpc::{Authentication, Identity, Limits, Method, Services};
-use meridian::security::Passwords;
-use meridian::wire::etcdserverpb as pb;
+use observe::metrics::Settings;
+use peers::message;
 use prost::Message;
+use security::Passwords;
+use services::{Authentication, Identity, Limits, Method, Services};
 use state::MemberId;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
+use wire::etcdserverpb as pb;
 
 use super::assert_message;
 
@@ -60,7 +60,7 @@ impl Store {
         let tasks = tokio::spawn(engine::run(tasks));
         let authentication =
             Authentication { passwords: Passwords::new(4), ..Authentication::default() };
-        let services = Services::of(meridian::rpc::ServerState {
+        let services = Services::of(services::ServerState {
             engine: engine.clone(),
             identity: Identity::default(),
             limits: Limits::default(),
@@ -97,11 +97,11 @@ impl Store {
     }
 }
 
-fn check_status(status: &meridian::grpc::Status) {
+fn check_status(status: &grpc::Status) {
     assert_message(&format!("{status:?}"));
 }
 
-async fn drain(begun: Result<Messages, meridian::grpc::Status>) {
+async fn drain(begun: Result<Messages, grpc::Status>) {
     match begun {
         Err(status) => check_status(&status),
         Ok(mut messages) => {
@@ -228,7 +228,7 @@ pub fn peer(data: &[u8]) {
 }
 
 pub(super) fn peers() -> Vec<Vec<u8>> {
-    use meridian::wire::peer::{
+    use wire::peer::{
         Ask, Commands, Entry, FollowRequest, FollowResponse, Hello, Refused, ask, follow_request,
         follow_response,
     };

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian::wire::etcdserverpb as pb;
-use meridian::wire::mvccpb;
 use prost::Message;
 use tonic::{Code, Status};
+use wire::etcdserverpb as pb;
+use wire::mvccpb;
 
 use super::client::Client;
 use crate::oracle::history::{

@@ -71,10 +71,9 @@ struct CaptureLayer {
 
 impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
-        let ours = ["backup", "engine", "meridian", "journal", "state"];
         let max_level = if self.verbose { Level::DEBUG } else { Level::ERROR };
         *metadata.level() <= max_level
-            && ours.iter().any(|name| metadata.target().starts_with(name))
+            && observe::logs::OWN_CRATES.iter().any(|name| metadata.target().starts_with(name))
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {

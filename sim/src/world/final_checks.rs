@@ -17,7 +17,7 @@ use super::{
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, LeaseTolerance, Revision};
-use meridian::wire::etcdserverpb as pb;
+use wire::etcdserverpb as pb;
 
 /// The time within which the cluster must recover once all faults are healed.
 const RECOVERY: Nanos = 60 * SECOND;

@@ -17,8 +17,8 @@ use journal::{
     Append, Body, FileJournal, FileOptions, Journal, JournalError, Nonce, Opening, Record, Slot,
     StoreFailure, Successor,
 };
-use meridian::member::MemberError;
 use parking_lot::Mutex;
+use server::member::MemberError;
 
 use super::checkpoint_dir::CheckpointDir;
 use super::disk::SimDisk;
@@ -260,7 +260,7 @@ impl SingleServer {
             known.map(|record| (record.slot, record.body.clone())).collect()
         };
         match replay(&bodies) {
-            Ok(replayed) if replayed.slot != slot.0 => {
+            Ok(replayed) if replayed.position != slot.0 => {
                 self.report(format!(
                     "the state is at slot {slot}, but not all earlier slots were committed"
                 ));

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian::wire::etcdserverpb as pb;
 use parking_lot::Mutex;
 use pb::range_request::{SortOrder, SortTarget};
 use pb::request_op::Request;
 use prost::Message;
 use tonic::Status;
+use wire::etcdserverpb as pb;
 
 use super::Node;
 use super::client::{Client, Unread};

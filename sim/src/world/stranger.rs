@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engine::replication::{Hello, Peers};
 use journal::Nonce;
-use meridian::peers::{Dialer, PeerClient};
+use peers::{Dialer, PeerClient};
 use state::{Epoch, MemberId, Slot};
 use tokio::runtime::Handle;
 

@@ -8,9 +8,9 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, poll_fn};
-use meridian::grpc::ByteStream;
-use meridian::peers::Network;
-use meridian::serve::{VirtualConnection, VirtualListener};
+use grpc::ByteStream;
+use peers::Network;
+use server::serve::{VirtualConnection, VirtualListener};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Node;

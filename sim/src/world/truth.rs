@@ -53,13 +53,13 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
         let mut entry = Entry::decode(body).map_err(|error| format!("slot {slot}: {error}"))?;
         check_level(&exact, &entry).map_err(|reason| format!("slot {slot}: {reason}"))?;
         let level = exact.cluster().level();
-        value_reads.apply(&mut exact, slot, &entry);
+        value_reads.apply(&mut exact, *slot, &entry);
         raises += u64::from(exact.cluster().level() > level);
         // The second state skips compactions, so that it keeps all events.
         entry.commands.retain(|command| !matches!(command.bare(), Command::Compact { .. }));
         entry.origins.clear();
         let before = uncompacted.revision();
-        uncompacted.apply(slot, &entry);
+        uncompacted.apply(*slot, &entry);
         let view = uncompacted.view();
         let from = state::Revision(before.0 + 1);
         if uncompacted.revision() >= from {

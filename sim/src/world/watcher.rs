@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use meridian::wire::etcdserverpb as pb;
 use tonic::Status;
+use wire::etcdserverpb as pb;
 
 use super::Node;
 use super::calls::{bounds, event};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use encryption::Encryption;
-use engine::restore::{self, Destination, EmptyJournal};
 use journal::{Journal, JournalError, MemoryJournal, MemoryObjects, Slot};
+use offline::restore::{self, Destination, EmptyJournal};
 
 use super::support::{contents, simulate};
 use crate::{Selection, store};

@@ -1,7 +1,6 @@
 //! Uploads a checkpoint of the running engine in parts.
 
 use encryption::WriteKey;
-use journal::Slot;
 use state::{Checkpoint, DamagedValue, Entry, State, Timestamp};
 
 use super::context::Context;

@@ -79,7 +79,7 @@ pub(super) fn remove(folder: &Path) -> io::Result<()> {
 }
 
 /// The recorded entry. A damaged file is ignored with a warning, because it holds no user data.
-pub(crate) fn read(folder: &Path) -> Option<Mark> {
+pub fn read(folder: &Path) -> Option<Mark> {
     let path = folder.join(NAME);
     let found = match fs::read_to_string(&path) {
         Ok(found) => parse(&found),

@@ -44,7 +44,7 @@ impl Bases {
     }
 
     /// Makes `content` the base of the timeline that begins at `first`. Blocks.
-    pub(crate) fn store(&self, first: Revision, content: &Checkpoint) -> Result<(), String> {
+    pub fn store(&self, first: Revision, content: &Checkpoint) -> Result<(), String> {
         let mut sealer = self.encryption.seal_checkpoint(Slot(0));
         let Some(objects) = &self.objects else {
             let (folder, chunks) = (folder(&self.checkpoints), content.try_chunks());
@@ -126,7 +126,7 @@ pub(crate) async fn install(
 
 /// Removes the local files of bases. Call it only when the member has passed every entry that names
 /// one.
-pub(crate) fn clear(checkpoints: &Path) {
+pub fn clear(checkpoints: &Path) {
     // The folder is usually absent.
     drop(fs::remove_dir_all(folder(checkpoints)));
 }

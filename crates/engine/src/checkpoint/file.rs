@@ -25,7 +25,7 @@ pub(super) const ENCRYPTED_MAGIC: [u8; 8] = *b"MRDNCKP2";
 pub(super) const BLOCK_PREFIX: usize = 8;
 pub(super) const SUFFIX: &str = ".checkpoint";
 /// The extension of the files with spare copies of values.
-pub(crate) const SPARE: &str = "spare";
+pub const SPARE: &str = "spare";
 /// The file that names the newest timeline that the member has reached.
 pub(super) const TIMELINE: &str = "timeline";
 const UNFINISHED: &str = ".unfinished";
@@ -193,20 +193,20 @@ pub(super) fn write_block(file: &mut impl Write, block: &[u8]) -> io::Result<()>
 
 /// The files of a folder of checkpoints, by name.
 #[derive(Debug, Default)]
-pub(crate) struct Listing {
+pub struct Listing {
     /// Oldest first.
-    pub(crate) checkpoints: Vec<PathBuf>,
+    pub checkpoints: Vec<PathBuf>,
     /// Temporary files of interrupted writes.
-    pub(crate) unfinished: Vec<PathBuf>,
+    pub unfinished: Vec<PathBuf>,
     pub(crate) values: Vec<PathBuf>,
     /// The checkpoints that have a parity, whether they still exist or not.
     with_parity: Vec<PathBuf>,
     /// All other files.
-    pub(crate) foreign: Vec<PathBuf>,
+    pub foreign: Vec<PathBuf>,
 }
 
 /// Lists `folder`, which need not exist.
-pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
+pub fn list(folder: &Path) -> io::Result<Listing> {
     let mut listing = Listing::default();
     if !folder.exists() {
         return Ok(listing);
@@ -235,7 +235,7 @@ pub(crate) fn list(folder: &Path) -> io::Result<Listing> {
 }
 
 /// Returns the newest checkpoint in `folder`, and deletes temporary files.
-pub(crate) fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
+pub fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
     let listing = list(folder)?;
     for path in listing.unfinished {
         tracing::info!(file = %path.display(), "removing an unfinished checkpoint");
@@ -246,7 +246,7 @@ pub(crate) fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
 
 /// Gives the space of interrupted writes back to the reserve, if it lacks any. [`newest`] removes
 /// what is left.
-pub(crate) fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
+pub fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
     let listing = folder.and_then(|folder| list(folder).ok()).unwrap_or_default();
     for path in listing.unfinished {
         reserve.recycle(&path);
@@ -254,7 +254,7 @@ pub(crate) fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
 }
 
 /// Removes the checkpoints older than the one at `slot`.
-pub(crate) fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result<()> {
+pub fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result<()> {
     let listing = list(folder)?;
     for path in listing.checkpoints.into_iter().chain(listing.with_parity) {
         if position_of(&path).is_some_and(|older| older < slot) {
@@ -265,7 +265,7 @@ pub(crate) fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io:
 }
 
 /// The slot in a checkpoint's name; `None` for another file.
-pub(crate) fn position_of(path: &Path) -> Option<Slot> {
+pub fn position_of(path: &Path) -> Option<Slot> {
     let number = path.file_name()?.to_str()?.strip_suffix(SUFFIX)?;
     // The fixed width makes names sort by slot.
     let well_formed = number.len() == 20 && number.bytes().all(|byte| byte.is_ascii_digit());

@@ -19,18 +19,18 @@ use crate::values::Named;
 
 /// A checkpoint that is durable. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Written {
-    pub(crate) slot: Slot,
+pub struct Written {
+    pub slot: Slot,
     /// The size of the file.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// For an incremental checkpoint: the journal bytes after which a full one is to be shared.
-    pub(crate) full_due_in: Option<u64>,
+    pub full_due_in: Option<u64>,
     /// The modification time, for a checkpoint found at startup.
-    pub(crate) at: Option<Timestamp>,
+    pub at: Option<Timestamp>,
     /// The time to write it; zero for a checkpoint found at startup.
-    pub(crate) took: Duration,
+    pub took: Duration,
     /// The part of `took` spent in the final sync.
-    pub(crate) sync: Duration,
+    pub sync: Duration,
 }
 
 /// The state to be written.

@@ -5,15 +5,15 @@
 //! incremental ones.
 
 mod applied;
-pub(crate) mod base;
+pub mod base;
 mod file;
 mod job;
 mod keys;
 mod parallel;
 mod parity;
 mod reader;
-pub(crate) mod repaired;
-pub(crate) mod salvaged;
+pub mod repaired;
+pub mod salvaged;
 mod shared;
 
 use std::path::PathBuf;
@@ -23,20 +23,18 @@ use std::time::Duration;
 
 use encryption::Encryption;
 use journal::remote::Mark;
-use journal::{Journal, Objects, Slot};
+use journal::{Journal, Objects};
 use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
 
-pub(crate) use applied::read as read_applied;
-pub(crate) use file::{SPARE, list, newest, position_of, recycle_unfinished, remove_before};
-pub(crate) use job::Written;
+pub use applied::read as read_applied;
+pub use file::{SPARE, list, newest, position_of, recycle_unfinished, remove_before};
+pub use job::Written;
 pub use keys::CheckpointKeys;
-pub(crate) use parallel::{ParallelWriter, write_at_once};
+pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
-pub(crate) use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
-pub(crate) use shared::{
-    discard_local, fetch, has_used_base, remove_beyond_end, replace, unreachable,
-};
+pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
+pub use shared::{discard_local, fetch, has_used_base, remove_beyond_end, replace, unreachable};
 
 use self::applied::AppliedFile;
 use self::file::Room;
@@ -52,7 +50,7 @@ const RETRY: Duration = Duration::from_secs(30);
 /// The same while space or descriptors are short, because only a checkpoint frees space.
 const RETRY_IN_SHORTAGE: Duration = Duration::from_secs(2);
 /// The subfolder for the state of a member whose journal has lost entries.
-pub(crate) const PRESERVED: &str = "lost";
+pub const PRESERVED: &str = "lost";
 
 /// Decides when a checkpoint is due and runs the job. The commit loop owns it. It never trims the
 /// journal past the newest durable checkpoint.

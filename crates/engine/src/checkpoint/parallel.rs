@@ -21,7 +21,7 @@ const SYNC_EVERY: usize = 16 << 20;
 
 /// Writes `checkpoint` durably to `folder` and reports progress in bytes to `written`. Returns the
 /// file's size and the state's digest.
-pub(crate) fn write_at_once(
+pub fn write_at_once(
     folder: &Path,
     checkpoint: &Checkpoint,
     written: &mut dyn FnMut(u64),
@@ -49,14 +49,14 @@ pub(crate) fn write_at_once(
 }
 
 /// A checkpoint that a background thread writes. Dropping it unfinished deletes the file.
-pub(crate) struct ParallelWriter {
+pub struct ParallelWriter {
     blocks: Option<SyncSender<Bytes>>,
     writing: Option<JoinHandle<io::Result<u64>>>,
 }
 
 impl ParallelWriter {
     /// Creates the file for `slot` in `folder`.
-    pub(crate) fn begin(folder: &Path, slot: Slot, encryption: &Encryption) -> io::Result<Self> {
+    pub fn begin(folder: &Path, slot: Slot, encryption: &Encryption) -> io::Result<Self> {
         let sealer = encryption.seal_checkpoint(slot);
         let file = Unfinished::begin(folder, slot, sealer.header(), &Room::default())?;
         let (blocks, made) = mpsc::sync_channel(AHEAD);
@@ -66,12 +66,12 @@ impl ParallelWriter {
     }
 
     /// Queues a block. Returns false after a failure, which [`ParallelWriter::finish`] reports.
-    pub(crate) fn write(&self, block: Bytes) -> bool {
+    pub fn write(&self, block: Bytes) -> bool {
         self.blocks.as_ref().is_some_and(|blocks| blocks.send(block).is_ok())
     }
 
     /// Waits until the file is durable under its final name. Returns its size.
-    pub(crate) fn finish(mut self) -> io::Result<u64> {
+    pub fn finish(mut self) -> io::Result<u64> {
         // An empty block is the end.
         self.write(Bytes::new());
         self.join()

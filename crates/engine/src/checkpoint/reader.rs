@@ -29,14 +29,14 @@ const READ_AHEAD: usize = 4;
 
 /// Reads a checkpoint for a subcommand. An error names the file, and the offset of damage or the
 /// missing key.
-pub(crate) fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
+pub fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
     let state = load(path, encryption, &mut ValueFolder::temporary(), &mut |_| {})?.state;
     verified(state)
 }
 
 /// Reads all values on disk, for a subcommand that needs the whole state and should fail before it
 /// writes anything.
-pub(crate) fn verified(state: State) -> Result<State, OpenError> {
+pub fn verified(state: State) -> Result<State, OpenError> {
     let found = match state::undecided(&state) {
         Some(undecided) => Some(undecided.to_string()),
         None => StoredValues::of(&state.view()).damaged().next().map(|value| value.to_string()),
@@ -48,25 +48,25 @@ pub(crate) fn verified(state: State) -> Result<State, OpenError> {
 }
 
 /// The content of a checkpoint file.
-pub(crate) struct Loaded {
-    pub(crate) state: State,
+pub struct Loaded {
+    pub state: State,
     /// The offset at which the checkpoint ends.
-    pub(crate) end: u64,
+    pub end: u64,
     /// Present for an incremental checkpoint.
-    pub(crate) manifest: Option<Manifest>,
+    pub manifest: Option<Manifest>,
     /// Present if the file is damaged, and was read with the help of its parity.
-    pub(crate) repair: Option<Repair>,
+    pub repair: Option<Repair>,
 }
 
 /// The damage to a checkpoint, and the pages that would end it.
-pub(crate) struct Repair {
-    pub(crate) damage: String,
+pub struct Repair {
+    pub damage: String,
     pub(crate) pages: Mended,
 }
 
 /// As [`read`]. `values` gets the state's value files, and `progress` the bytes read so far. Does
 /// not change the file.
-pub(crate) fn load(
+pub fn load(
     path: &Path,
     encryption: &Encryption,
     values: &mut ValueFolder,
@@ -251,7 +251,7 @@ fn finish(loader: CheckpointLoader) -> Result<State, CheckpointError> {
 }
 
 /// A randomly seeded hash, so that clients cannot choose keys that collide.
-pub(crate) fn unforeseeable_hash() -> KeyHash {
+pub fn unforeseeable_hash() -> KeyHash {
     let hasher = RandomState::new();
     Box::new(move |key| hasher.hash_one(key))
 }

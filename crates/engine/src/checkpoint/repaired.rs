@@ -23,7 +23,7 @@ use crate::error::OpenError;
 const NOTICE: &str = "store.timeline.";
 
 /// Leaves the notice of a timeline whose entry is committed.
-pub(crate) async fn announce(objects: &dyn Objects, first: Revision) -> Result<(), JournalError> {
+pub async fn announce(objects: &dyn Objects, first: Revision) -> Result<(), JournalError> {
     match objects.put(&format!("{NOTICE}{first}"), stream::empty().boxed()).await {
         Ok(()) | Err(JournalError::Occupied(_)) => {}
         Err(error) => return Err(error),
@@ -35,7 +35,7 @@ pub(crate) async fn announce(objects: &dyn Objects, first: Revision) -> Result<(
 }
 
 /// The first revision of the last repair.
-pub(crate) async fn last(objects: &dyn Objects) -> Result<Option<Revision>, JournalError> {
+pub async fn last(objects: &dyn Objects) -> Result<Option<Revision>, JournalError> {
     Ok(notices(objects).await?.into_iter().max())
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn enter(folder: &Path, first: Revision) {
 }
 
 /// The first revision of the newest timeline that the member has noted; 0 if there is none.
-pub(crate) fn entered(folder: &Path) -> Revision {
+pub fn entered(folder: &Path) -> Revision {
     let text = fs::read_to_string(path(folder)).unwrap_or_default();
     text.trim().parse().map(Revision).unwrap_or_default()
 }

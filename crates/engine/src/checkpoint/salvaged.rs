@@ -22,7 +22,7 @@ const WAITING: &str = "salvaged";
 
 /// The first step, after which the replacement is decided. The journal must end with the
 /// checkpoint's slot, and that entry must begin a segment.
-pub(crate) fn write(
+pub fn write(
     folder: &Path,
     checkpoint: &Checkpoint,
     encryption: &Encryption,
@@ -34,7 +34,7 @@ pub(crate) fn write(
 /// The second step, if the first was taken. Can be repeated after an interruption. `journal` is the
 /// file journal itself, because those that wrap it for encryption or an archive keep entries that
 /// they are asked to trim.
-pub(crate) async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenError> {
+pub async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenError> {
     let failed = |error| failed(folder, &error);
     if !folder.join(WAITING).exists() {
         return Ok(());
@@ -52,7 +52,7 @@ pub(crate) async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), 
 }
 
 /// Fails between the two steps.
-pub(crate) fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
+pub fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
     if waiting(folder).map_err(|error| failed(folder, &error))?.is_none() {
         return Ok(());
     }

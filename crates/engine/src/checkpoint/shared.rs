@@ -125,7 +125,7 @@ pub(super) async fn remove_bases(
 }
 
 /// True if a store at `revision` still keeps the base of one of its timelines.
-pub(crate) async fn has_used_base(
+pub async fn has_used_base(
     objects: &dyn Objects,
     revision: Revision,
 ) -> Result<bool, JournalError> {
@@ -142,7 +142,7 @@ pub(super) fn base_name(first: Revision) -> String {
 }
 
 /// Deletes the shared checkpoints of entries that the journal has lost.
-pub(crate) async fn remove_beyond_end(
+pub async fn remove_beyond_end(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), JournalError> {
@@ -157,7 +157,7 @@ pub(crate) async fn remove_beyond_end(
 
 /// Makes `checkpoint` the oldest shared one and trims the journal up to it, so that no member
 /// replays an earlier entry. `folder` holds the temporary file.
-pub(crate) async fn replace(
+pub async fn replace(
     folder: &Path,
     checkpoint: &Checkpoint,
     journal: &dyn Journal,
@@ -181,7 +181,7 @@ pub(crate) async fn replace(
 }
 
 /// The error for a gap between all known checkpoints and the journal's first slot.
-pub(crate) fn unreachable(first: Slot, local: Slot) -> OpenError {
+pub fn unreachable(first: Slot, local: Slot) -> OpenError {
     OpenError::Checkpoint(format!(
         "the journal begins at slot {first}, this member's checkpoint ends at \
          {local}, and no shared checkpoint lies between: all members must name the \
@@ -190,7 +190,7 @@ pub(crate) fn unreachable(first: Slot, local: Slot) -> OpenError {
 }
 
 /// Downloads the newest checkpoint into `folder`. Returns false if none is later than `after`.
-pub(crate) async fn fetch(
+pub async fn fetch(
     objects: &dyn Objects,
     folder: &Path,
     after: Slot,
@@ -242,7 +242,7 @@ fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
 
 /// Removes a member's checkpoints and value files, so that it recovers from the shared ones.
 /// Returns false and keeps them if the journal and the shared checkpoints cannot rebuild the state.
-pub(crate) async fn discard_local(
+pub async fn discard_local(
     folder: &Path,
     journal: &dyn Journal,
     objects: &dyn Objects,

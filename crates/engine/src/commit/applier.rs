@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use journal::remote::Mark;
-use state::{Command, Entry, Outcome, Reply, Slot, State};
+use state::{Command, Entry, Outcome, Reply, State};
 
 use super::backlog::is_compaction;
 use super::shared::Shared;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use journal::Journal;
 use journal::file::Reserve;
-use journal::{Journal, Slot};
 use state::{Command, Entry, Epoch, Outcome, State};
 
 use super::applier::{Applier, EntryTimes};

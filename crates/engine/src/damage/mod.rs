@@ -15,7 +15,7 @@ mod admission;
 mod copies;
 mod halt;
 mod scrubber;
-pub(crate) mod spare;
+pub mod spare;
 
 pub(crate) use admission::Admission;
 pub(crate) use copies::Copies;

@@ -100,15 +100,15 @@ impl Spares {
 }
 
 /// An intact spare copy.
-pub(crate) struct Spare {
-    pub(crate) at: ModRevision,
+pub struct Spare {
+    pub at: ModRevision,
     key: Bytes,
     value: Bytes,
 }
 
 /// Reads the spare copies in `folder`, one file at a time. Those that are damaged or lack their key
 /// are left out.
-pub(crate) fn read(folder: &Path, encryption: &Encryption) -> impl Iterator<Item = Spare> {
+pub fn read(folder: &Path, encryption: &Encryption) -> impl Iterator<Item = Spare> {
     let records = list(folder).into_iter().flat_map(|path| {
         let mut rest = Bytes::from(fs::read(path).unwrap_or_default());
         std::iter::from_fn(move || split_record(&mut rest))
@@ -117,7 +117,7 @@ pub(crate) fn read(folder: &Path, encryption: &Encryption) -> impl Iterator<Item
 }
 
 /// Writes the spare copies over those values of `view` that are damaged. Returns their number.
-pub(crate) fn repair(folder: &Path, encryption: &Encryption, view: &View) -> usize {
+pub fn repair(folder: &Path, encryption: &Encryption, view: &View) -> usize {
     let mut repaired = 0;
     for spare in read(folder, encryption) {
         let Some(kv) = view.record(spare.at) else { continue };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::{Journal, JournalError, Slot};
+use journal::{Journal, JournalError};
 use state::{
     Cluster, Command, Entry, Identity, Level, Member, MemberId, Outcome, Presence, Refusal, State,
 };

@@ -65,7 +65,7 @@ impl Trade {
 /// The first run of value files without a live record. Dropping them writes nothing.
 pub(crate) fn dead_files(segments: &[SegmentUsage]) -> Option<Range<usize>> {
     let is_dead = |segment: &SegmentUsage| segment.file.is_some() && segment.live == 0;
-    let first = segments.iter().slot(is_dead)?;
+    let first = segments.iter().position(is_dead)?;
     Some(first..first + segments[first..].iter().take_while(|segment| is_dead(segment)).count())
 }
 

@@ -4,31 +4,17 @@
 //! Each stores the content to go on with as a *base*, and then appends one
 //! [`Timeline`](state::Timeline) entry that names it. Every member obeys that entry when it reaches
 //! it, so safety does not depend on any member being stopped. `rollback` appends through a running
-//! member, `direct` to the journal itself.
+//! member, `offline::timeline` to the journal itself.
 
 mod difference;
-mod direct;
 mod rollback;
 
-use state::{Revision, Slot, View};
+use state::Revision;
 
 pub use self::difference::{Changes, Difference};
-pub use self::direct::{OpenStore, SharedStore};
 pub use self::rollback::{RollbackError, RolledBack, check_rollback, roll_back, scratch};
 pub use crate::checkpoint::base::Bases;
 use crate::engine::Engine;
-
-/// A timeline that a subcommand has begun.
-pub struct Begun {
-    /// The slot of its entry.
-    pub slot: Slot,
-    /// Its first revision. Everything before is compacted.
-    pub revision: Revision,
-    /// True if the revision could not be taken from the clock; see [`state::FirstRevision`].
-    pub is_clock_wrong: bool,
-    /// The keys just before the entry, with all that running members have written until then.
-    pub before: View,
-}
 
 /// Tells an engine that its archive has a history up to `revision` which its journal does not
 /// continue. If the store is below that, it has gone back, and its leader begins a timeline before

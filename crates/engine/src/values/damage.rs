@@ -11,7 +11,7 @@ use state::{DamagedValue, KvRef, Value};
 use super::format;
 
 /// The file that lists the value files with failed reads, for the next start.
-pub(crate) const DAMAGED: &str = "damaged";
+pub const DAMAGED: &str = "damaged";
 
 /// What a member knows about damage to its values. Counts cover the time since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl DamageReport {
 /// whichever thread the read ran. The background check takes the reports from here, so a reader has
 /// nothing to do but fail.
 #[derive(Clone, Default)]
-pub(crate) struct FailedReads {
+pub struct FailedReads {
     /// Where [`DAMAGED`] is kept; `None` for a command that must not change the directory.
     folder: Option<Arc<Path>>,
     files: Arc<Mutex<Files>>,
@@ -133,18 +133,18 @@ impl FailedReads {
     }
 
     /// The files of [`FailedReads::mark_broken`], each with its fault.
-    pub(crate) fn broken(&self) -> BTreeMap<u64, String> {
+    pub fn broken(&self) -> BTreeMap<u64, String> {
         self.files.lock().broken.clone()
     }
 
     /// True if the failed read of this value was the fault of its file, and not of a lack of
     /// descriptors.
-    pub(crate) fn is_damage(&self, kv: &KvRef<'_>) -> bool {
+    pub fn is_damage(&self, kv: &KvRef<'_>) -> bool {
         let Value::OnDisk { file, offset, .. } = kv.value else { return false };
         self.files.lock().failed.get(&file.id()).is_some_and(|offsets| offsets.contains(&offset))
     }
 
-    pub(crate) fn is_frail(&self, file: u64) -> bool {
+    pub fn is_frail(&self, file: u64) -> bool {
         self.files.lock().frail.contains(&file)
     }
 

@@ -92,7 +92,7 @@ impl ValueFolder {
         Self::scratch(folder, self.options.memory_limit)
     }
 
-    pub(crate) const fn failed_reads(&self) -> &FailedReads {
+    pub const fn failed_reads(&self) -> &FailedReads {
         &self.destination.damage
     }
 
@@ -201,7 +201,7 @@ impl ValueFolder {
     }
 
     /// As [`ValueFolder::make_room`], between the records of an import.
-    pub(crate) fn make_room_in_import(&mut self, import: &mut Import) -> Result<(), OpenError> {
+    pub fn make_room_in_import(&mut self, import: &mut Import) -> Result<(), OpenError> {
         let layout = import.layout_if(|sizes| self.exhausted(sizes).is_some());
         layout.map_or(Ok(()), |layout| self.make_room(layout))
     }

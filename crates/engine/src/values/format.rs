@@ -26,12 +26,12 @@ const SUFFIX: &str = ".values";
 pub(super) const MAX_START: usize = 132 << 10;
 pub(super) const TRAILER: usize = 4;
 
-pub(crate) fn path_of(folder: &Path, id: u64) -> PathBuf {
+pub fn path_of(folder: &Path, id: u64) -> PathBuf {
     folder.join(format!("{id:016x}{SUFFIX}"))
 }
 
 /// The id in the name of a value file; `None` for another file.
-pub(crate) fn id_of(path: &Path) -> Option<u64> {
+pub fn id_of(path: &Path) -> Option<u64> {
     let id = u64::from_str_radix(path.file_stem()?.to_str()?, 16).ok()?;
     (path_of(path.parent()?, id) == path).then_some(id)
 }
@@ -67,7 +67,7 @@ pub(super) fn after_header(start: &[u8]) -> Option<&[u8]> {
 }
 
 /// The header in the first bytes of a file; `None` if they are not those of a value file.
-pub(crate) fn encryption_header(start: &[u8]) -> Option<&[u8]> {
+pub fn encryption_header(start: &[u8]) -> Option<&[u8]> {
     let (length, rest) = start.strip_prefix(MAGIC)?.split_first_chunk()?;
     rest.get(..u32::from_le_bytes(*length) as usize)
 }

@@ -18,10 +18,10 @@ mod shares;
 mod writer;
 
 pub use damage::DamageReport;
-pub(crate) use damage::{DAMAGED, FailedReads};
+pub use damage::{DAMAGED, FailedReads};
 pub(crate) use file::Named;
 pub use folder::ValueFolder;
-pub(crate) use format::{encryption_header, id_of, path_of};
+pub use format::{encryption_header, id_of, path_of};
 pub use machine::container_memory_limit;
 pub(crate) use mover::{MoveResult, Mover};
 pub use options::ValueOptions;

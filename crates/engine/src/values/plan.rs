@@ -122,7 +122,7 @@ impl Budget {
             segment.file.is_some_and(&usable) && segment.live < self.file_bytes() / 4
         };
         let joins = |segment: &SegmentUsage| is_due(segment) || is_small(segment);
-        let first = segments.iter().slot(is_due)?;
+        let first = segments.iter().position(is_due)?;
         let run = self.extend(segments, first, joins);
         // Without the file before it, each compaction could leave one more small file behind.
         let before = first

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::restore::Destination;
 use engine::{Encryption, OpenError, Options};
 use journal::{Journal, MemoryJournal};
+use offline::restore::Destination;
 use state::{Command, Entry, Epoch, MemberId, Revision, Slot, State};
 
 use crate::support::{Node, TestJournal, memory, put, put_on, reopen, until};

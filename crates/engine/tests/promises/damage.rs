@@ -117,7 +117,7 @@ async fn whatever_reads_all_values_fails_and_the_store_goes_on() {
     assert!(matches!(pinned.view().hash(Revision(0)), Err(Refusal::Unreadable(_))));
     assert_eq!(pinned.try_digest().unwrap_err().key, "0");
     assert_eq!(pinned.try_chunks().last().unwrap().unwrap_err().key, "0");
-    let export = engine::etcd::Export::new(pinned, engine::etcd::Member::default()).unwrap();
+    let export = etcd_db::Export::new(pinned, etcd_db::Member::default()).unwrap();
     assert!(export.write(std::io::sink()).unwrap_err().to_string().contains("key \"0\""));
     checkpoint(&node.engine).await;
     node.stop().await;

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use engine::replication::Role;
 use engine::{Status, WritesRefused};
 
-use crate::observe::exposition::Type::{Counter, Gauge};
-use crate::observe::exposition::{Exposition, Labels};
-use crate::observe::histogram::Histogram;
-use crate::observe::process;
-use crate::rpc::Services;
-use crate::rpc::{ETCD_VERSION, MIN_DB_SIZE};
+use observe::exposition::Type::{Counter, Gauge};
+use observe::exposition::{Exposition, Labels};
+use observe::histogram::Histogram;
+use observe::process;
+use services::Services;
+use services::{ETCD_VERSION, MIN_DB_SIZE};
 
 pub(super) fn metrics(services: &Services) -> String {
     let mut out = Exposition::default();

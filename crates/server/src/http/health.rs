@@ -9,8 +9,8 @@ use state::AlarmType;
 
 use super::query::Query;
 use super::{PLAIN, error, page};
-use crate::grpc::Status;
-use crate::rpc::Services;
+use grpc::Status;
+use services::Services;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {

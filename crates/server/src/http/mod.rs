@@ -3,7 +3,6 @@
 
 mod access;
 mod compression;
-mod gateway;
 mod gauges;
 mod health;
 mod profiles;
@@ -17,16 +16,16 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use state::ClusterVersion;
 
-use crate::grpc::{HttpHandler, Peer, ReplyBody, RequestBody};
-use crate::observe::process;
-use crate::peers::position;
-use crate::rpc::ETCD_VERSION;
-use crate::rpc::Services;
 pub use access::Access;
 use compression::compress;
 use gateway::Gateway;
-pub use gateway::document as openapi;
+use grpc::page::{PLAIN, error, page};
+use grpc::{HttpHandler, Peer, ReplyBody, RequestBody};
+use observe::process;
+use peers::position;
 use query::Query;
+use services::ETCD_VERSION;
+use services::Services;
 pub(crate) use starting::{StartingPages, WaitsFor};
 
 /// The gateway's OpenAPI document, which etcd does not serve.
@@ -34,7 +33,6 @@ const OPENAPI: &str = "/v3/openapi.json";
 /// etcd's error for a gateway request whose client certificate would authenticate it on gRPC.
 const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored \
                            and not used as expected";
-const PLAIN: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
@@ -217,21 +215,6 @@ fn version(cluster: ClusterVersion) -> String {
         "{{\"etcdserver\":\"{ETCD_VERSION}\",\"etcdcluster\":\"{cluster}\",\
          \"storage\":\"{cluster}\"}}"
     )
-}
-
-fn page(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Response<Bytes> {
-    let mut response = Response::new(body.into());
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    response
-}
-
-/// Builds an error response like Go's `http.Error`: trailing newline and `nosniff`.
-fn error(status: StatusCode, text: &str) -> Response<Bytes> {
-    let mut response = page(status, PLAIN, format!("{text}\n"));
-    let sniff = HeaderValue::from_static("nosniff");
-    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, sniff);
-    response
 }
 
 /// Maps `/v3beta/` to `/v3/`.

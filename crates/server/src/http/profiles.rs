@@ -7,7 +7,7 @@ use http::{HeaderValue, Method, Response, StatusCode, header};
 
 use super::query::Query;
 use super::{PLAIN, error, page};
-use crate::observe::profile::Profiling;
+use observe::profile::Profiling;
 
 pub(super) const PREFIX: &str = "/debug/pprof/";
 const BYTES: &str = "application/octet-stream";

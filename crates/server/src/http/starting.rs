@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::access::Access;
 use super::{METRICS, PLAIN, error, gauges, health, page};
-use crate::observe::process::Started;
+use observe::process::Started;
 
 /// The step that a start is at. Probes need no credentials, so it names no address.
 #[derive(Clone, Copy, Debug)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use encryption::{Encryption, Provider};
 
 use super::kms::{IfAbsent, Plugin};
-use crate::config::encryption::{ProviderConfig, parse};
+use config::encryption::{ProviderConfig, parse};
 
 /// Reads the file and generates a data key. Blocks until a KMS plugin has appeared and answered.
 /// Without a file, nothing is encrypted.

@@ -17,7 +17,7 @@ use prost::Message;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::config::encryption::KmsConfig;
+use config::encryption::KmsConfig;
 
 /// The protocol allows 1 KiB of ciphertext, 1 KiB of key id and 32 KiB of annotations.
 const MAX_RESPONSE: usize = 64 << 10;

@@ -8,8 +8,8 @@ use encryption::rotation::{Phase, Rotation};
 
 use super::file;
 use super::kms::IfAbsent;
-use crate::config::encryption::ProviderConfig;
-use crate::observe::encryption::EncryptionStatus;
+use config::encryption::ProviderConfig;
+use observe::encryption::EncryptionStatus;
 
 /// The interval at which the file is read, and between steps while a rotation is in progress.
 const TICK: Duration = Duration::from_millis(500);

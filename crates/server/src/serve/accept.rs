@@ -14,11 +14,11 @@ use super::lobby::Handover;
 use super::pages::ListenerHttp;
 use super::rejections::Rejection;
 use super::socket::Stream;
-use crate::dashboard::{self, Dashboard};
-use crate::grpc::{self, ConnectionError, Peer, serve_connection};
 use crate::http::{Access, Pages};
-use crate::peers::PeerService;
-use crate::rpc::Services;
+use dashboard::Dashboard;
+use grpc::{ConnectionError, Peer, serve_connection};
+use peers::PeerService;
+use services::Services;
 
 pub(super) struct Shared {
     pub(super) services: Services,

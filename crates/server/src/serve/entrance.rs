@@ -11,7 +11,7 @@ use super::rejections::RejectionLog;
 use super::socket::{RawStream, Socket, Stream};
 use super::{Encryption, Traffic};
 use crate::descriptors::connection_limit;
-use crate::grpc::{Peer, PrefixedStream};
+use grpc::{Peer, PrefixedStream};
 
 /// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);

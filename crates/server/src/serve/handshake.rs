@@ -14,8 +14,8 @@ use tokio_rustls::LazyConfigAcceptor;
 
 use super::rejections::Rejection;
 use super::socket::{RawStream, Stream};
-use crate::grpc::{PrefixedStream, looks_like_tls};
-use crate::security::{ClientCertificate, Credentials, check_address, with_reason};
+use grpc::{PrefixedStream, looks_like_tls};
+use security::{ClientCertificate, Credentials, check_address, with_reason};
 
 /// Measured from accept, as in etcd.
 const TIMEOUT: Duration = Duration::from_secs(10);

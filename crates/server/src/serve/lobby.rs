@@ -24,8 +24,8 @@ use super::entrance::{Accepted, Entrance, Limits, Opened};
 use super::handshake::Http2;
 use super::socket::{Socket, Stream};
 use super::{Listener, Traffic};
-use crate::grpc::ReplyBody;
 use crate::http::{Access, StartingPages, WaitsFor};
+use grpc::ReplyBody;
 
 /// A start that takes less than this answers all requests itself. It is half of the kubelet's
 /// default time-out.

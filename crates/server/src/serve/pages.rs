@@ -4,8 +4,8 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 
 use super::Traffic;
-use crate::grpc::{Code, HttpHandler, ReplyBody, RequestBody, Status};
 use crate::http::Pages;
+use grpc::{Code, HttpHandler, ReplyBody, RequestBody, Status};
 
 /// Handles the non-gRPC requests of one listener.
 #[derive(Clone)]

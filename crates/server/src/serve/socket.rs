@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_rustls::server::TlsStream;
 
-use crate::grpc::{ByteStream, PrefixedStream};
+use grpc::{ByteStream, PrefixedStream};
 
 /// TCP probes a silent connection after this time, as on etcd's listeners, and closes it after nine
 /// unanswered probes.

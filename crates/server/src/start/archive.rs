@@ -9,16 +9,16 @@ use backup::owner::{self, Owner};
 use backup::{Archiver, Error, HeldJournal, KeyInventory, Options, Store};
 use encryption::{ArchiveKeys, Encryption};
 use engine::Engine;
-use engine::restore::ARCHIVE;
 use journal::FolderObjects;
+use offline::restore::ARCHIVE;
 use state::Revision;
 
 use super::StartError;
 use super::journal::Opened;
 use crate::archive;
-use crate::config::{ArchiveSettings, Config};
 use crate::member::ArchiverThread;
-use crate::observe::metrics::Metrics;
+use config::{ArchiveSettings, Config};
+use observe::metrics::Metrics;
 
 /// How long a start waits to learn whether the store is behind its archive.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);

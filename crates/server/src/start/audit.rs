@@ -3,9 +3,9 @@
 use journal::FailureSignal;
 
 use super::StartError;
-use crate::audit::{AuditLog, Policy};
-use crate::config::Config;
-use crate::rpc::Method;
+use audit::{AuditLog, Policy};
+use config::Config;
+use services::Method;
 
 /// Called before anything is created, so that an invalid policy leaves no files behind.
 pub(super) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {

@@ -2,8 +2,8 @@
 
 use super::journal::{Context, Opened, file};
 use super::{StartError, bucket, cosmos, postgres};
-use crate::config::{Config, JournalPlace};
 use crate::http::WaitsFor;
+use config::{Config, JournalPlace};
 
 /// What [`open`] may wait for.
 pub(super) fn waits_for(config: &Config) -> WaitsFor {

@@ -12,11 +12,11 @@ use tokio::runtime::Handle;
 
 use super::store::ConfirmedStore;
 use super::{StartError, texts};
-use crate::config::Config;
-use crate::observe::peers::PeerMetrics;
-use crate::peers::{Dialer, PeerClient, Timing};
-use crate::rpc::VERSION;
-use crate::security::Credentials;
+use config::Config;
+use observe::peers::PeerMetrics;
+use peers::{Dialer, PeerClient, Timing};
+use security::Credentials;
+use services::VERSION;
 
 /// Loads the peer TLS files, if peer TLS is configured.
 pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, StartError> {

@@ -7,10 +7,10 @@ use std::path::Path;
 use journal::file::{Disk, RealDisk, refuse_etcd};
 
 use super::StartError;
-use crate::config::{Config, Identity as Ids, InitialClusterState};
+use config::{Config, Identity as Ids, InitialClusterState};
 
 /// The file that stores the member and cluster ids.
-pub(crate) const IDENTITY: &str = "identity";
+pub const IDENTITY: &str = "identity";
 /// etcd keeps its data in a folder of this name, and refuses a directory in which it is a file.
 /// Without the file it would serve an empty store.
 const ETCD_GUARD: &str = "member";
@@ -147,7 +147,7 @@ pub(super) fn save_ids(config: &Config, ids: Ids) -> Result<(), StartError> {
     write(&file, &text).map_err(|error| failed(&file, &error))
 }
 
-pub(crate) fn is_shared(identity: &str) -> bool {
+pub fn is_shared(identity: &str) -> bool {
     identity.lines().any(|line| line == SHARED)
 }
 
@@ -160,7 +160,7 @@ fn journal_mismatch(dir: &Path, what: &str) -> StartError {
 }
 
 fn check_not_restoring(dir: &Path) -> Result<(), StartError> {
-    if dir.join(engine::restore::RESTORING).exists() {
+    if dir.join(offline::restore::RESTORING).exists() {
         return Err(StartError(format!(
             "{} is incomplete: a restore into it is running or was interrupted. Run `meridian \
              restore` again; it starts over",
@@ -200,7 +200,7 @@ fn restrict(dir: &Path) -> io::Result<()> {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
 }
 
-pub(crate) fn write_identity(file: &Path, ids: Ids) -> io::Result<()> {
+pub fn write_identity(file: &Path, ids: Ids) -> io::Result<()> {
     write(file, &text(ids, false))?;
     file.parent().into_iter().for_each(keep_etcd_out);
     Ok(())
@@ -232,7 +232,7 @@ pub(super) fn write(file: &Path, text: &str) -> io::Result<()> {
     file.parent().map_or(Ok(()), |dir| fs::File::open(dir)?.sync_all())
 }
 
-pub(crate) fn parse_identity(text: &str) -> Option<Ids> {
+pub fn parse_identity(text: &str) -> Option<Ids> {
     let line = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let number = |name: &str| u64::from_str_radix(line(name)?.trim(), 16).ok();
     let ids = Ids { member_id: number("member ")?, cluster_id: number("cluster ")? };

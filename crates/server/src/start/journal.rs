@@ -3,15 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::{Database, Incarnation, salvage};
+use engine::{Database, Incarnation};
 use journal::file::{Disk, RealDisk, Reserve};
 use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
+use offline::salvage;
 use tokio::runtime::Handle;
 
 use super::StartError;
-use crate::config::{ArchiveUrl, Config};
-use crate::observe::journal::SharedJournal;
-use crate::observe::store::StoreMetrics;
+use config::{ArchiveUrl, Config};
+use observe::journal::SharedJournal;
+use observe::store::StoreMetrics;
 
 /// An open journal and, if it is shared, its additional interfaces.
 pub(super) struct Opened {

@@ -11,9 +11,9 @@ use tokio::net::TcpSocket;
 
 use super::StartError;
 use super::directory::IDENTITY;
-use crate::config::{Config, Listen, ListenAddress};
-use crate::security::Credentials;
 use crate::serve::{Encryption, Listener, Lobby, Socket, Traffic, UnixSocket};
+use config::{Config, Listen, ListenAddress};
+use security::Credentials;
 
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 4096;

@@ -1,4 +1,4 @@
-//! Opens the journal in PostgreSQL and exposes its metrics.
+//! Opens the journal in PostgreSQL.
 
 use std::sync::Arc;
 
@@ -7,9 +7,7 @@ use postgres_journal::{Address, Lifetime, PostgresJournal};
 
 use super::StartError;
 use super::journal::{Context, Opened, archive};
-use crate::config::Config;
-use crate::observe::exposition::{Exposition, Type};
-use crate::observe::journal::SharedJournal;
+use config::Config;
 
 pub(super) async fn open(
     config: &Config,
@@ -36,12 +34,12 @@ pub(super) async fn open(
     }
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<PostgresJournal>::clone(&journal)).await?;
-    let shared = Arc::new(Postgres(Arc::clone(&journal)));
-    let database = Arc::clone(&shared);
+    let shared = Arc::<PostgresJournal>::clone(&journal);
+    let database = Arc::new(Postgres(Arc::clone(&journal)));
     Ok(Opened { journal, shared: Some(shared), objects: Some(objects), database: Some(database) })
 }
 
-/// The status and the metrics of a journal in PostgreSQL.
+/// Tells the engine when the database is no longer the one that it was.
 #[derive(Debug)]
 struct Postgres(Arc<PostgresJournal>);
 
@@ -55,66 +53,5 @@ impl Database for Postgres {
 
     fn append_only_to(&self, Incarnation { place, branch, run, .. }: Incarnation) {
         self.0.append_only_to(Lifetime { tables: place, timeline: branch, started: run });
-    }
-}
-
-impl SharedJournal for Postgres {
-    fn guarantee(&self) -> String {
-        let guarantee = self.0.guarantee();
-        let weak = if guarantee.survives_a_machine() {
-            ""
-        } else {
-            " (one machine's death can lose data)"
-        };
-        format!("{guarantee}{weak}")
-    }
-
-    fn expose(&self, out: &mut Exposition) {
-        let stats = self.0.stats();
-        for (name, help, latency) in [
-            (
-                "meridian_postgres_append_duration_seconds",
-                "From sending an append to the database's answer.",
-                &stats.append,
-            ),
-            (
-                "meridian_postgres_barrier_duration_seconds",
-                "From sending a round of reads to the end of its barrier.",
-                &stats.barrier,
-            ),
-        ] {
-            let sum = latency.sum().as_secs_f64();
-            out.foreign_histogram(name, help, &latency.buckets(), sum, latency.count());
-        }
-        let counters = [
-            (
-                "meridian_postgres_appended_bytes_total",
-                "Bytes of entries that this member has appended.",
-                stats.appended_bytes(),
-            ),
-            (
-                "meridian_postgres_reconnects_total",
-                "Connections to the database that had to be made again.",
-                stats.reconnects(),
-            ),
-            (
-                "meridian_postgres_doubts_total",
-                "Warnings of the server that an answer is not to be relied on.",
-                stats.warnings(),
-            ),
-            (
-                "meridian_postgres_unknown_outcomes_total",
-                "Appends whose outcome was unknown at first.",
-                stats.unknown_outcomes(),
-            ),
-            (
-                "meridian_postgres_weakened_total",
-                "Times the database stopped keeping acknowledged writes on a second machine.",
-                stats.weakenings(),
-            ),
-        ];
-        for (name, help, value) in counters {
-            out.single(name, Type::Counter, help, value);
-        }
     }
 }

@@ -9,9 +9,9 @@ use journal::{Journal, Objects};
 
 use super::archive::BoundArchive;
 use super::journal::Opened;
-use crate::config::Config;
 use crate::keys::{EngineStore, RotationTask};
-use crate::observe::metrics::Metrics;
+use config::Config;
+use observe::metrics::Metrics;
 
 /// The encryption of one start of a member, and the storage below it.
 pub(super) struct Encrypted {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use encryption::Encryption;
 use engine::SystemClock;
-use engine::repair::Repair;
-use engine::timeline::SharedStore;
+use offline::repair::Repair;
+use offline::timeline::SharedStore;
 
 use super::journal::Context;
 use super::store::check_directory;
 use super::{StartError, backend, directory};
-use crate::config::Config;
 use crate::keys;
-use crate::observe::store::StoreMetrics;
+use config::Config;
+use observe::store::StoreMetrics;
 
 /// Opens the journal and the data directory of a stopped member for `meridian repair`. The returned
 /// lock file prevents that member from starting.
@@ -36,10 +36,7 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
 }
 
 /// Opens the shared journal that `config` names.
-pub(crate) async fn shared_store(
-    config: &Config,
-    keys: &Encryption,
-) -> Result<SharedStore, StartError> {
+pub async fn shared_store(config: &Config, keys: &Encryption) -> Result<SharedStore, StartError> {
     let metrics = Arc::new(StoreMetrics::new(config.warning_apply_duration));
     let opened = backend::open(config, Context::of_command(metrics)).await?;
 

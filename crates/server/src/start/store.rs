@@ -8,15 +8,15 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::timeline::SharedStore;
 use engine::{JournalContents, StoreId};
 use journal::{Journal, Objects};
+use offline::timeline::SharedStore;
 
 use super::journal::Opened;
 use super::{StartError, directory, texts};
-use crate::config::{Config, InitialClusterState};
 use crate::member::MemberError;
-use crate::peers::KnownStore;
+use config::{Config, InitialClusterState};
+use peers::KnownStore;
 
 /// The file in the data directory that names the store. It is not part of the identity file,
 /// because earlier versions write that one anew without the lines that they do not know.

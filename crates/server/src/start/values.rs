@@ -2,7 +2,7 @@
 
 use engine::ValueOptions;
 
-use crate::config::{Config, Values};
+use config::{Config, Values};
 
 pub(super) fn options(config: &Config) -> ValueOptions {
     let (on_disk, memory_limit) = match config.values {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::command::{Command, DeleteRange, Entry, Op, Put, Txn};
-use crate::ids::{Epoch, Slot, Timestamp};
+use crate::ids::{Epoch, Timestamp};
 use crate::import::Import;
 use crate::range::KeyRange;
 use crate::state::State;

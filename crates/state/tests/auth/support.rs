@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use state::{
     AuthChange, AuthRevision, Command, Entry, Identity, KeyRange, LeaseId, Outcome, PasswordHash,
-    Permission, PermissionType, Put, Refusal, Reply, Slot, State, TokenDigest,
+    Permission, PermissionType, Put, Refusal, Reply, State, TokenDigest,
 };
 
 /// A state that applies single commands.

@@ -2,8 +2,8 @@
 //! of its own, decoded and applied.
 
 use state::{
-    Allowance, CheckpointLoader, Command, Entry, Epoch, LeaseId, ReadOnlyTxn, Revision, Slot,
-    State, Timestamp, check,
+    Allowance, CheckpointLoader, Command, Entry, Epoch, LeaseId, ReadOnlyTxn, Revision, State,
+    Timestamp, check,
 };
 
 use super::words::Words;

@@ -8,11 +8,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use backup::owner::Owner;
 use backup::{Restored, Selection, Store, Target};
 use engine::Clock;
-use engine::repair::{Keep, MemberSide, Repair};
-use engine::restore::{Destination, EmptyJournal};
-use engine::timeline::{OpenStore, RolledBack, SharedStore, check_rollback, roll_back};
+use engine::timeline::{RolledBack, check_rollback, roll_back};
 use journal::FailureSignal;
 use object_journal::{BucketJournal, service};
+use offline::repair::{Keep, MemberSide, Repair};
+use offline::restore::{Destination, EmptyJournal};
+use offline::timeline::{OpenStore, SharedStore};
 use state::{Revision, State};
 use tokio::time::timeout;
 

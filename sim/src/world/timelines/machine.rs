@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use engine::{Clock, SystemClock};
-use meridian::member::MemberError;
 use parking_lot::Mutex;
+use server::member::MemberError;
 use state::{Revision, Timestamp};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};

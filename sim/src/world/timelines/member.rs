@@ -1,4 +1,4 @@
-//! The process of a member. It puts the same parts together as `meridian::start`, in the same
+//! The process of a member. It puts the same parts together as `server::start`, in the same
 //! order, but on simulated buckets and without sockets.
 
 use std::fmt::Display;
@@ -10,20 +10,20 @@ use std::time::Duration;
 
 use backup::owner::{self, Owner};
 use backup::{Archiver, HeldJournal, Store};
+use config::Config;
+use config::Parsed;
 use encryption::Encryption;
 use encryption::rotation::{Rotation, Storage};
 use engine::replication::{ClusterOptions, Joining, LocalMember, Process};
 use engine::timeline::{Bases, stay_above};
 use engine::{CheckpointKeys, Engine, Options, Parts, StopReason, Tasks, Threads, ValueOptions};
 use journal::{FailureSignal, Journal, Objects};
-use meridian::cli::{self, Invocation};
-use meridian::config::Config;
-use meridian::keys::EngineStore;
-use meridian::member::MemberError;
-use meridian::rpc::VERSION;
-use meridian::start::{ConfirmedStore, RECORD_APPLIED_EVERY};
 use object_journal::service;
 use parking_lot::Mutex;
+use server::keys::EngineStore;
+use server::member::MemberError;
+use server::start::{ConfirmedStore, RECORD_APPLIED_EVERY};
+use services::VERSION;
 use state::{MemberId, Revision};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -88,8 +88,8 @@ impl Spec {
             format!("--initial-cluster={}", members.join(",")),
             format!("--initial-cluster-state={}", if self.is_joining { "existing" } else { "new" }),
         ];
-        match cli::from_process(arguments.map(Into::into), [], |_| Ok(String::new())) {
-            Invocation::Serve(config, _) => *config,
+        match config::from_process(arguments.map(Into::into), [], |_| Ok(String::new())) {
+            Parsed::Serve(config, _) => *config,
             other => panic!("the flags of a simulated member are refused: {other:?}"),
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use meridian::member::MemberError;
+use server::member::MemberError;
 use tokio::time::{sleep, timeout};
 
 use super::bucket::{Bucket, NO_SUCH_KEY, UNAVAILABLE};

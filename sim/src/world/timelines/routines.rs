@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use backup::{Point, Selection, Target};
-use engine::repair::Keep;
 use futures::future::join_all;
-use meridian::member::MemberError;
+use offline::repair::Keep;
+use server::member::MemberError;
 use state::Revision;
 use tokio::time::{Instant, sleep};
 

@@ -4,10 +4,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::repair::{Keep, MemberSide, Repair};
-use engine::timeline::{Changes, SharedStore};
+use engine::timeline::Changes;
 use engine::{OpenError, StopReason, SystemClock};
 use journal::{JournalError, MemoryJournal, Slot};
+use offline::repair::{Keep, MemberSide, Repair};
+use offline::timeline::SharedStore;
 use state::{Level, Revision};
 
 use super::cluster::{Cluster, TestMember, assert_agree};

@@ -1,0 +1,301 @@
+//! The queue between request handlers and the writer thread, and the `when-full` behaviour.
+//!
+//! A request is admitted before it runs, because afterwards it can no longer be refused. With
+//! `wait` and `refuse` the record of an admitted request is always queued, so the queue can exceed
+//! its limit by the records of the requests that were in progress.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{io, mem, thread};
+
+use journal::FailureSignal;
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::Notify;
+
+use super::output::Output;
+use super::policy::{Policy, Target, WhenFull};
+use super::record::{Gap, KeyAccess, Record};
+use super::rules::Rules;
+use grpc::{Code, Status};
+use observe::exposition::{Exposition, Type};
+
+/// The queue is full at this many unwritten bytes.
+pub(super) const MAX_QUEUED_BYTES: usize = 8 << 20;
+/// Lines are joined into one write up to about this size.
+const BATCH_BYTES: usize = 64 << 10;
+/// A failed write is retried at this interval until the server stops.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The server's own log reports refused requests at most once in this time.
+const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+const REFUSED: Status = Status::fixed(
+    Code::Unavailable,
+    "meridian: the audit log cannot be written; the request was not executed",
+);
+
+/// The audit log of one member. Owns the writer thread, which ends when this is dropped.
+pub struct AuditLog {
+    rules: Rules,
+    when_full: WhenFull,
+    shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+struct Shared {
+    queue: Mutex<Queue>,
+    /// Wakes the writer thread.
+    has_work: Condvar,
+    /// Wakes waiting requests after each write.
+    progress: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    lines: VecDeque<Vec<u8>>,
+    /// Unwritten bytes, including the batch that the writer thread holds.
+    bytes: usize,
+    /// Lines ever queued and ever written.
+    queued: u64,
+    written: u64,
+    dropped: u64,
+    /// The records that were left out since the last gap marker.
+    gap: Gap,
+    refused: u64,
+    refusal_warned_at: Option<Instant>,
+    /// The last write failed.
+    failing: bool,
+    closed: bool,
+}
+
+impl AuditLog {
+    /// Opens the policy's output and starts the writer thread.
+    ///
+    /// # Errors
+    /// The output cannot be opened.
+    pub fn open(policy: Policy, failure: FailureSignal) -> Result<Self, String> {
+        let Policy { target, when_full, rules } = policy;
+        let name = match &target {
+            Target::Stdout => "stdout".to_owned(),
+            Target::File(path) | Target::Rotating(path, _) => path.display().to_string(),
+        };
+        let log =
+            Output::open(target).and_then(|output| Self::start(output, rules, when_full, failure));
+        let log = log.map_err(|error| {
+            format!("cannot open the audit log {name}: {error}; check `output` in --audit-policy")
+        })?;
+        tracing::info!(output = name, rules = log.rules.0.len(), "audit log enabled");
+        Ok(log)
+    }
+
+    pub(super) fn start(
+        output: Output,
+        rules: Rules,
+        when_full: WhenFull,
+        failure: FailureSignal,
+    ) -> io::Result<Self> {
+        let shared = Arc::<Shared>::default();
+        let writer = Arc::clone(&shared);
+        let work = move || failure.guard("the audit log's writer", || writer.write_loop(output));
+        thread::Builder::new().name("audit".to_owned()).spawn(work)?;
+        Ok(Self { rules, when_full, shared })
+    }
+
+    /// Returns true if the policy asks for this record.
+    pub fn selects(&self, record: &Record) -> bool {
+        self.rules.select(record)
+    }
+
+    /// Returns true if the policy would ask for `record` if it had this key.
+    pub fn selects_key(&self, record: &Record, key: &KeyAccess) -> bool {
+        self.rules.select_key(record, key)
+    }
+
+    /// Applies `when-full` to a selected request before it runs. A refusal is recorded here.
+    pub async fn admit(&self, record: &Record) -> Result<(), Status> {
+        match self.when_full {
+            WhenFull::Drop => {}
+            WhenFull::Wait => self.shared.until(|queue| !queue.is_blocked()).await,
+            WhenFull::Refuse => {
+                let is_blocked = self.shared.queue.lock().is_blocked();
+                if is_blocked {
+                    self.record_refusal(record);
+                    return Err(REFUSED);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues the record of a refused request, or counts it if the queue is full.
+    fn record_refusal(&self, record: &Record) {
+        let record = Record { status: REFUSED, ..record.clone() };
+        let line = record.to_line(|key| self.rules.show_value(&record, key));
+
+        let mut queue = self.shared.queue.lock();
+        queue.refused += 1;
+        if queue.is_full() {
+            queue.gap.refused += 1;
+        } else {
+            queue.push(line);
+            self.shared.has_work.notify_one();
+        }
+
+        // The queue is lost if the output does not recover before the server stops. The server's
+        // own log is then the only trace.
+        if queue.refusal_warned_at.is_some_and(|at| at.elapsed() < REFUSAL_WARNING_INTERVAL) {
+            return;
+        }
+        queue.refusal_warned_at = Some(Instant::now());
+        let refused = queue.refused;
+        drop(queue);
+        tracing::warn!(
+            request = record.request.method,
+            user = record.principal(),
+            refused,
+            "refusing requests because the audit log cannot be written"
+        );
+    }
+
+    /// Queues a record and returns its sequence number. If the queue is full, drops it in `drop`
+    /// mode, and in any mode if the request did not pass [`AuditLog::admit`].
+    pub fn push(&self, record: &Record, admitted: bool) -> Option<u64> {
+        let line = record.to_line(|key| self.rules.show_value(record, key));
+        let mut queue = self.shared.queue.lock();
+        if queue.is_full() && (self.when_full == WhenFull::Drop || !admitted) {
+            queue.dropped += 1;
+            queue.gap.dropped += 1;
+            return None;
+        }
+        queue.push(line);
+        self.shared.has_work.notify_one();
+        Some(queue.queued)
+    }
+
+    /// In `wait` mode, waits until the record with this sequence number is written.
+    pub async fn confirm(&self, sequence: u64) {
+        if self.when_full == WhenFull::Wait {
+            self.shared.until(|queue| queue.written >= sequence).await;
+        }
+    }
+
+    /// At shutdown: waits a limited time for `requests_done`, then for the queue to drain.
+    pub async fn flush(&self, requests_done: impl Future<Output = ()>) {
+        let drained = async {
+            requests_done.await;
+            self.shared.until(|queue| queue.bytes == 0).await;
+        };
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, drained).await.is_err() {
+            let records = self.shared.queue.lock().unwritten();
+            tracing::warn!(records, "stopping with unwritten audit records");
+        }
+    }
+
+    /// Adds the log's metrics.
+    pub fn expose(&self, out: &mut Exposition) {
+        let queue = self.shared.queue.lock();
+        for (name, kind, help, value) in [
+            ("written_total", Type::Counter, "Lines written to the audit log.", queue.written),
+            ("dropped_total", Type::Counter, "Audit records dropped.", queue.dropped),
+            ("refused_total", Type::Counter, "Requests refused by the audit log.", queue.refused),
+            ("queued_bytes", Type::Gauge, "Audit bytes not yet written.", queue.bytes as u64),
+            (
+                "blocked",
+                Type::Gauge,
+                "1 if the audit log is full or failing.",
+                queue.is_blocked().into(),
+            ),
+        ] {
+            out.single(&format!("meridian_audit_{name}"), kind, help, value);
+        }
+    }
+}
+
+impl Drop for AuditLog {
+    fn drop(&mut self) {
+        self.shared.queue.lock().closed = true;
+        self.shared.has_work.notify_one();
+    }
+}
+
+impl Queue {
+    fn is_full(&self) -> bool {
+        self.bytes >= MAX_QUEUED_BYTES
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.failing || self.is_full()
+    }
+
+    fn unwritten(&self) -> u64 {
+        self.queued - self.written + self.gap.records()
+    }
+
+    fn push(&mut self, line: Vec<u8>) {
+        self.bytes += line.len();
+        self.queued += 1;
+        self.lines.push_back(line);
+    }
+
+    /// Accounts for a written batch, and marks a gap as soon as there is room again.
+    fn complete(&mut self, lines: u64, bytes: usize) {
+        self.written += lines;
+        self.bytes -= bytes;
+        if self.gap.records() > 0 && !self.is_full() {
+            let gap = mem::take(&mut self.gap);
+            self.push(gap.to_line());
+        }
+    }
+}
+
+impl Shared {
+    async fn until(&self, condition: impl Fn(&Queue) -> bool) {
+        loop {
+            // Created before the check, so that no notification is missed.
+            let progress = self.progress.notified();
+            if condition(&self.queue.lock()) {
+                return;
+            }
+            progress.await;
+        }
+    }
+
+    fn write_loop(&self, mut output: Output) {
+        while let Some((lines, batch)) = self.next_batch() {
+            while let Err(error) = output.write(&batch) {
+                if !self.set_failing(true) {
+                    tracing::warn!(%error, "cannot write the audit log; retrying");
+                }
+                if self.queue.lock().closed {
+                    return;
+                }
+                thread::sleep(RETRY_INTERVAL);
+            }
+            if self.set_failing(false) {
+                tracing::info!("the audit log is writable again");
+            }
+            self.queue.lock().complete(lines, batch.len());
+            self.progress.notify_waiters();
+        }
+    }
+
+    /// Returns the previous value.
+    fn set_failing(&self, failing: bool) -> bool {
+        mem::replace(&mut self.queue.lock().failing, failing)
+    }
+
+    /// Blocks for the next lines and their number. `None` once the queue is closed and empty.
+    fn next_batch(&self) -> Option<(u64, Vec<u8>)> {
+        let mut queue = self.queue.lock();
+        self.has_work.wait_while(&mut queue, |queue| queue.lines.is_empty() && !queue.closed);
+        let (mut lines, mut batch) = (1, queue.lines.pop_front()?);
+        while batch.len() < BATCH_BYTES
+            && let Some(line) = queue.lines.pop_front()
+        {
+            batch.extend_from_slice(&line);
+            lines += 1;
+        }
+        Some((lines, batch))
+    }
+}

@@ -1,0 +1,142 @@
+//! `--archive` and its companions: where backups are kept, for how long, and how often they are
+//! tested.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use backup::Retention;
+use object_journal::Address;
+
+use super::duration;
+
+const FORMS: &str =
+    "use file:///FOLDER, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
+
+/// The location of an archive. It is displayed without parameters and secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ArchiveUrl {
+    /// A folder that all members mount. It also holds the contents of their shared checkpoints.
+    Folder(PathBuf),
+    /// A prefix in an object store.
+    Bucket(Box<Address>),
+}
+
+impl ArchiveUrl {
+    /// An error shows only the scheme, because the rest may contain a password.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        match text.split_once("://") {
+            Some(("file", path)) if path.starts_with('/') && path.len() > 1 => {
+                Ok(Self::Folder(PathBuf::from(path)))
+            }
+            Some(("file", _)) => {
+                Err("file://... needs an absolute path, as in file:///mnt/backup".to_owned())
+            }
+            Some((scheme, _)) if Address::SCHEMES.contains(&scheme) => match Address::parse(text) {
+                Ok(address) => Ok(Self::Bucket(Box::new(address))),
+                Err(error) => Err(format!("{scheme}://...: {error}")),
+            },
+            Some((scheme, _)) => Err(format!("{scheme}://... is not an archive: {FORMS}")),
+            None => Err(format!("an archive is a URL: {FORMS}")),
+        }
+    }
+}
+
+impl fmt::Display for ArchiveUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(path) => write!(f, "file://{}", path.display()),
+            Self::Bucket(address) => address.fmt(f),
+        }
+    }
+}
+
+/// The settings of a member that has an archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchiveSettings {
+    /// `--archive`
+    pub url: ArchiveUrl,
+    /// `--archive-retention`
+    pub retention: Retention,
+    /// `--archive-proof-interval`; `None` if it is 0.
+    pub proof_interval: Option<Duration>,
+}
+
+impl ArchiveSettings {
+    /// Returns `None` if `url` is empty.
+    pub(crate) fn parse(
+        url: &str,
+        retention: &str,
+        proof_interval: &str,
+    ) -> Result<Option<Self>, String> {
+        let retention = parse_retention(retention).ok_or_else(|| {
+            format!(
+                "--archive-retention={retention} is invalid: give an age such as 7d or 36h, a number such as \
+                 10checkpoints, or forever"
+            )
+        })?;
+        let proof_interval = match proof_interval {
+            "0" | "0s" => None,
+            text => Some(parse_period(text).ok_or_else(|| {
+                format!("--archive-proof-interval={text} is invalid: give a period such as 1d or 6h, or 0 for no proofs")
+            })?),
+        };
+
+        if url.is_empty() {
+            return Ok(None);
+        }
+        let url = ArchiveUrl::parse(url).map_err(|error| format!("--archive: {error}"))?;
+        Ok(Some(Self { url, retention, proof_interval }))
+    }
+}
+
+/// A bare number is refused: read in the wrong unit, it would delete backups.
+fn parse_retention(text: &str) -> Option<Retention> {
+    if text == "forever" {
+        return Some(Retention::Unlimited);
+    }
+    if let Some(count) = text.strip_suffix("checkpoints").or(text.strip_suffix("checkpoint")) {
+        return count.trim().parse().ok().map(Retention::Checkpoints);
+    }
+    parse_period(text).map(Retention::Age)
+}
+
+/// Days, or a duration as Go writes it. `None` unless it is above zero.
+fn parse_period(text: &str) -> Option<Duration> {
+    let period = match text.strip_suffix('d') {
+        Some(days) => Duration::from_secs(24 * 3600) * days.parse::<u32>().ok()?,
+        None => duration::parse(text).ok()?.positive()?,
+    };
+    (!period.is_zero()).then_some(period)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_url_is_refused_without_its_secret() {
+        assert_eq!(ArchiveUrl::parse("file:///mnt/a"), Ok(ArchiveUrl::Folder("/mnt/a".into())));
+        assert_eq!(ArchiveSettings::parse("", "7d", "1d"), Ok(None));
+        for (text, words) in [
+            ("s3://key:s3cret@bucket", "s3://...: "),
+            ("nfs://u:s3cret@h/x", "nfs://... is not an archive"),
+            ("file://host/x", "needs an absolute path"),
+            ("file:///", "needs an absolute path"),
+            ("/mnt/s3cret", "is a URL"),
+        ] {
+            let error = ArchiveUrl::parse(text).unwrap_err();
+            assert!(error.contains(words) && !error.contains("s3cret"), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn retention_needs_a_unit() {
+        assert_eq!(parse_retention("7d"), Some(Retention::default()));
+        assert_eq!(parse_retention("168h"), Some(Retention::default()));
+        assert_eq!(parse_retention("3 checkpoints"), 3.try_into().ok().map(Retention::Checkpoints));
+        for text in ["", "7", "0", "0d", "-1h", "0checkpoints", "week"] {
+            assert_eq!(parse_retention(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! A YAML or JSON document as a tree with line numbers. [`scalar`] gives unquoted values the types
+//! that etcd's YAML library gives them.
+
+mod scalar;
+
+use std::collections::HashMap;
+
+use granit_parser::{Event, Options, Parser, ScalarStyle, ScanError, Tag};
+
+pub(crate) use self::scalar::to_text;
+
+/// Maximum number of values in a document after aliases are expanded.
+const MAX_VALUES: usize = 100_000;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Node {
+    Null,
+    Bool(bool),
+    Int(i128),
+    Float(f64),
+    Text(String),
+    List(Vec<Node>),
+    Map(Vec<Entry>),
+}
+
+/// One key of a map.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entry {
+    pub key: String,
+    pub line: u64,
+    pub value: Node,
+}
+
+/// The first document of a text.
+#[derive(Debug, PartialEq)]
+pub struct Document {
+    pub root: Node,
+    /// The first line of content after the first document, which etcd ignores.
+    pub more: Option<u64>,
+}
+
+impl Node {
+    /// Reads the first document; of equal keys both are kept, in order.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        Document::parse(text).map(|document| document.root)
+    }
+
+    /// Counts this node and its descendants.
+    fn size(&self) -> usize {
+        1 + match self {
+            Self::List(items) => items.iter().map(Self::size).sum(),
+            Self::Map(entries) => entries.iter().map(|entry| entry.value.size()).sum(),
+            _ => 0,
+        }
+    }
+}
+
+impl Document {
+    /// Reads the first document; an error names its line.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let options: Options = granit_parser::options! {
+            emit_comments: false,
+            bom_inside_document_as_content: true,
+        };
+        let mut events = Parser::new_from_str_with_options(text, options);
+        let mut tree = TreeBuilder::default();
+        for next in events.by_ref() {
+            let (event, span) = next.map_err(|error| describe_error(text, &error))?;
+            if event == Event::DocumentEnd {
+                break;
+            }
+            let line = span.start.line() as u64;
+            tree.take(event, line).map_err(|why| format!("line {line}: {why}"))?;
+        }
+        let more = events.find_map(|next| match next {
+            Ok((Event::StreamEnd | Event::DocumentStart(..) | Event::DocumentEnd, _)) => None,
+            // An empty document.
+            Ok((Event::Scalar(text, ScalarStyle::Plain, ..), _)) if text == "~" => None,
+            Ok((_, span)) => Some(span.start.line() as u64),
+            Err(error) => Some(error.marker().line() as u64),
+        });
+        Ok(Self { root: tree.root.unwrap_or(Node::Null), more })
+    }
+}
+
+fn describe_error(text: &str, error: &ScanError) -> String {
+    let position = error.marker();
+    if text.starts_with("```") {
+        return "line 1: Markdown code fence (```): remove it and the closing one".to_owned();
+    }
+    // Text copied from web pages often has no-break spaces, which look like ordinary ones.
+    let mut lines = text.lines().enumerate().take(position.line());
+    let found = lines.find_map(|(at, line)| {
+        let (before, _) = line.split_once('\u{a0}')?;
+        let is_syntax = before.trim().is_empty() || before.ends_with([':', '-']);
+        (is_syntax && !before.contains('#')).then(|| (at + 1, before.chars().count() + 1))
+    });
+    if let Some((line, column)) = found {
+        return format!(
+            "line {line}, column {column}: a no-break space (U+00A0): type an ordinary one"
+        );
+    }
+    format!("line {}, column {}: {}", position.line(), position.col() + 1, error.info())
+}
+
+/// Builds the tree from parser events.
+#[derive(Default)]
+struct TreeBuilder {
+    root: Option<Node>,
+    /// Unclosed lists and maps, innermost last.
+    open: Vec<Container>,
+    anchors: HashMap<usize, Node>,
+    size: usize,
+}
+
+struct Container {
+    anchor: usize,
+    content: Content,
+}
+
+enum Content {
+    List(Vec<Node>),
+    Map(Vec<Entry>, Option<Key>),
+}
+
+struct Key {
+    name: String,
+    line: u64,
+    /// `<<`: the value's keys become this map's.
+    merges: bool,
+}
+
+impl TreeBuilder {
+    fn take(&mut self, event: Event<'_>, line: u64) -> Result<(), String> {
+        match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                let node = value(&text, style, tag.as_deref());
+                if anchor != 0 {
+                    self.anchors.insert(anchor, node.clone());
+                }
+                if let Some(key) = self.awaited_key() {
+                    let merges = text == "<<" && style == ScalarStyle::Plain;
+                    *key = Some(Key { name: text.into_owned(), line, merges });
+                    return Ok(());
+                }
+                self.put(node)
+            }
+            Event::Alias(anchor) => {
+                let node = self.anchors.get(&anchor).cloned();
+                let node = node.ok_or("recursive alias")?;
+                if let Some(key) = self.awaited_key() {
+                    let name = to_text(&node)?;
+                    *key = Some(Key { name, line, merges: false });
+                    return Ok(());
+                }
+                self.put(node)
+            }
+            Event::SequenceStart(_, anchor, _) => self.begin(anchor, Content::List(Vec::new())),
+            Event::MappingStart(_, anchor, _) => self.begin(anchor, Content::Map(Vec::new(), None)),
+            Event::SequenceEnd | Event::MappingEnd => self.end(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the empty key slot if the innermost map expects a key.
+    fn awaited_key(&mut self) -> Option<&mut Option<Key>> {
+        match self.open.last_mut() {
+            Some(Container { content: Content::Map(_, key @ None), .. }) => Some(key),
+            _ => None,
+        }
+    }
+
+    fn begin(&mut self, anchor: usize, content: Content) -> Result<(), String> {
+        if self.awaited_key().is_some() {
+            return Err("a key must be a single value".to_owned());
+        }
+        self.open.push(Container { anchor, content });
+        Ok(())
+    }
+
+    fn end(&mut self) -> Result<(), String> {
+        let Some(Container { anchor, content }) = self.open.pop() else { return Ok(()) };
+        let node = match content {
+            Content::List(items) => Node::List(items),
+            Content::Map(entries, _) => Node::Map(entries),
+        };
+        if anchor != 0 {
+            self.anchors.insert(anchor, node.clone());
+        }
+        self.put(node)
+    }
+
+    /// Adds a value to the innermost list or map, or makes it the root.
+    fn put(&mut self, node: Node) -> Result<(), String> {
+        self.size += node.size();
+        if self.size > MAX_VALUES {
+            return Err(format!("more than {MAX_VALUES} values"));
+        }
+        match self.open.last_mut().map(|open| &mut open.content) {
+            None => self.root = Some(node),
+            Some(Content::List(items)) => items.push(node),
+            Some(Content::Map(entries, key)) => match key.take() {
+                Some(key) if key.merges => merge(entries, node)?,
+                Some(Key { name, line, .. }) => {
+                    entries.push(Entry { key: name, line, value: node });
+                }
+                None => return Err("a value without a key".to_owned()),
+            },
+        }
+        Ok(())
+    }
+}
+
+/// Applies a `<<` merge. Earlier maps take precedence.
+fn merge(entries: &mut Vec<Entry>, node: Node) -> Result<(), String> {
+    let maps = match node {
+        Node::List(items) => items,
+        map => vec![map],
+    };
+    for map in maps.into_iter().rev() {
+        let Node::Map(more) = map else {
+            return Err("'<<' takes a map or a list of maps".to_owned());
+        };
+        entries.extend(more);
+    }
+    Ok(())
+}
+
+fn value(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Node {
+    match tag {
+        None if style == ScalarStyle::Plain => scalar::resolve(text),
+        Some(tag) if ["int", "float", "bool", "null"].map(Some).contains(&tag.core_suffix()) => {
+            scalar::resolve(text)
+        }
+        _ => Node::Text(text.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Document, Entry, Node};
+
+    fn entry(key: &str, line: u64, value: Node) -> Entry {
+        Entry { key: key.to_owned(), line, value }
+    }
+
+    fn text(text: &str) -> Node {
+        Node::Text(text.to_owned())
+    }
+
+    #[test]
+    fn keys_have_line_numbers_in_yaml_and_json() {
+        let yaml = "# first\na: 1\nb:\n  c: 'x'\n  d: [true, null]\na: -2\n";
+        let inner = vec![
+            entry("c", 4, text("x")),
+            entry("d", 5, Node::List(vec![Node::Bool(true), Node::Null])),
+        ];
+        let want = Node::Map(vec![
+            entry("a", 2, Node::Int(1)),
+            entry("b", 3, Node::Map(inner)),
+            entry("a", 6, Node::Int(-2)),
+        ]);
+        assert_eq!(Node::parse(yaml), Ok(want));
+        let json = Node::parse("{\n \"a\": \"b\"\n}").unwrap();
+        assert_eq!(json, Node::Map(vec![entry("a", 2, text("b"))]));
+    }
+
+    #[test]
+    fn syntax_errors_name_the_line() {
+        for wrong in ["a: 1\nb: [1\n", "a: 1\n\tb: 2\n", "a: 1\n? [b]\n: c\n", "a: 1\nb: *c\n"] {
+            let error = Node::parse(wrong).unwrap_err();
+            assert!(error.starts_with("line "), "{error}");
+        }
+        let fenced = Node::parse("```yaml\na: 1\n```\n").unwrap_err();
+        assert!(fenced.starts_with("line 1: Markdown code fence"), "{fenced}");
+        for nothing in ["", "\n", "# only a remark\n", "---\n", "~"] {
+            assert_eq!(Node::parse(nothing), Ok(Node::Null), "{nothing:?}");
+        }
+    }
+
+    #[test]
+    fn reports_content_after_the_first_document() {
+        for (yaml, more) in [
+            ("a: 1\n", None),
+            ("---\na: 1\n---\n", None),
+            ("a: 1\n...\n# end\n", None),
+            ("---\na: 1\n---\nb: 2\n", Some(4)),
+            ("a: 1\n---\n}\n", Some(3)),
+        ] {
+            let document = Document::parse(yaml).unwrap();
+            assert_eq!(document.root, Node::Map(vec![entry("a", document.line(), Node::Int(1))]));
+            assert_eq!(document.more, more, "{yaml:?}");
+        }
+    }
+
+    impl Document {
+        fn line(&self) -> u64 {
+            let Node::Map(entries) = &self.root else { panic!("a map") };
+            entries[0].line
+        }
+    }
+
+    #[test]
+    fn anchors_are_followed_within_a_limit() {
+        let yaml = "a: &a {x: 1}\nb: *a\nc: {<<: *a, y: 2}\n";
+        let x = || entry("x", 1, Node::Int(1));
+        let want = Node::Map(vec![
+            entry("a", 1, Node::Map(vec![x()])),
+            entry("b", 2, Node::Map(vec![x()])),
+            entry("c", 3, Node::Map(vec![x(), entry("y", 3, Node::Int(2))])),
+        ]);
+        assert_eq!(Node::parse(yaml), Ok(want));
+        let mut bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
+        for at in 1..10 {
+            let before = format!("*a{}", at - 1);
+            bomb += &format!("a{at}: &a{at} [{}]\n", [before.as_str(); 10].join(", "));
+        }
+        assert!(Node::parse(&bomb).unwrap_err().contains("more than 100000 values"));
+    }
+}

@@ -1,0 +1,140 @@
+//! The dashboard of a member: routes the page's calls, and samples the charts in the background.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use encryption::Encryption;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::backups::Backups;
+use super::call::UNKNOWN_CALL;
+use super::caller::Caller;
+use super::jobs::{self, EngineJobs};
+use super::keys::KeyBrowser;
+use super::series::Series;
+use super::site::{Api, Call};
+use super::{health, leases, members, usage};
+use config::Config;
+use grpc::Status;
+use peers::Dialer;
+use services::Services;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// The journal and the other members are asked at most this often, however many pages are open.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(4);
+
+/// The state behind a member's dashboard, shared by all of its connections.
+pub struct Dashboard {
+    services: Services,
+    hosts: Vec<String>,
+    dialer: Dialer,
+    encryption: Encryption,
+    series: Mutex<Series>,
+    health: tokio::sync::Mutex<Option<(Instant, Value)>>,
+    backups: Backups,
+    keys: KeyBrowser,
+}
+
+impl Dashboard {
+    /// Returns `None` without `--listen-dashboard-urls`. `dialer` reaches the other members, and
+    /// `encryption` is the engine's, which counts the bytes of a checkpoint.
+    #[must_use]
+    pub fn new(
+        config: &Config,
+        services: &Services,
+        dialer: Dialer,
+        encryption: Encryption,
+    ) -> Option<Arc<Self>> {
+        config.listen_dashboard_urls.first()?;
+        if config.tls.as_ref().is_some_and(|tls| tls.self_signed.is_some()) {
+            tracing::warn!("Chromium rejects the P-521 certificate of --auto-tls; use --cert-file");
+        }
+        Some(Arc::new(Self {
+            services: services.clone(),
+            hosts: config.host_whitelist.clone(),
+            dialer,
+            encryption,
+            series: Mutex::new(Series::new(services)),
+            health: tokio::sync::Mutex::default(),
+            backups: Backups::default(),
+            keys: KeyBrowser::default(),
+        }))
+    }
+
+    /// Extends the charts and follows the engine's jobs. Never completes.
+    pub async fn sample(self: Arc<Self>) {
+        let mut jobs = EngineJobs::default();
+        loop {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let status = self.services.engine.status();
+            self.series.lock().sample(&self.services, &status);
+            jobs.follow(&self.services.metrics, &status, self.encryption.checkpoint_progress());
+        }
+    }
+
+    async fn route(&self, call: Call) -> Result<Value, Status> {
+        let Call { name, arguments, context } = call;
+        let caller = &Caller { services: &self.services, context };
+        match name.as_str() {
+            "login" => caller.login(&arguments).await,
+            "session" => caller.session().await,
+            "overview" => self.overview(caller, arguments.number("since")).await,
+            "health" => self.health(caller).await,
+            "keys" => self.keys.list(caller, arguments).await,
+            "changes" => self.keys.changes(caller, arguments).await,
+            "history" => self.keys.history(caller, arguments).await,
+            "value" => self.keys.value(caller, arguments).await,
+            "space" => usage::space(caller, &self.keys, arguments.key("prefix")).await,
+            "clients" => usage::clients(caller).await,
+            "leases" => leases::list(caller, arguments.number("skip")).await,
+            "lease" => leases::describe(caller, arguments.text("id")).await,
+            "backups" => self.backups.describe(caller).await,
+            _ => Err(UNKNOWN_CALL),
+        }
+    }
+
+    async fn overview(&self, caller: &Caller<'_>, since: u64) -> Result<Value, Status> {
+        caller.require_user().await?;
+        let engine = &self.services.engine;
+        let (status, view, watches) = (engine.status(), engine.view(), engine.hub().counts());
+        Ok(json!({
+            "keys": view.len(),
+            "revision": view.revision().0,
+            "compacted": view.compact_revision().0,
+            "bytes": status.in_use_bytes,
+            "quota": status.quota,
+            "leases": status.leases,
+            "watches": watches.watchers,
+            "streams": watches.streams,
+            "samples": self.series.lock().since(since),
+            "jobs": jobs::describe(&self.services.metrics.jobs),
+        }))
+    }
+
+    async fn health(&self, caller: &Caller<'_>) -> Result<Value, Status> {
+        caller.require_user().await?;
+        let mut cached = self.health.lock().await;
+        if let Some((_, health)) = cached.as_ref().filter(|(at, _)| at.elapsed() < HEALTH_INTERVAL)
+        {
+            return Ok(health.clone());
+        }
+        let members = members::survey(&self.services, &self.dialer).await;
+        let checks = health::checks(&self.services, &members).await;
+        let members: Value = members.iter().map(members::Member::to_json).collect();
+        let health = json!({ "checks": checks, "members": members });
+        *cached = Some((Instant::now(), health.clone()));
+        Ok(health)
+    }
+}
+
+impl Api for Dashboard {
+    fn hosts(&self) -> &[String] {
+        &self.hosts
+    }
+
+    fn call(&self, call: Call) -> BoxFuture<'_, Result<Value, Status>> {
+        Box::pin(self.route(call))
+    }
+}

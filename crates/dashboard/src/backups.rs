@@ -1,0 +1,75 @@
+//! The periods that the archive can restore, and the member's newest checkpoint.
+
+use std::time::{Duration, Instant};
+
+use backup::{Archiver, Catalog};
+use engine::{Clock, SystemClock};
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use super::caller::Caller;
+use grpc::Status;
+
+/// Listing a bucket costs money, so a listing is reused for this long.
+const LISTING_INTERVAL: Duration = Duration::from_secs(30);
+const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The last listing of the archive, or its error.
+#[derive(Default)]
+pub(super) struct Backups(Mutex<Option<(Instant, Value)>>);
+
+impl Backups {
+    pub(super) async fn describe(&self, caller: &Caller<'_>) -> Result<Value, Status> {
+        caller.require_root().await?;
+        let (status, metrics) = (caller.services.engine.status(), &caller.services.metrics);
+        let mut archive = Value::Null;
+        if let Some(archiver) = metrics.archive.archiver() {
+            archive = self.listing(&archiver).await;
+            let stats = archiver.stats();
+            let lag = archiver.lag().as_secs_f64();
+            archive["lag"] = json!((status.leader == status.member).then_some(lag));
+            archive["failures"] = stats.failures.into();
+            let interval = archiver.options().proof_interval;
+            archive["proofInterval"] = json!(interval.map(|interval| interval.as_secs_f64()));
+            archive["proofFailures"] = stats.proof_failures.into();
+            // The listing may be half a minute old.
+            let proved = stats.proof.map(|proof| proof.time.0);
+            archive["provedAt"] = json!(proved.max(archive["provedAt"].as_u64()));
+        }
+        let encryption = metrics.encryption.lines();
+        let encryption = encryption.lines().map(|line| line.trim_start_matches("[i]"));
+        Ok(json!({
+            "archive": archive,
+            "checkpointAt": status.checkpoint_at.map(|at| at.0),
+            "checkpointBytes": status.checkpoint_bytes,
+            "journal": caller.services.shared_journal.as_ref().map(|journal| journal.guarantee()),
+            "encryption": encryption.collect::<Value>(),
+        }))
+    }
+
+    async fn listing(&self, archiver: &Archiver) -> Value {
+        let mut last = self.0.lock().await;
+        if let Some((_, listing)) = last.as_ref().filter(|(at, _)| at.elapsed() < LISTING_INTERVAL)
+        {
+            return listing.clone();
+        }
+        let listing = match tokio::time::timeout(LISTING_TIMEOUT, archiver.catalog()).await {
+            Ok(Ok(catalog)) => describe_catalog(&catalog),
+            Ok(Err(error)) => json!({ "error": error.to_string() }),
+            Err(_) => json!({ "error": format!("no response within {LISTING_TIMEOUT:?}") }),
+        };
+        *last = Some((Instant::now(), listing.clone()));
+        listing
+    }
+}
+
+fn describe_catalog(catalog: &Catalog) -> Value {
+    let timelines = catalog.timelines().rev().map(|timeline| {
+        let [start, end] = [timeline.start(), timeline.end()]
+            .map(|point| json!({ "at": point.time.0, "revision": point.revision.0 }));
+        let (id, checkpoints) = (timeline.id().to_string(), timeline.checkpoints().len());
+        json!({ "id": id, "start": start, "end": end, "checkpoints": checkpoints })
+    });
+    let proved = catalog.proof(SystemClock::new().wall()).map(|proof| proof.time.0);
+    json!({ "bytes": catalog.bytes(), "provedAt": proved, "timelines": timelines.collect::<Value>() })
+}

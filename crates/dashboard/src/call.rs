@@ -1,0 +1,45 @@
+//! The arguments of a call from the page. Keys are bytes, so they travel percent-encoded.
+
+use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+use serde_json::Value;
+use state::Revision;
+
+use grpc::{Code, Status};
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
+
+pub(super) const UNKNOWN_CALL: Status =
+    Status::fixed(Code::NotFound, "the server does not know this call; reload the page");
+
+/// The JSON body of a call. An absent argument is empty, zero or false.
+#[derive(Clone)]
+pub(super) struct Arguments(pub(super) Value);
+
+impl Arguments {
+    pub(super) fn text(&self, name: &str) -> &str {
+        self.0[name].as_str().unwrap_or_default()
+    }
+
+    pub(super) fn key(&self, name: &str) -> Bytes {
+        percent_decode_str(self.text(name)).collect()
+    }
+
+    pub(super) fn number(&self, name: &str) -> u64 {
+        self.0[name].as_u64().unwrap_or_default()
+    }
+
+    pub(super) fn flag(&self, name: &str) -> bool {
+        self.0[name] == true
+    }
+
+    /// The revision to read at; 0 is the newest.
+    pub(super) fn revision(&self) -> Revision {
+        Revision(self.number("revision").try_into().unwrap_or(i64::MAX))
+    }
+}
+
+/// The reverse of [`Arguments::key`].
+pub(super) fn encode_key(key: &[u8]) -> String {
+    percent_encode(key, ESCAPED).to_string()
+}

@@ -1,0 +1,100 @@
+//! The page of a subcommand. It shows the command's progress and no stored data.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinSet;
+
+use super::call::UNKNOWN_CALL;
+use super::jobs;
+use super::site::{Api, Call, serve_connection};
+use config::{Listen, ListenAddress};
+use grpc::{Peer, Status};
+use observe::jobs::Jobs;
+
+const MAX_CONNECTIONS: usize = 64;
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// Time for an open page, which polls twice a second, to fetch the last state.
+const LINGER: Duration = Duration::from_millis(1500);
+
+/// Serves the page on a thread of its own until it is dropped. If a browser has opened the page,
+/// dropping blocks for a moment.
+pub struct CommandPage {
+    progress: Arc<Progress>,
+    _runtime: Runtime,
+}
+
+struct Progress {
+    command: &'static str,
+    jobs: Jobs,
+    watched: AtomicBool,
+    ended: AtomicBool,
+}
+
+impl CommandPage {
+    /// Fails if an address cannot be bound.
+    pub fn start(command: &'static str, listens: &[Listen], jobs: &Jobs) -> Result<Self, String> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
+        let (watched, ended) = Default::default();
+        let progress = Arc::new(Progress { command, jobs: jobs.clone(), watched, ended });
+        for Listen { url, address } in listens {
+            let bound = match address {
+                ListenAddress::Tcp(address) => runtime.block_on(TcpListener::bind(address)),
+                ListenAddress::Unix(_) => Err(io::ErrorKind::Unsupported.into()),
+            };
+            let failed = |error| format!("cannot listen on {url}: {error}; choose another port");
+            runtime.spawn(accept(bound.map_err(failed)?, Arc::clone(&progress)));
+        }
+        Ok(Self { progress, _runtime: runtime })
+    }
+}
+
+impl Drop for CommandPage {
+    fn drop(&mut self) {
+        self.progress.ended.store(true, SeqCst);
+        if self.progress.watched.load(SeqCst) {
+            std::thread::sleep(LINGER);
+        }
+    }
+}
+
+async fn accept(listener: TcpListener, progress: Arc<Progress>) {
+    let mut connections = JoinSet::new();
+    loop {
+        if connections.len() >= MAX_CONNECTIONS {
+            connections.join_next().await;
+        }
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
+            continue;
+        };
+        let (progress, never) = (Arc::clone(&progress), std::future::pending());
+        connections.spawn(async move {
+            serve_connection(&*progress, stream, Peer::default(), false, never).await;
+        });
+    }
+}
+
+impl Api for Progress {
+    fn hosts(&self) -> &[String] {
+        &[]
+    }
+
+    fn call(&self, call: Call) -> BoxFuture<'_, Result<Value, Status>> {
+        self.watched.store(true, SeqCst);
+        Box::pin(std::future::ready(match call.name.as_str() {
+            "session" => Ok(json!({ "name": self.command, "command": true })),
+            "progress" => {
+                Ok(json!({ "ended": self.ended.load(SeqCst), "jobs": jobs::describe(&self.jobs) }))
+            }
+            _ => Err(UNKNOWN_CALL),
+        }))
+    }
+}

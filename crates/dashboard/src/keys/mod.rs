@@ -1,0 +1,112 @@
+//! The key browser. Each call checks the permission for its range, then reads a pinned view on a
+//! blocking thread.
+
+mod history;
+mod listing;
+mod secret;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use state::{KeyRange, Refusal};
+use tokio::sync::Semaphore;
+
+use super::call::Arguments;
+use super::caller::Caller;
+use grpc::{Code, Status};
+use listing::Listing;
+pub(super) use listing::prefix_range;
+
+/// A longer value is cut off.
+const MAX_VALUE_BYTES: usize = 4 << 20;
+
+/// Runs one read at a time, so that browsing never takes more than one core from clients.
+pub(super) struct KeyBrowser(Arc<Semaphore>);
+
+impl Default for KeyBrowser {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(1)))
+    }
+}
+
+impl KeyBrowser {
+    /// One page of the keys and folders under a prefix, or of the keys that contain a text.
+    pub(super) async fn list(&self, caller: &Caller<'_>, call: Arguments) -> Result<Value, Status> {
+        let prefix = call.key("prefix");
+        let range = listing::narrow(prefix_range(&prefix), call.key("from"), call.key("end"));
+        let view = caller.view(&range).await?;
+        self.scan(move || {
+            let listing = Listing::new(&view, range, call.revision(), call.key("start"))?;
+            match call.text("find") {
+                "" => Ok(listing.folder(prefix.len())?),
+                text => Ok(listing.search(text)?),
+            }
+        })
+        .await
+    }
+
+    /// The latest changes under a prefix, deletions included.
+    pub(super) async fn changes(
+        &self,
+        caller: &Caller<'_>,
+        call: Arguments,
+    ) -> Result<Value, Status> {
+        let range = prefix_range(&call.key("prefix"));
+        let range = listing::narrow(range, call.key("from"), call.key("end"));
+        let view = caller.view(&range).await?;
+        self.scan(move || Ok(history::of_range(&view, &range, call.revision())?)).await
+    }
+
+    /// The versions of one key.
+    pub(super) async fn history(
+        &self,
+        caller: &Caller<'_>,
+        call: Arguments,
+    ) -> Result<Value, Status> {
+        let key = call.key("key");
+        let view = caller.view(&KeyRange::point(key.clone())).await?;
+        self.scan(move || Ok(history::of_key(&view, &key, call.revision())?)).await
+    }
+
+    /// One value. A secret stays on the server unless the call says `reveal`. Only a value that is
+    /// sent has a revision in the audit log.
+    pub(super) async fn value(
+        &self,
+        caller: &Caller<'_>,
+        call: Arguments,
+    ) -> Result<Value, Status> {
+        let range = KeyRange::point(call.key("key"));
+        let view = caller.view(&range).await?;
+        let (key, revision) = (range.key.clone(), view.resolve(call.revision())?);
+        let read = move || {
+            let value = view.get_at(&key, revision)?.ok_or(Refusal::KeyNotFound)?.value;
+            let value = value.try_read().map_err(|error| Status::new(Code::DataLoss, error))?;
+            let shown = &value[..value.len().min(MAX_VALUE_BYTES)];
+            let secret = secret::is_secret(&key, shown);
+            let base64 = (!secret || call.flag("reveal")).then(|| STANDARD.encode(shown));
+            Ok(json!({ "bytes": value.len(), "base64": base64 }))
+        };
+        let value = self.scan(read).await?;
+        if !value["base64"].is_null() {
+            caller.require_read(&range, revision).await?;
+        }
+        Ok(value)
+    }
+
+    /// Runs `read` on a blocking thread when the reads before it have ended.
+    pub(super) async fn scan(
+        &self,
+        read: impl FnOnce() -> Result<Value, Status> + Send + 'static,
+    ) -> Result<Value, Status> {
+        let permit = Arc::clone(&self.0).acquire_owned().await;
+        let task = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read()
+        });
+        task.await.map_err(|error| Status::new(Code::Internal, error.to_string()))?
+    }
+}

@@ -1,0 +1,85 @@
+//! Tests of the key browser's reads on a store.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use state::{KeyRange, LeaseId, Mvcc, Revision, View};
+
+use super::history;
+use super::listing::{Listing, narrow, prefix_range};
+use super::secret::is_secret;
+use crate::call::Arguments;
+
+/// A store with one revision for each key.
+fn view_of<K: AsRef<[u8]>>(keys: impl IntoIterator<Item = K>) -> View {
+    let mut store = Mvcc::new();
+    for key in keys {
+        store.put(key.as_ref(), b"", LeaseId::NONE);
+        store.commit();
+    }
+    store.view()
+}
+
+fn all_pages(view: &View, range: &KeyRange, read: impl Fn(Listing<'_>) -> Value) -> Value {
+    let (mut entries, mut start) = (Vec::new(), Bytes::new());
+    loop {
+        let page = read(Listing::new(view, range.clone(), Revision(0), start).unwrap());
+        entries.extend_from_slice(page["entries"].as_array().unwrap());
+        start = Arguments(page).key("next");
+        if start.is_empty() {
+            return entries.into();
+        }
+    }
+}
+
+#[test]
+fn folders_are_counted_within_the_permitted_range() {
+    let view = view_of::<&[u8]>([&b"\0"[..], b"a", b"a/", b"a/b", b"a/c", b"a0", b"\xff/\xff"]);
+    let list = |prefix: &[u8], from: &'static str, end: &'static str| {
+        let range = narrow(prefix_range(prefix), from.into(), end.into());
+        all_pages(&view, &range, |listing| listing.folder(prefix.len()).unwrap())
+    };
+    let top = json!([
+        { "key": "%00", "bytes": 0 }, { "key": "a", "bytes": 0 }, { "key": "a/", "keys": 3 },
+        { "key": "a0", "bytes": 0 }, { "key": "%FF/", "keys": 1 },
+    ]);
+    assert_eq!(list(b"", "", ""), top);
+    assert_eq!(list(b"", "a/b", "a/c"), json!([{ "key": "a/", "keys": 1 }]));
+    assert_eq!(list(b"\xff", "", "\0"), json!([{ "key": "%FF/", "keys": 1 }]));
+    assert_eq!(list(b"a/", "b", "a"), json!([]));
+}
+
+#[test]
+fn pages_have_every_key_once() {
+    let keys: Vec<_> = (0..6000).map(|n| format!("{n:04}")).collect();
+    let (view, all) = (view_of(&keys), prefix_range(b""));
+    let with = |text| -> Value {
+        keys.iter()
+            .filter(|key| key.contains(text))
+            .map(|key| json!({ "key": key, "bytes": 0 }))
+            .collect()
+    };
+    assert_eq!(all_pages(&view, &all, |listing| listing.folder(0).unwrap()), with(""));
+    for text in ["7", "999"] {
+        assert_eq!(all_pages(&view, &all, |listing| listing.search(text).unwrap()), with(text));
+    }
+}
+
+#[test]
+fn history_continues_on_the_next_page() {
+    let view = view_of(["a", "b"].repeat(150));
+    let of_key = |at| history::of_key(&view, b"a", Revision(at)).unwrap();
+    let of_range = |at| history::of_range(&view, &prefix_range(b"a"), Revision(at)).unwrap();
+    assert_eq!(of_key(0)["changes"][99]["version"], 51);
+    let next = of_key(0)["next"].as_i64().unwrap();
+    assert_eq!(of_key(next)["changes"][0]["version"], 50);
+    assert!(of_key(next)["next"].is_null());
+    assert_eq!([of_range(0), of_range(next)], [of_key(0), of_key(next)]);
+}
+
+#[test]
+fn secrets_are_found_by_name_or_contents() {
+    assert!(is_secret(b"/registry/secrets/a/b", b"") && is_secret(b"DB_PASSWORD", b""));
+    assert!(is_secret(b"a", b"k8s\0\n\x0c\n\x02v1\x12\x06Secret\x12\xff"));
+    assert!(is_secret(b"a", br#"{"kind": "Secret"}"#));
+    assert!(!is_secret(b"/registry/pods/a/b", b"/var/run/secrets/kubernetes.io token"));
+}

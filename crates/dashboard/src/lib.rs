@@ -1,0 +1,23 @@
+//! The read-only web page behind `--listen-dashboard-urls`. `site.rs` serves the files of
+//! `dashboard/page` and passes calls to a member's API (`api.rs`) or a subcommand's (`command.rs`).
+//! The JSON is private to the page; `dashboard/page/types.d.ts` describes it.
+
+mod api;
+mod assets;
+mod backups;
+mod call;
+mod caller;
+mod command;
+mod guard;
+mod health;
+mod jobs;
+mod keys;
+mod leases;
+mod members;
+mod series;
+mod site;
+mod usage;
+
+pub use api::Dashboard;
+pub use command::CommandPage;
+pub use site::serve_connection;

@@ -1,0 +1,126 @@
+//! Serves one browser connection with HTTP/1.1: `GET` for files, `POST /api/NAME` for calls.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::call::Arguments;
+use super::{assets, guard};
+use grpc::{Code, Context, Peer, Status};
+
+/// The limit for an idle connection, and for a call from its headers to its response.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_BODY_BYTES: usize = 256 << 10;
+const UNKNOWN_HOST: &str = "This host name is refused to prevent DNS rebinding. Use the IP \
+                            address or https, or add the name to the server's --host-whitelist.";
+
+/// A call from the page.
+pub struct Call {
+    pub(super) name: String,
+    pub(super) arguments: Arguments,
+    pub(super) context: Context,
+}
+
+/// The source of the page's data: a member or a subcommand.
+pub trait Api: Send + Sync {
+    /// The host names that are accepted without TLS.
+    fn hosts(&self) -> &[String];
+
+    /// Checks the caller's permissions and runs the call.
+    fn call(&self, call: Call) -> BoxFuture<'_, Result<Value, Status>>;
+}
+
+/// Serves a connection until it closes, or until `shutdown` has completed and it is idle. `secure`
+/// is true for TLS, where the certificate rules out DNS rebinding.
+pub async fn serve_connection(
+    api: &dyn Api,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+    peer: Peer,
+    secure: bool,
+    shutdown: impl Future<Output = ()>,
+) {
+    let peer = &peer;
+    let service = service_fn(move |request: Request<Incoming>| async move {
+        let mut response = if secure || guard::is_known_host(request.headers(), api.hosts()) {
+            route(api, request, peer).await
+        } else {
+            error(StatusCode::MISDIRECTED_REQUEST, UNKNOWN_HOST)
+        };
+        guard::protect(response.headers_mut());
+        Ok::<_, Infallible>(response.map(Full::new))
+    });
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(TIMEOUT);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    // Browsers drop connections at any time, so an error needs no report.
+    tokio::select! {
+        _ = connection.as_mut() => return,
+        () = shutdown => connection.as_mut().graceful_shutdown(),
+    }
+    drop(connection.await);
+}
+
+async fn route(api: &dyn Api, request: Request<Incoming>, peer: &Peer) -> Response<Bytes> {
+    let (path, method) = (request.uri().path(), request.method());
+    let Some(name) = path.strip_prefix("/api/").map(str::to_owned) else {
+        return match assets::find(path).filter(|_| matches!(*method, Method::GET | Method::HEAD)) {
+            Some((content_type, contents)) => response(content_type, contents),
+            None => error(StatusCode::NOT_FOUND, "Not found. This port serves the dashboard at /."),
+        };
+    };
+    if method != Method::POST || !guard::is_from_page(request.headers()) {
+        return error(StatusCode::FORBIDDEN, "only the dashboard's own page may make this call");
+    }
+    let (mut head, body) = request.into_parts();
+    // The name under which these calls appear in the list of clients.
+    head.headers.insert(header::USER_AGENT, HeaderValue::from_static("meridian-dashboard"));
+    let context = Context { metadata: (&head.headers).into(), peer: peer.clone(), gateway: false };
+    let call = async { api.call(Call { name, arguments: arguments(body).await?, context }).await };
+    match tokio::time::timeout(TIMEOUT, call).await {
+        Ok(Ok(value)) => response("application/json", value.to_string()),
+        Ok(Err(status)) => error(http_status(status.code), &status.message),
+        Err(_) => error(StatusCode::GATEWAY_TIMEOUT, "the call timed out; try again"),
+    }
+}
+
+async fn arguments(body: Incoming) -> Result<Arguments, Status> {
+    let invalid = |cause| Status::new(Code::InvalidArgument, format!("invalid request: {cause}"));
+    let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
+    let body = body.map_err(|error| invalid(error.to_string()))?.to_bytes();
+    serde_json::from_slice(&body).map(Arguments).map_err(|error| invalid(error.to_string()))
+}
+
+const fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
+            StatusCode::BAD_REQUEST
+        }
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
+fn response(content_type: &'static str, body: impl Into<Bytes>) -> Response<Bytes> {
+    let mut response = Response::new(body.into());
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+fn error(status: StatusCode, message: &str) -> Response<Bytes> {
+    let mut response = response("text/plain; charset=utf-8", message.to_owned());
+    *response.status_mut() = status;
+    response
+}

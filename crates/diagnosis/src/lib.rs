@@ -1,0 +1,20 @@
+//! Examines one member for `meridian doctor`. `gather` does all I/O and changes nothing; `rules`
+//! turns the facts into findings.
+
+mod facts;
+mod findings;
+mod gather;
+mod rules;
+
+pub use findings::Findings;
+pub use gather::{Running, certificate, now_ms};
+pub use rules::check_certificate;
+
+use config::Config;
+use wire::doctor::Finding;
+
+/// Examines the files and the database that `config` names, and the member itself if it runs in
+/// this process. Takes about ten seconds at most.
+pub async fn examine(config: &Config, running: Option<Running<'_>>) -> Vec<Finding> {
+    rules::evaluate(&gather::gather(config, running).await)
+}

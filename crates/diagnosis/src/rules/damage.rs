@@ -1,0 +1,47 @@
+//! Rules for damaged values.
+
+use engine::DamageReport;
+use state::DamagedValue;
+
+use crate::facts::Journal;
+use crate::findings::Findings;
+use wire::doctor::Severity::{Critical, Warning};
+
+/// The keys that a finding names.
+const MAX_KEYS: usize = 10;
+
+pub(super) fn check(report: &DamageReport, journal: &Journal, out: &mut Findings) {
+    if let Some(halted) = &report.halted {
+        let problem = "The replay has stopped at a damaged value, so writes are refused.";
+        return out.add(Critical, "damage", problem, format!("Because {halted}."));
+    }
+
+    if report.damaged > 0 {
+        let name = |value: &DamagedValue| {
+            format!("\"{}\" at revision {}", value.key.escape_ascii(), value.at.main)
+        };
+        let mut keys: Vec<String> = report.named.iter().take(MAX_KEYS).map(name).collect();
+        if report.damaged > MAX_KEYS as u64 {
+            keys.push(format!("and {} more", report.damaged - MAX_KEYS as u64));
+        }
+        let problem = format!("These values are damaged and cannot be read: {}.", keys.join(", "));
+        out.add(Critical, "damage", problem, remedy(report, journal));
+    } else if report.healed > 0 {
+        let problem = format!("Damaged values were healed since the start: {}.", report.healed);
+        out.add(Warning, "damage", problem, "Look for I/O errors with `dmesg`.");
+    }
+}
+
+fn remedy(report: &DamageReport, journal: &Journal) -> String {
+    let Some(why) = &report.no_copy else {
+        return "The member is looking for a good copy; run this command again.".to_owned();
+    };
+    let give_up = match journal {
+        Journal::File => "stop the server and run `meridian salvage DATA-DIR --yes`",
+        _ => "delete the keys with `etcdctl del` and compact at the revision after that",
+    };
+    format!(
+        "Healing has failed: {why}. It goes on by itself once the copy can be reached and the \
+         disk has room for it. Only if no copy exists, {give_up}."
+    )
+}

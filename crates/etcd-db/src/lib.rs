@@ -1,0 +1,62 @@
+//! The byte-exact schema of etcd 3.7's database. Each file encodes a group of buckets for
+//! [`Export`] and decodes it for [`restore`](crate::restore). The `bolt` crate handles the file
+//! format.
+
+pub mod alarm;
+pub mod auth;
+mod export;
+pub mod key;
+pub mod lease;
+pub mod member;
+pub mod meta;
+pub mod protobuf;
+
+use std::fmt;
+
+pub use export::Export;
+pub use member::Member;
+use state::ClusterVersion;
+
+/// The schema version, and the cluster version unless a downgrade is in progress.
+pub const STORAGE_VERSION: ClusterVersion = ClusterVersion { major: 3, minor: 7 };
+
+/// The names of the buckets, in their order in the file.
+pub mod bucket {
+    pub const ALARM: &[u8] = b"alarm";
+    pub const AUTH: &[u8] = b"auth";
+    pub const AUTH_ROLES: &[u8] = b"authRoles";
+    pub const AUTH_USERS: &[u8] = b"authUsers";
+    pub(crate) const CLUSTER: &[u8] = b"cluster";
+    pub const KEY: &[u8] = b"key";
+    pub const LEASE: &[u8] = b"lease";
+    pub const MEMBERS: &[u8] = b"members";
+    pub(crate) const MEMBERS_REMOVED: &[u8] = b"members_removed";
+    pub const META: &[u8] = b"meta";
+}
+
+/// The reason why a bucket entry does not follow etcd's schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Malformed(pub &'static str);
+
+impl fmt::Display for Malformed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl From<protobuf::Malformed> for Malformed {
+    fn from(_: protobuf::Malformed) -> Self {
+        Self("not a protobuf message")
+    }
+}
+
+/// Decodes a big-endian `u64`, or fails with the given message.
+fn number(bytes: &[u8], error: &'static str) -> Result<u64, Malformed> {
+    bytes.try_into().map(u64::from_be_bytes).map_err(|_| Malformed(error))
+}
+
+/// A key and a value of a small bucket.
+pub(crate) type Pair = (Vec<u8>, Vec<u8>);
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! Routes one HTTP/2 request to its gRPC method, or to the HTTP handler if it is not gRPC.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{HeaderValue, Method, StatusCode, header};
+use http_body::Body;
+use http2::{Fields, Head, Headers};
+use tokio::time::Instant;
+
+use super::body::RequestBody;
+use super::compression::{GRPC_ENCODING, compressed_messages, compressed_payload, is_gzip};
+use super::deadline::{self, with_deadline};
+use super::decoder::Decoder;
+use super::handler::HttpHandler;
+use super::receive::Receiver;
+use super::room::RequestRoom;
+use super::send::{ResponseBody, Streaming};
+use super::settings::Settings;
+use super::{Context, Kind, Messages, Payload, Peer, Service};
+use observe::metrics::Meter;
+use observe::spans;
+use wire::grpc::Status;
+
+const GRPC: &str = "application/grpc";
+const HEADERS: Headers = Headers::Static(&[("content-type", GRPC)]);
+const GZIP_HEADERS: Headers = Headers::Static(&[("content-type", GRPC), (GRPC_ENCODING, "gzip")]);
+
+type Response = http2::Response<ResponseBody>;
+
+/// State shared by all requests of one connection.
+pub(super) struct Shared<S, W> {
+    pub(super) service: S,
+    pub(super) http: W,
+    pub(super) settings: Settings,
+    pub(super) peer: Peer,
+    pub(super) room: Option<RequestRoom>,
+}
+
+/// Everything but a unary call is boxed, because this future is allocated for every request.
+pub(super) async fn handle<S: Service, W: HttpHandler>(
+    shared: Arc<Shared<S, W>>,
+    head: Head,
+    body: http2::RequestBody,
+) -> Response {
+    if !shared.settings.grpc || !is_grpc(&head) {
+        return Box::pin(handle_http(&shared.http, head, body)).await;
+    }
+    let (method, kind) = match shared.service.route(head.path()) {
+        Ok(route) => route,
+        Err(status) => return trailers_only(&status),
+    };
+    let mut meter = shared.service.meter(method);
+    meter.follow(shared.service.start_span(method, &head.fields));
+    let (deadline, gzip) = match options(&head.fields) {
+        Ok(options) => options,
+        Err(status) => return failed(meter, &status),
+    };
+    let decoder = Decoder::new(shared.settings.max_message, gzip);
+    let mut receiver = Receiver::new(body, decoder, shared.room.clone());
+    let context = Context { metadata: head.fields, peer: shared.peer.clone(), gateway: false };
+    let call = Call { service: &shared.service, method, meter: &meter };
+    let body = if kind == Kind::Unary {
+        let result = with_deadline(deadline, pin!(call.unary(context, &mut receiver))).await;
+        match result {
+            Ok(payload) if gzip => {
+                ResponseBody::unary(compressed_payload(payload), deadline, meter)
+            }
+            Ok(payload) => ResponseBody::unary(payload, deadline, meter),
+            Err(status) => return failed(meter, &status),
+        }
+    } else {
+        match with_deadline(deadline, Box::pin(call.stream(kind, context, receiver))).await {
+            Ok(messages) => {
+                let messages = if gzip { compressed_messages(messages) } else { messages };
+                let mut streaming = Streaming::new(messages, deadline, meter);
+                streaming.is_endless = shared.service.is_endless(method);
+                ResponseBody::Stream(streaming)
+            }
+            Err(status) => return failed(meter, &status),
+        }
+    };
+    let headers = if gzip { GZIP_HEADERS } else { HEADERS };
+    Response { status: StatusCode::OK, headers, body: Some(body) }
+}
+
+/// The deadline of a call, and whether it uses gzip.
+fn options(metadata: &Fields) -> Result<(Option<Instant>, bool), Status> {
+    Ok((deadline::from_headers(metadata)?, is_gzip(metadata)?))
+}
+
+/// A routed gRPC call.
+struct Call<'a, S: Service> {
+    service: &'a S,
+    method: S::Method,
+    meter: &'a Meter,
+}
+
+impl<S: Service> Call<'_, S> {
+    async fn unary(&self, context: Context, receiver: &mut Receiver) -> Result<Payload, Status> {
+        let message = self.single_request(&context, receiver).await?;
+        if self.service.waits_for_others(self.method) {
+            receiver.leave_seat();
+        }
+        let work = pin!(self.service.unary(self.method, context, message));
+        spans::within(self.meter.span(), work).await
+    }
+
+    async fn stream(
+        &self,
+        kind: Kind,
+        context: Context,
+        mut receiver: Receiver,
+    ) -> Result<Messages, Status> {
+        if kind == Kind::Bidirectional {
+            let requests = receiver.into_requests(self.meter.counter());
+            return self.service.bidirectional(self.method, context, requests);
+        }
+        let message = self.single_request(&context, &mut receiver).await?;
+        self.service.server_stream(self.method, context, message).await
+    }
+
+    async fn single_request(
+        &self,
+        context: &Context,
+        receiver: &mut Receiver,
+    ) -> Result<Bytes, Status> {
+        let message = receiver.single_request().await;
+        message
+            .inspect(|message| self.meter.received(message.len()))
+            .inspect_err(|status| self.service.rejected(self.method, context, status))
+    }
+}
+
+async fn handle_http(http: &impl HttpHandler, head: Head, body: http2::RequestBody) -> Response {
+    let wants_body = head.method != Method::HEAD;
+    let Some(request) = head.into_request(RequestBody::Http2(body)) else {
+        return Response {
+            status: StatusCode::BAD_REQUEST,
+            headers: Headers::Static(&[]),
+            body: None,
+        };
+    };
+    let (mut head, body) = http.handle(request).await.into_parts();
+    if let Some(length @ 1..) = body.size_hint().exact() {
+        head.headers.entry(header::CONTENT_LENGTH).or_insert(length.into());
+    }
+    let body = (wants_body && !body.is_end_stream()).then_some(ResponseBody::Http(body));
+    Response { status: head.status, headers: head.headers.into(), body }
+}
+
+fn is_grpc(head: &Head) -> bool {
+    let Some(kind) = head.fields.get("content-type") else { return false };
+    let Some(rest) = kind.as_bytes().strip_prefix(GRPC.as_bytes()) else { return false };
+    head.method == Method::POST && matches!(rest.first(), None | Some(b'+' | b';'))
+}
+
+fn failed(mut meter: Meter, status: &Status) -> Response {
+    meter.ended(status);
+    trailers_only(status)
+}
+
+fn trailers_only(status: &Status) -> Response {
+    let mut headers = http::HeaderMap::new();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(GRPC));
+    status.write_to(&mut headers);
+    Response { status: StatusCode::OK, headers: headers.into(), body: None }
+}

@@ -1,0 +1,195 @@
+//! Serves one connection as HTTP/2 or HTTP/1, depending on its first bytes.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::future::Future;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use http::{Request, Response};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+
+use super::body::{ReplyBody, RequestBody};
+use super::call::{Shared, handle};
+use super::half_close::{HalfClose, HalfCloseStream};
+use super::handler::{HttpHandler, UpgradeTask};
+use super::io::PrefixedStream;
+use super::room::RequestRoom;
+use super::settings::Settings;
+use super::{Peer, Service};
+
+/// The start of the HTTP/2 preface. No HTTP/1 method is called PRI.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0";
+
+/// The request headers of HTTP/1 that are accepted under every memory limit, as in HTTP/2.
+const MAX_HTTP1_HEAD: usize = 64 << 10;
+
+/// The reason a connection ended abnormally.
+#[derive(Debug)]
+pub enum ConnectionError {
+    /// The client started a TLS handshake on a plaintext listener.
+    Tls,
+    /// The listener does not serve the client's HTTP version.
+    Version,
+    /// The client sent nothing in time.
+    Timeout,
+    /// An I/O or protocol error that needs no operator action.
+    Other(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl fmt::Display for ConnectionError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tls => f.write_str("TLS on a plaintext connection"),
+            Self::Version => f.write_str("HTTP version not supported on this listener"),
+            Self::Timeout => f.write_str("timed out waiting for the first bytes"),
+            Self::Other(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for ConnectionError {}
+
+impl From<hyper::Error> for ConnectionError {
+    fn from(error: hyper::Error) -> Self {
+        Self::Other(error.into())
+    }
+}
+
+/// Serves one connection until it closes. When `shutdown` completes, sends GOAWAY and finishes the
+/// requests in progress. Dropping the future closes the connection at once.
+///
+/// # Errors
+/// The connection ended abnormally.
+pub async fn serve_connection<IO, S: Service, W: HttpHandler>(
+    mut io: IO,
+    peer: Peer,
+    service: S,
+    http: W,
+    settings: Settings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), ConnectionError>
+where
+    IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let mut shutdown = pin!(shutdown);
+    let first = tokio::select! {
+        first = tokio::time::timeout(settings.header_timeout, first_bytes(&mut io)) => {
+            first.map_err(|_| ConnectionError::Timeout)?.map_err(|error| ConnectionError::Other(error.into()))?
+        }
+        () = &mut shutdown => return Ok(()),
+    };
+    let is_http2 = first.starts_with(PREFACE);
+    match first.first() {
+        None => return Ok(()),
+        Some(_) if looks_like_tls(&first) => return Err(ConnectionError::Tls),
+        Some(_) if is_http2 && !settings.http2 => return Err(ConnectionError::Version),
+        Some(_) if !is_http2 && !settings.http1 => return Err(ConnectionError::Version),
+        Some(_) => {}
+    }
+    let io = PrefixedStream::new(first, io);
+    let room = service.request_room().map(RequestRoom::for_connection);
+    let http2_settings = http2_settings(&settings, room.as_ref());
+    let shared = Arc::new(Shared { service, http, settings, peer, room });
+    if !is_http2 {
+        return Box::pin(serve_http1(io, shared, shutdown)).await;
+    }
+    let handler = move |head, body| handle(Arc::clone(&shared), head, body);
+    let served = http2::serve(io, http2_settings, handler, shutdown).await;
+    served.map_err(|error| ConnectionError::Other(error.into()))
+}
+
+async fn serve_http1<S: Service, W: HttpHandler>(
+    io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    shared: Arc<Shared<S, W>>,
+    mut shutdown: impl Future<Output = ()> + Unpin,
+) -> Result<(), ConnectionError> {
+    let builder = http1_builder(&shared.settings, shared.room.as_ref());
+    let half_close = HalfClose::default();
+    let io = TokioIo::new(HalfCloseStream::new(io, half_close.clone()));
+    let upgrade = UpgradeTask::default();
+    let next = upgrade.clone();
+    let service = service_fn(move |request| {
+        infallible(handle_http1(Arc::clone(&shared), request, half_close.clone(), next.clone()))
+    });
+    let connection = builder.serve_connection(io, service).with_upgrades();
+    let mut connection = pin!(connection);
+    tokio::select! {
+        result = connection.as_mut() => result?,
+        () = &mut shutdown => {
+            connection.as_mut().graceful_shutdown();
+            return Ok(connection.await?);
+        }
+    }
+    if let Some(task) = upgrade.take() {
+        tokio::select! {
+            () = task => {}
+            () = shutdown => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if the bytes start a handshake record of SSL 3 or any TLS version.
+pub fn looks_like_tls(first: &[u8]) -> bool {
+    first.first() == Some(&0x16) && first.get(1).is_none_or(|major| *major == 3)
+}
+
+async fn handle_http1<S: Service, W: HttpHandler>(
+    shared: Arc<Shared<S, W>>,
+    request: Request<Incoming>,
+    half_close: HalfClose,
+    next: UpgradeTask,
+) -> Response<ReplyBody> {
+    let request = request.map(RequestBody::Http1);
+    half_close.ignore(!shared.http.cancels_on_half_close(&request));
+    let mut response = shared.http.handle(request).await;
+    half_close.ignore(false);
+    if let Some(upgrade) = response.extensions_mut().remove::<UpgradeTask>() {
+        next.put(upgrade);
+    }
+    response
+}
+
+async fn infallible<T>(future: impl Future<Output = T>) -> Result<T, Infallible> {
+    Ok(future.await)
+}
+
+fn http2_settings(settings: &Settings, room: Option<&RequestRoom>) -> http2::Settings {
+    http2::Settings {
+        stream_window: room.map(|room| room.window() as u32),
+        max_concurrent_streams: settings.max_concurrent_streams,
+        handshake_timeout: settings.header_timeout,
+        keepalive_interval: settings.keepalive_interval,
+        keepalive_timeout: settings.keepalive_timeout,
+        min_ping_interval: settings.min_ping_interval,
+    }
+}
+
+fn http1_builder(settings: &Settings, room: Option<&RequestRoom>) -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(settings.header_timeout).half_close(false);
+    if let Some(room) = room {
+        // A connection keeps the buffer that its largest request has grown.
+        builder.max_buf_size(room.window().max(MAX_HTTP1_HEAD));
+    }
+    builder
+}
+
+/// Reads until it is clear whether this is HTTP/2.
+async fn first_bytes(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Bytes> {
+    let mut first = BytesMut::with_capacity(1 << 10);
+    loop {
+        let read = io.read_buf(&mut first).await?;
+        let compared = first.len().min(PREFACE.len());
+        if read == 0 || first.len() >= PREFACE.len() || first[..compared] != PREFACE[..compared] {
+            return Ok(first.freeze());
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! A thin gRPC server on HTTP/2: messages, trailers and deadlines (ADR 0001). Methods are
+//! implemented behind [`Service`], which is independent of the transport.
+
+mod body;
+mod call;
+mod compression;
+mod connection;
+mod deadline;
+mod decoder;
+mod half_close;
+mod handler;
+mod io;
+pub mod page;
+mod pieces;
+mod receive;
+mod room;
+mod send;
+mod settings;
+
+use std::future::Future;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::Stream;
+use http2::Fields;
+
+pub use body::{Chunks, ReplyBody, RequestBody};
+pub use connection::looks_like_tls;
+pub use connection::{ConnectionError, serve_connection};
+pub use deadline::{DEADLINE_EXCEEDED, with_deadline};
+pub use decoder::Decoder;
+pub use handler::{HttpHandler, UpgradeTask};
+pub use io::ByteStream;
+pub use io::PrefixedStream;
+pub use pieces::message_length;
+pub use pieces::{Boundaries, Pieces, Place};
+pub use room::RequestRoom;
+pub use room::Seat;
+pub use settings::Settings;
+
+pub use wire::grpc::put_prefix;
+pub use wire::grpc::{Code, Kind, PREFIX, Status, frame, frame_with};
+
+use observe::metrics::Meter;
+use observe::spans::CallSpan;
+use security::ClientCertificate;
+
+/// A response stream. Each message has its five-byte prefix, and a large one may come in several
+/// pieces: see [`Boundaries`].
+pub type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
+
+/// A request stream, without prefixes. Ends when the client half-closes.
+pub type Requests = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
+
+/// A unary response with its prefix.
+pub enum Payload {
+    /// Fully encoded.
+    Whole(Bytes),
+    /// A large response, encoded while it is sent.
+    Pieces(Pieces),
+}
+
+/// The other end of a connection.
+#[derive(Clone, Debug, Default)]
+pub struct Peer {
+    /// `None` on a unix socket.
+    pub address: Option<SocketAddr>,
+    /// `None` without TLS, or if the listener requests no client certificate.
+    pub certificate: Option<Arc<ClientCertificate>>,
+}
+
+impl Peer {
+    /// The common name of the client certificate, which may be empty.
+    #[must_use]
+    pub fn common_name(&self) -> Option<&Arc<str>> {
+        self.certificate.as_ref().map(|certificate| &certificate.common_name)
+    }
+}
+
+/// The metadata and origin of a request.
+#[derive(Clone, Debug, Default)]
+pub struct Context {
+    /// The request headers.
+    pub metadata: Fields,
+    /// The client.
+    pub peer: Peer,
+    /// The request came through the JSON gateway.
+    pub gateway: bool,
+}
+
+/// A set of gRPC methods. Cancellation drops the call's future or stream, which must stop all work
+/// for that call.
+pub trait Service: Clone + Send + Sync + 'static {
+    /// Identifies a method.
+    type Method: Copy + Send + Sync + 'static;
+
+    /// Resolves a path such as `/etcdserverpb.KV/Put`.
+    ///
+    /// # Errors
+    /// UNIMPLEMENTED for an unknown path.
+    fn route(&self, path: &str) -> Result<(Self::Method, Kind), Status>;
+
+    /// Counts the start of a call. Dropping the meter records its result.
+    fn meter(&self, method: Self::Method) -> Meter;
+
+    /// Returns true if the method's responses go on for as long as the client likes. A shutdown
+    /// does not wait for a client that has stopped reading them.
+    fn is_endless(&self, _: Self::Method) -> bool {
+        false
+    }
+
+    /// The memory for large requests. Without one, they are read as fast as they arrive.
+    fn request_room(&self) -> Option<&RequestRoom> {
+        None
+    }
+
+    /// Returns true if a call of the method may wait for another client without limit. It must not
+    /// keep a seat in the [`RequestRoom`] meanwhile, because that client may need it.
+    fn waits_for_others(&self, _: Self::Method) -> bool {
+        false
+    }
+
+    /// Starts a trace span if the call is sampled.
+    fn start_span(&self, _: Self::Method, _: &Fields) -> Option<Arc<CallSpan>> {
+        None
+    }
+
+    /// Reports a call that the transport rejected, for an oversized or malformed message.
+    fn rejected(&self, _: Self::Method, _: &Context, _: &Status) {}
+
+    /// Handles a unary call.
+    fn unary(
+        &self,
+        method: Self::Method,
+        context: Context,
+        message: Bytes,
+    ) -> impl Future<Output = Result<Payload, Status>> + Send;
+
+    /// Handles a server-streaming call.
+    fn server_stream(
+        &self,
+        method: Self::Method,
+        context: Context,
+        message: Bytes,
+    ) -> impl Future<Output = Result<Messages, Status>> + Send;
+
+    /// Handles a bidirectional call.
+    ///
+    /// # Errors
+    /// The call is rejected before the stream starts.
+    fn bidirectional(
+        &self,
+        method: Self::Method,
+        context: Context,
+        requests: Requests,
+    ) -> Result<Messages, Status>;
+}

@@ -1,0 +1,93 @@
+//! HTTP/2 response bodies. For gRPC: the messages as they become ready, then the status in
+//! trailers.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http2::{Headers, Part};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use super::body::ReplyBody;
+use super::deadline::DEADLINE_EXCEEDED;
+use super::{Boundaries, Messages, Payload};
+use observe::metrics::Meter;
+use wire::grpc::Status;
+
+const OK: Part = Part::Trailers(Headers::Static(&[("grpc-status", "0"), ("grpc-message", "")]));
+
+/// The body of an HTTP/2 response. One that is produced while it is sent owns the call's meter.
+pub(super) enum ResponseBody {
+    /// A body that is not gRPC.
+    Http(ReplyBody),
+    /// A unary response, until it is sent.
+    Message(Option<Bytes>),
+    /// A stream of responses, or a unary one that is encoded while it is sent.
+    Stream(Box<Streaming>),
+}
+
+/// A response stream that ends at its deadline at the latest.
+pub(super) struct Streaming {
+    messages: Messages,
+    boundaries: Boundaries,
+    deadline: Option<Pin<Box<Sleep>>>,
+    pub(super) is_endless: bool,
+    meter: Meter,
+}
+
+impl ResponseBody {
+    /// The response to a successful unary call.
+    pub(super) fn unary(payload: Payload, deadline: Option<Instant>, mut meter: Meter) -> Self {
+        match payload {
+            Payload::Whole(message) => {
+                meter.sent(message.len());
+                meter.ended(&Status::OK);
+                Self::Message(Some(message))
+            }
+            Payload::Pieces(pieces) => Self::Stream(Streaming::new(pieces.stream, deadline, meter)),
+        }
+    }
+}
+
+impl http2::Body for ResponseBody {
+    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Part> {
+        Poll::Ready(match self {
+            Self::Http(body) => ready!(body.poll_chunk(cx)).map_or(Part::End, Part::Data),
+            Self::Message(message) => message.take().map_or(OK, Part::Data),
+            Self::Stream(streaming) => match ready!(streaming.poll(cx)) {
+                Ok(piece) => {
+                    let place = streaming.boundaries.place_of(&piece);
+                    streaming.meter.sent_piece(piece.len(), place.is_last);
+                    Part::Data(piece)
+                }
+                Err(status) => {
+                    streaming.meter.ended(&status);
+                    Part::Trailers(status.trailers().into())
+                }
+            },
+        })
+    }
+
+    fn is_endless(&self) -> bool {
+        matches!(self, Self::Stream(streaming) if streaming.is_endless)
+    }
+}
+
+impl Streaming {
+    /// A stream that has an end of its own.
+    pub(super) fn new(messages: Messages, deadline: Option<Instant>, meter: Meter) -> Box<Self> {
+        let deadline = deadline.map(|at| Box::pin(sleep_until(at)));
+        let boundaries = Boundaries::default();
+        Box::new(Self { messages, boundaries, deadline, is_endless: false, meter })
+    }
+
+    /// The next message, or the final status.
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {
+        if let Some(deadline) = &mut self.deadline
+            && deadline.as_mut().poll(cx).is_ready()
+        {
+            return Poll::Ready(Err(DEADLINE_EXCEEDED));
+        }
+        self.messages.as_mut().poll_next(cx).map(|next| next.unwrap_or(Err(Status::OK)))
+    }
+}

@@ -1,0 +1,96 @@
+//! Formats the report of `meridian check`.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use offline::check::{Report, Severity};
+
+/// The report.
+pub(super) fn text(dir: &Path, report: &Report) -> String {
+    let mut text = String::new();
+    // Writing to a string does not fail.
+    write(&mut text, dir, report).unwrap_or_default();
+    text
+}
+
+fn write(out: &mut String, dir: &Path, report: &Report) -> std::fmt::Result {
+    writeln!(out, "{}", dir.display())?;
+    for checkpoint in &report.checkpoints {
+        let (slot, revision) = (checkpoint.slot, checkpoint.revision);
+        writeln!(
+            out,
+            "checkpoint at slot {slot}: revision {revision}, {}",
+            size(checkpoint.bytes)
+        )?;
+    }
+    journal(out, report)?;
+    reached(out, report)?;
+    for finding in &report.findings {
+        writeln!(out, "{finding}")?;
+    }
+    let count =
+        |severity| report.findings.iter().filter(|found| found.severity == severity).count();
+    let (lost, spared) = (count(Severity::Damage), count(Severity::Harmless));
+    match (lost, spared) {
+        (0, 0) => writeln!(out, "no damage"),
+        (0, spared) => writeln!(out, "damaged in {spared} places; no data is lost"),
+        (lost, spared) => writeln!(out, "damaged in {} places", lost + spared),
+    }
+}
+
+fn journal(out: &mut String, report: &Report) -> std::fmt::Result {
+    let (Some(oldest), Some(newest)) = (report.segments.first(), report.segments.last()) else {
+        return writeln!(out, "journal: no files");
+    };
+    let files = report.segments.len();
+    let bytes: u64 = report.segments.iter().map(|file| file.bytes).sum();
+    let frames: u64 = report.segments.iter().map(|file| file.end).sum();
+    let log = report.log.map_or_else(|| "unknown".to_owned(), |log| format!("{log:032x}"));
+    let last = newest.slots.1.0.saturating_sub(1);
+    writeln!(
+        out,
+        "journal: {files} files of {}, of which {} are written; slots {} to {last}; log {log}",
+        size(bytes),
+        size(frames),
+        oldest.slots.0,
+    )?;
+    match &report.sealed {
+        Some(successor) => writeln!(out, "the journal is sealed and continues at {}", successor.0),
+        None => Ok(()),
+    }
+}
+
+fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
+    let Some(reached) = &report.reached else {
+        return writeln!(out, "replayed: nothing, see below");
+    };
+    let compacted = match reached.compacted.0 {
+        never if never < 0 => "never compacted".to_owned(),
+        at => format!("compacted at {at}"),
+    };
+    writeln!(
+        out,
+        "replayed: from slot {} to {}; revision {} ({compacted}), {} keys, {} leases, epoch {}, HashKV {}",
+        reached.from,
+        reached.slot,
+        reached.revision,
+        reached.keys,
+        reached.leases,
+        reached.epoch.0,
+        reached.digest.map_or("unknown".to_owned(), |digest| digest.keys.to_string()),
+    )?;
+    if reached.digests > 0 {
+        writeln!(out, "{} digests in the journal were computed again", reached.digests)?;
+    }
+    if reached.void > 0 {
+        writeln!(out, "{} entries of deposed leaders have no effect", reached.void)?;
+    }
+    Ok(())
+}
+
+fn size(bytes: u64) -> String {
+    if bytes < 1 << 20 {
+        return format!("{bytes} bytes");
+    }
+    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
+}

@@ -1,0 +1,80 @@
+//! `meridian restore`: creates a data directory or fills a shared journal. The source is an
+//! archive, an etcd snapshot or data directory, or a checkpoint or data directory of Meridian.
+
+mod archived;
+mod arguments;
+mod checksum;
+mod help;
+mod jump;
+mod local;
+mod output;
+mod packed;
+mod replace;
+mod request;
+
+use std::io;
+use std::path::Path;
+
+use encryption::Encryption;
+use offline::restore::{Destination, Loaded, StoreError};
+use tokio::runtime::Runtime;
+
+pub use self::arguments::{ArchiveSource, Jump, Options, Refused, Source};
+pub use self::help::help;
+use self::local::LocalSource;
+use self::output::{Contents, Output};
+use super::progress::Lines;
+use server::keys;
+
+/// The first bytes of a checkpoint file.
+const CHECKPOINT: &[u8] = b"MRDNCKP";
+
+/// Runs the restore and reports its progress to `out`.
+///
+/// # Errors
+/// The cause and the remedy. Only downloads that a second attempt can use are left behind.
+pub fn restore(options: &Options, out: &mut dyn io::Write) -> Result<(), StoreError> {
+    let lines = &mut Lines::open("restore", out, &options.dashboard).map_err(StoreError)?;
+    Destination::check(&options.data_dir)?;
+    let encryption = &keys::load(options.encryption_config.as_deref()).map_err(StoreError)?;
+    let runtime =
+        &Runtime::new().map_err(|error| StoreError(format!("cannot start threads: {error}")))?;
+    let output = Output::open(options, encryption, runtime)?;
+    match &options.source {
+        Source::Archive(source) => {
+            let failed = |error| StoreError(format!("{}: {error}", source.url));
+            let store = archived::open(&source.url, encryption).map_err(failed)?;
+            let destination = Destination::claim(&options.data_dir, encryption)?;
+            let contents =
+                archived::load(runtime, store, source, &destination, lines).map_err(failed)?;
+            output.write(contents, destination, lines)
+        }
+        Source::Path(path) => match packed::unpack(path, &options.data_dir, lines)? {
+            Some(unpacked) => restore_local(&unpacked.path(), encryption, output, lines)
+                .map_err(|error| unpacked.explain(&error)),
+            None => restore_local(path, encryption, output, lines),
+        },
+    }
+}
+
+fn restore_local(
+    path: &Path,
+    encryption: &Encryption,
+    output: Output<'_>,
+    lines: &mut Lines<'_>,
+) -> Result<(), StoreError> {
+    let options = output.options;
+    if options.wal_dir.is_some() && !path.is_dir() {
+        lines.say("--wal-dir has no effect on a single file: the journal is in --data-dir");
+    }
+    let source = LocalSource { path, options, encryption };
+    if let Some((transcribed, destination)) = source.transcribe(lines)? {
+        transcribed.notes.iter().for_each(|note| lines.say(note));
+        jump::warn_of_kept(transcribed.rest.revision(), lines);
+        return output.finish_directory(&transcribed, None, None, destination, lines);
+    }
+    let (Loaded { state, notes }, identity) = source.load(output.runtime, lines)?;
+    notes.iter().for_each(|note| lines.say(note));
+    let contents = Contents { state, identity, archive: None };
+    output.write(contents, Destination::claim(&options.data_dir, encryption)?, lines)
+}

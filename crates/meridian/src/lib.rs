@@ -1,0 +1,7 @@
+//! The program: its command line and its subcommands. They parse and print; the work is done by
+//! the crates below, which therefore need no new build when a subcommand changes.
+
+pub mod cli;
+pub mod commands;
+pub mod probe;
+pub mod signals;

@@ -1,0 +1,175 @@
+//! Members whose database lost acknowledged writes in a failover to an asynchronous PostgreSQL
+//! standby.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use server::member::DIVERGED;
+
+use super::running::{Process, free_address, meridian, run};
+use super::standby::Pair;
+use crate::support::everything;
+
+/// The name and addresses of a member, stable across restarts.
+struct MemberSpec {
+    name: String,
+    clients: SocketAddr,
+    peers: SocketAddr,
+}
+
+impl MemberSpec {
+    fn new(n: u8) -> Self {
+        Self { name: format!("member{n}"), clients: free_address(), peers: free_address() }
+    }
+
+    fn command(&self, pair: &Pair, dir: &Path) -> Command {
+        let mut command = meridian(&dir.join(&self.name), self.clients);
+        command.args(self.flags(pair));
+        command
+    }
+
+    fn flags(&self, pair: &Pair) -> Vec<String> {
+        let (name, peers) = (&self.name, format!("http://{}", self.peers));
+        vec![
+            format!("--name={name}"),
+            format!("--journal={}", pair.url()),
+            format!("--listen-peer-urls={peers}"),
+            format!("--initial-advertise-peer-urls={peers}"),
+        ]
+    }
+
+    /// Runs `meridian repair` and returns its output.
+    fn repair(&self, pair: &Pair, dir: &Path, keep: Option<&str>) -> String {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        command.arg("repair").args(keep).arg("--data-dir").arg(dir.join(&self.name));
+        let done = command.args(self.flags(pair)).output().expect("the binary");
+        let said = String::from_utf8_lossy(&done.stdout).into_owned();
+        assert!(done.status.success(), "{said}{}", String::from_utf8_lossy(&done.stderr));
+        said
+    }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.expect("it ends")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_stop_after_data_loss_until_repaired() {
+    let Some(pair) = Pair::start() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let specs = [MemberSpec::new(1), MemberSpec::new(2)];
+    let start = |spec: &MemberSpec| Process::run(spec.command(&pair, dir.path()), spec.clients);
+    let members: Vec<Process> = specs.iter().map(start).collect();
+    let mut client = members[1].client().await;
+    client.put("kept", "1").await;
+    pair.detach_standby();
+    for n in 0..4 {
+        client.put(&format!("lost{n}"), "1").await;
+    }
+    for member in &members {
+        let found = member.client().await.range(everything()).await.unwrap();
+        assert_eq!(found.count, 5);
+    }
+    pair.fail_over();
+    // The members notice without any client request.
+    for process in members {
+        let ended = blocking(move || process.ended()).await;
+        ended
+            .said(DIVERGED.into(), &["has lost entries", "it ends before slot", "meridian repair"]);
+    }
+    // A restart by a supervisor fails in the same way.
+    for _ in 0..2 {
+        let command = specs[0].command(&pair, dir.path());
+        blocking(move || run(command)).await.said(DIVERGED.into(), &["lost entries"]);
+    }
+
+    let said = specs[0].repair(&pair, dir.path(), None);
+    for words in ["revision 2, 1 keys", "revision 6, 5 keys", "lost are 4 revisions", "(3 to 6)"] {
+        assert!(said.contains(words), "no {words:?} in {said}");
+    }
+    specs[0].repair(&pair, dir.path(), Some("--keep=member"));
+    let members: Vec<Process> = specs.iter().map(start).collect();
+    for member in &members {
+        let found = member.client().await.range(everything()).await.unwrap();
+        assert_eq!(found.count, 5, "all that was acknowledged is back");
+        assert!(found.header.unwrap().revision > 1_000_000);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_a_disk_gives_no_revision_twice_after_a_promotion() {
+    let Some(pair) = Pair::start() else { return };
+    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
+    let member = start();
+    member.says(&["recorded the database's incarnation"]);
+    let mut client = member.client().await;
+    client.put("kept", "1").await;
+    pair.detach_standby();
+    let lost = client.put("lost", "1").await.header.unwrap().revision;
+
+    drop(member);
+    std::fs::remove_dir_all(dir.path().join(&spec.name)).unwrap();
+    pair.fail_over();
+    let member = start();
+    member.says(&["may have been lost", "promoted"]);
+    let next = member.client().await.put("other", "1").await.header.unwrap().revision;
+    assert!(next > lost + 1_000_000, "{lost} was acknowledged, and the next is {next}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_replaces_the_keys_of_a_running_cluster() {
+    let Some(pair) = Pair::start() else { return };
+    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let source = Process::start(&dir.path().join("source"));
+    source.client().await.put("restored", "1").await;
+    drop(source);
+    let member = Process::run(spec.command(&pair, dir.path()), spec.clients);
+    member.client().await.put("replaced", "1").await;
+
+    let restore = |flags: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        command.current_dir(&dir).args(["restore", "source", "--journal", &pair.url()]).args(flags);
+        String::from_utf8(command.output().unwrap().stderr).unwrap()
+    };
+    assert!(restore(&[]).contains("add --replace"));
+    assert!(restore(&["--replace", "--initial-cluster-token=typo"]).contains("has no cluster"));
+    let said = restore(&["--replace"]);
+    assert!(
+        said.contains("1         0         1  (all keys)") && said.contains("ready:"),
+        "{said}"
+    );
+
+    member.says(&["ready to serve client requests"]);
+    let found = member.client().await.range(everything()).await.unwrap();
+    assert_eq!((found.count, &found.kvs[0].key[..]), (1, &b"restored"[..]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saved_state_can_be_restored_after_a_repair_has_given_it_up() {
+    let Some(pair) = Pair::start() else { return };
+    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
+    let member = start();
+    let mut client = member.client().await;
+    client.put("kept", "1").await;
+    pair.detach_standby();
+    client.put("lost", "1").await;
+    pair.fail_over();
+    blocking(move || member.ended()).await.said(DIVERGED.into(), &["lost entries"]);
+
+    spec.repair(&pair, dir.path(), Some("--keep=database"));
+    assert!(spec.repair(&pair, dir.path(), None).contains("has been repaired since"));
+
+    let lost = std::fs::read_dir(dir.path().join(&spec.name).join("checkpoints/lost")).unwrap();
+    let mut files = lost.map(|file| file.unwrap().path());
+    let saved = files.find(|path| path.extension().unwrap() == "checkpoint").unwrap();
+    let mut restore = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    restore.current_dir(&dir).arg("restore").arg(saved);
+    let restored = restore.args(["--replace", "--journal", &pair.url()]).output().unwrap();
+    assert!(restored.status.success(), "{restored:?}");
+
+    let member = start();
+    assert_eq!(member.client().await.range(everything()).await.unwrap().count, 2);
+}

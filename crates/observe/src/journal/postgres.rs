@@ -1,0 +1,67 @@
+//! The status and the metrics of a journal in PostgreSQL.
+
+use postgres_journal::PostgresJournal;
+
+use super::SharedJournal;
+use crate::exposition::{Exposition, Type};
+
+impl SharedJournal for PostgresJournal {
+    fn guarantee(&self) -> String {
+        let guarantee = PostgresJournal::guarantee(self);
+        let weak = if guarantee.survives_a_machine() {
+            ""
+        } else {
+            " (one machine's death can lose data)"
+        };
+        format!("{guarantee}{weak}")
+    }
+
+    fn expose(&self, out: &mut Exposition) {
+        let stats = self.stats();
+        for (name, help, latency) in [
+            (
+                "meridian_postgres_append_duration_seconds",
+                "From sending an append to the database's answer.",
+                &stats.append,
+            ),
+            (
+                "meridian_postgres_barrier_duration_seconds",
+                "From sending a round of reads to the end of its barrier.",
+                &stats.barrier,
+            ),
+        ] {
+            let sum = latency.sum().as_secs_f64();
+            out.foreign_histogram(name, help, &latency.buckets(), sum, latency.count());
+        }
+        let counters = [
+            (
+                "meridian_postgres_appended_bytes_total",
+                "Bytes of entries that this member has appended.",
+                stats.appended_bytes(),
+            ),
+            (
+                "meridian_postgres_reconnects_total",
+                "Connections to the database that had to be made again.",
+                stats.reconnects(),
+            ),
+            (
+                "meridian_postgres_doubts_total",
+                "Warnings of the server that an answer is not to be relied on.",
+                stats.warnings(),
+            ),
+            (
+                "meridian_postgres_unknown_outcomes_total",
+                "Appends whose outcome was unknown at first.",
+                stats.unknown_outcomes(),
+            ),
+            (
+                "meridian_postgres_weakened_total",
+                "Times the database stopped keeping acknowledged writes on a second machine.",
+                stats.weakenings(),
+            ),
+        ];
+        for (name, help, value) in counters {
+            out.single(name, Type::Counter, help, value);
+        }
+    }
+}

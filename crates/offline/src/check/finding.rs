@@ -1,0 +1,110 @@
+//! Findings of a check, and the search for unexpected files.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use journal::file::{Disk, ReadOnlyDisk};
+
+use super::Report;
+use crate::restore::StoreError;
+use engine::checkpoint;
+
+/// The severity of a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Normal after a crash, or unrelated to the data.
+    Note,
+    /// Damage to bytes that are no longer needed. No data is lost.
+    Harmless,
+    /// Damage to acknowledged data. The server does not start, or refuses the requests that need a
+    /// value.
+    Damage,
+}
+
+/// One problem or note for the operator, with its consequence and remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// The severity.
+    pub severity: Severity,
+    /// The file.
+    pub file: PathBuf,
+    /// The location in the file and the problem.
+    pub what: String,
+    /// The consequence.
+    pub means: String,
+    /// The remedy.
+    pub advice: String,
+}
+
+impl Finding {
+    pub(super) fn new(severity: Severity, file: &Path, what: impl Into<String>) -> Self {
+        let (means, advice) = (String::new(), String::new());
+        Self { severity, file: file.to_path_buf(), what: what.into(), means, advice }
+    }
+
+    pub(super) fn means(mut self, means: impl Into<String>) -> Self {
+        self.means = means.into();
+        self
+    }
+
+    pub(super) fn advice(mut self, advice: impl Into<String>) -> Self {
+        self.advice = advice.into();
+        self
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let severity = match self.severity {
+            Severity::Note => "note",
+            Severity::Harmless => "DAMAGE, nothing lost",
+            Severity::Damage => "DAMAGE",
+        };
+        let file = self.file.display().to_string();
+        // Errors from the readers already name the file.
+        if self.what.contains(&file) {
+            write!(f, "{severity}: {}", self.what)?;
+        } else {
+            write!(f, "{severity}: {file}: {}", self.what)?;
+        }
+        if !self.means.is_empty() {
+            write!(f, "\n    means: {}", self.means)?;
+        }
+        if !self.advice.is_empty() {
+            write!(f, "\n    to do: {}", self.advice)?;
+        }
+        Ok(())
+    }
+}
+
+/// The names in a data directory besides segments.
+const KNOWN: [&str; 8] =
+    ["LOCK", "identity", "member", "store", "checkpoints", "archive", "reserve", "lost+found"];
+/// Temporary files that the next start removes or replaces.
+const TEMPORARY: [&str; 3] = ["spare.tmp", "identity.unfinished", "checkpoints.healing"];
+
+/// Adds a note for each temporary or unknown file.
+pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), StoreError> {
+    let failed = |error| StoreError::io(dir, &error);
+    let mut names = ReadOnlyDisk.list(dir).map_err(failed)?;
+    names.sort_unstable();
+    for name in names {
+        let note = |what: &str| Finding::new(Severity::Note, &dir.join(&name), what);
+        if TEMPORARY.contains(&name.as_str()) {
+            let note = note("a file that was being prepared");
+            report.findings.push(note.means("nothing: the next start removes or replaces it"));
+        } else if !KNOWN.contains(&name.as_str()) && !name.ends_with(".journal") {
+            report.findings.push(note("not a file of Meridian").means("nothing: it is left alone"));
+        }
+    }
+    let listing = checkpoint::list(&dir.join(super::CHECKPOINTS)).map_err(failed)?;
+    for file in listing.unfinished {
+        let note = Finding::new(Severity::Note, &file, "a checkpoint that was being written");
+        report.findings.push(note.means("nothing: the next start removes it"));
+    }
+    for file in listing.foreign {
+        let note = Finding::new(Severity::Note, &file, "not a checkpoint by its name");
+        report.findings.push(note.means("nothing: it is left alone"));
+    }
+    Ok(())
+}

@@ -1,0 +1,10 @@
+//! The work on a store at rest: check, restore, repair and salvage.
+//!
+//! Nothing here runs a commit loop. It reads checkpoints and entries with the engine's own code, so
+//! that it sees exactly the state that a member would start with.
+
+pub mod check;
+pub mod repair;
+pub mod restore;
+pub mod salvage;
+pub mod timeline;

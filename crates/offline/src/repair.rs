@@ -1,0 +1,263 @@
+//! Repairs a shared journal whose database has lost entries. The database's state is compared with
+//! that of a stopped member, and the operator chooses the one with which a new
+//! [timeline](crate::timeline) begins.
+
+use std::path::Path;
+
+use encryption::Encryption;
+use journal::remote::Mark;
+use journal::{Journal, JournalError};
+use state::{KvRef, Revision, Slot, State, View};
+
+use crate::restore::StoreError;
+use crate::timeline::{Begun, OpenStore, SharedStore};
+use engine::checkpoint::{self, PRESERVED, repaired};
+use engine::timeline::Difference;
+
+/// The temporary folder for the database's state, among the member's checkpoints.
+const SCRATCH: &str = "repair";
+
+/// The state to keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    /// The database's state. Entries that only members had applied are lost.
+    Database,
+    /// The member's state. Entries that only the database has are lost.
+    Member,
+}
+
+/// One of the two states.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Side {
+    /// The newest entry in it.
+    pub slot: Slot,
+    /// The newest revision.
+    pub revision: Revision,
+    /// How many keys there are.
+    pub keys: u64,
+}
+
+/// What the member's data directory can say about the entries that the member had applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberSide {
+    /// It holds the state after the last of them.
+    Whole {
+        /// That state.
+        side: Side,
+        /// The last revision that both histories have in common; `None` if a compaction hides it.
+        common: Option<Revision>,
+        /// What keeping the member's state does to the database's keys.
+        difference: Difference,
+    },
+    /// It holds only the slot of the last one. A member saves its state when it notices a loss, so
+    /// this one has stopped before.
+    Mark {
+        /// That slot.
+        applied: Slot,
+        /// Whether the database has that entry; `None` if it was trimmed or its nonce is not known.
+        is_in_database: Option<bool>,
+    },
+    /// It does not tell.
+    Empty,
+}
+
+/// The two states, and what tells them apart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Comparison {
+    /// The database's state.
+    pub database: Side,
+    /// The member's.
+    pub member: MemberSide,
+    /// The store was repaired after the member's state was saved. The member only needs to be
+    /// started.
+    pub is_repaired: bool,
+}
+
+/// A finished repair.
+pub struct Repaired {
+    /// The new timeline.
+    pub begun: Begun,
+    /// What the repair has done to the database's keys, including those that running members wrote
+    /// after the comparison.
+    pub difference: Difference,
+}
+
+/// A journal that is to be repaired. Nothing is changed until [`Repair::keep`].
+pub struct Repair {
+    database: OpenStore,
+    /// Present only if it is the state after the member's last applied entry.
+    member: Option<State>,
+    comparison: Comparison,
+}
+
+impl Repair {
+    /// Reads and compares both sides. `folder` is where the member has its checkpoints; that member
+    /// is stopped.
+    ///
+    /// # Errors
+    /// [`StoreError`] if one of the two cannot be read.
+    pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
+        let mark = checkpoint::read_applied(folder);
+        let member = applied_state(folder, mark, &store.encryption.for_other_store())?;
+        let last_repair = repaired::last(&*store.objects).await;
+        let last_repair = last_repair.map_err(|error| StoreError(error.to_string()))?;
+        let is_repaired = member.as_ref().is_some_and(|state| Some(state.revision()) < last_repair);
+
+        let journal = store.journal.clone();
+        let database = OpenStore::open(store, &folder.join(SCRATCH)).await?;
+
+        let theirs = database.state().view();
+        let member_side = match (&member, mark) {
+            (Some(state), _) => MemberSide::Whole {
+                side: side(state),
+                common: common(&theirs, &state.view()),
+                difference: Difference::between(&theirs, &state.view()),
+            },
+            (None, Some(mark)) => MemberSide::Mark {
+                applied: mark.slot,
+                is_in_database: holds(&*journal, mark).await?,
+            },
+            (None, None) => MemberSide::Empty,
+        };
+        let comparison =
+            Comparison { database: side(database.state()), member: member_side, is_repaired };
+        Ok(Self { database, member, comparison })
+    }
+
+    /// The two states, as they were when the repair was opened.
+    #[must_use]
+    pub const fn comparison(&self) -> &Comparison {
+        &self.comparison
+    }
+
+    /// Begins a timeline with one side. Other members may run. Can be repeated after an
+    /// interruption.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the member's state is to be kept but is not whole or is from before
+    /// another repair, if the database's is empty, or if the database does not answer.
+    pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
+        let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
+        let content = match keep {
+            Keep::Database if self.comparison.database.slot == Slot(0) => {
+                return Err(empty());
+            }
+            Keep::Database => None,
+            Keep::Member if self.comparison.is_repaired => return Err(already_repaired()),
+            Keep::Member => Some(self.member.ok_or_else(not_whole)?),
+        };
+
+        let kept = content.as_ref().map(State::view);
+        let begun = self.database.begin_timeline(content, highest).await?;
+        let difference = kept.map(|kept| Difference::between(&begun.before, &kept));
+        Ok(Repaired { begun, difference: difference.unwrap_or_default() })
+    }
+}
+
+/// The state after the last entry that the member has applied, if a file has it.
+///
+/// That is the copy which the member kept when it noticed the loss, or a checkpoint after which it
+/// applied nothing.
+fn applied_state(
+    folder: &Path,
+    mark: Option<Mark>,
+    encryption: &Encryption,
+) -> Result<Option<State>, StoreError> {
+    // Without a mark, nothing tells whether the member has applied more after its checkpoint.
+    let own = mark.map(|_| folder.to_owned());
+    let mut files = Vec::new();
+    for folder in own.into_iter().chain([folder.join(PRESERVED)]) {
+        let listing = checkpoint::list(&folder).map_err(|error| StoreError::io(&folder, &error))?;
+        files.extend(listing.checkpoints);
+    }
+    let applied = mark.map(|mark| mark.slot);
+    files.retain(|path| checkpoint::position_of(path) >= applied);
+    files.sort_by_key(|path| checkpoint::position_of(path));
+
+    for path in files.iter().rev() {
+        let state = checkpoint::read(path, encryption)?;
+        // A copy from an earlier loss can have a later slot, because the journal has gone back
+        // since.
+        if state.revision() >= repaired::entered(folder) {
+            return Ok(Some(state));
+        }
+    }
+    Ok(None)
+}
+
+fn already_repaired() -> StoreError {
+    StoreError(
+        "nothing has changed, because the cluster has been repaired already: just start this member. \
+         To give up all that was written since and go back to this member's state, run `meridian \
+         restore --replace` on the file in checkpoints/lost of its data directory"
+            .to_owned(),
+    )
+}
+
+fn empty() -> StoreError {
+    StoreError(
+        "nothing has changed, because the journal is empty. Check --journal and \
+         --initial-cluster-token. If they are right, use --keep=member or `meridian restore`, or \
+         start a new store with empty data directories"
+            .to_owned(),
+    )
+}
+
+fn not_whole() -> StoreError {
+    StoreError(
+        "nothing has changed, because this data directory does not hold all that its member had \
+         applied. Run the command on a member that was running when the entries were lost, restore \
+         from the archive with `meridian restore --replace`, or use --keep=database"
+            .to_owned(),
+    )
+}
+
+fn side(state: &State) -> Side {
+    Side { slot: state.slot(), revision: state.revision(), keys: state.view().len() as u64 }
+}
+
+/// Whether the journal has the entry of `mark`, if that can be told.
+async fn holds(journal: &dyn Journal, mark: Mark) -> Result<Option<bool>, StoreError> {
+    match journal.read(mark.slot, 1).await {
+        Ok(records) => Ok(match records.first() {
+            Some(record) => mark.nonce.map(|nonce| nonce == record.nonce),
+            None => Some(false),
+        }),
+        Err(JournalError::Trimmed { .. }) => Ok(None),
+        Err(error) => Err(StoreError(error.to_string())),
+    }
+}
+
+/// The newest revision up to which both have the same events.
+///
+/// What a compaction has removed cannot be compared, and the histories may part there. So after a
+/// compaction, the answer needs at least one revision that both have.
+fn common(one: &View, other: &View) -> Option<Revision> {
+    let compacted = one.compact_revision().max(other.compact_revision()).max(Revision::FIRST);
+    let mut ours = one.events(compacted.next()).ok()?;
+    let mut theirs = other.events(compacted.next()).ok()?;
+
+    let mut last_same = compacted;
+    let common = loop {
+        match (ours.next(), theirs.next()) {
+            (Some(our), Some(their)) if is_same_event(&our, &their) => last_same = our.mod_revision,
+            // If either has a further event of the same revision, the histories part within it.
+            (our, their) => {
+                let parts = our.iter().chain(&their).any(|event| event.mod_revision == last_same);
+                break Revision(last_same.0 - i64::from(parts));
+            }
+        }
+    };
+    (common > compacted || compacted == Revision::FIRST).then_some(common)
+}
+
+fn is_same_event(our: &KvRef<'_>, their: &KvRef<'_>) -> bool {
+    (our.at(), our.key, our.value, our.tombstone)
+        == (their.at(), their.key, their.value, their.tombstone)
+}
+
+/// The last entry that the member with this checkpoint folder has recorded as applied.
+#[must_use]
+pub fn last_applied(folder: &Path) -> Option<Mark> {
+    checkpoint::read_applied(folder)
+}

@@ -1,0 +1,97 @@
+//! Reads Meridian's own formats: a checkpoint, or a data directory that is not in use.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use encryption::Encryption;
+use journal::{FileJournal, FileOptions, Journal, Record};
+use state::{Entry, Level, State};
+
+use super::{Progress, StoreError};
+use engine::checkpoint::{self, Written};
+use engine::level::check_stored;
+use engine::values::ValueFolder;
+use engine::{entries, recover};
+
+/// Where a data directory has its checkpoints.
+const CHECKPOINTS: &str = "checkpoints";
+
+/// The state of a checkpoint file.
+///
+/// # Errors
+/// The file is damaged.
+pub fn checkpoint(
+    path: &Path,
+    encryption: &Encryption,
+    progress: Progress<'_>,
+) -> Result<State, StoreError> {
+    let size = path.metadata().map_or(0, |file| file.len());
+    let (encryption, mut values) = (encryption.for_other_store(), ValueFolder::temporary());
+    let loaded =
+        checkpoint::load(path, &encryption, &mut values, &mut |done| progress(done, size))?;
+    // The values of a full checkpoint have just been verified with it.
+    let is_full = loaded.manifest.is_none();
+    let mut state = if is_full { loaded.state } else { checkpoint::verified(loaded.state)? };
+    state.start_new_journal();
+    Ok(state)
+}
+
+/// True if `dir` looks like a data directory.
+#[must_use]
+pub fn is_directory_of_ours(dir: &Path) -> bool {
+    let names = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    names.map(|file| file.file_name()).any(|name| name.to_string_lossy().ends_with(".journal"))
+}
+
+/// A data directory whose newest checkpoint is loaded. As at a server's start, the directory is
+/// locked and an incomplete last write is removed.
+pub struct Directory {
+    journal: Arc<dyn Journal>,
+    state: State,
+    values: ValueFolder,
+    checkpoint: Written,
+}
+
+impl Directory {
+    /// Loads the newest checkpoint.
+    ///
+    /// # Errors
+    /// The directory is in use or damaged.
+    pub fn open(
+        dir: &Path,
+        encryption: &Encryption,
+        progress: Progress<'_>,
+    ) -> Result<Self, StoreError> {
+        let opened = FileJournal::open(dir, FileOptions::default());
+        let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
+        let encryption = encryption.for_other_store();
+        let journal = encryption.journal(Arc::new(journal));
+        let (folder, mut values) = (dir.join(CHECKPOINTS), ValueFolder::temporary());
+        let (state, checkpoint) =
+            recover::from_checkpoint(Some(&folder), &encryption, &mut values, progress)?;
+        let origin = format!("the checkpoint at slot {}", state.slot());
+        check_stored(state.cluster().level(), Level::NEWEST, origin)?;
+        Ok(Self { journal, state, values, checkpoint })
+    }
+
+    /// Applies the entries after the checkpoint. The total of `progress` is estimated from those
+    /// read so far.
+    ///
+    /// # Errors
+    /// The journal is damaged.
+    pub async fn replay(self, progress: Progress<'_>) -> Result<State, StoreError> {
+        let Self { journal, state, values, checkpoint } = self;
+        let end = entries::tail(&*journal).await?;
+        let (mut count, mut bytes) = (0, 0);
+        let mut applied = |record: &Record, _: &Entry, _: &State| {
+            count += 1;
+            bytes += record.body.len() as u64;
+            progress(bytes, bytes + bytes / count * end.0.saturating_sub(record.slot.next().0));
+        };
+        let replayed =
+            recover::replay(&*journal, state, values, checkpoint, Level::NEWEST, &mut applied);
+        let mut state = checkpoint::verified(replayed.await?.state)?;
+        state.start_new_journal();
+        Ok(state)
+    }
+}

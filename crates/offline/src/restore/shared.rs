@@ -1,0 +1,170 @@
+//! Restores a state into an empty shared journal.
+//!
+//! The restore appends a marker that no member can decode, stores the state as the shared
+//! checkpoint of the marker's slot, and trims the marker away. No member can start in between, and
+//! an interrupted restore can be repeated.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use encryption::Encryption;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
+use journal::{Append, Journal, JournalError, Nonce, Object, Objects, Pieces, Slot};
+use state::{Digest, Entry, State};
+use tokio::sync::watch;
+
+use super::{Destination, Progress, StoreError};
+use engine::StoreId;
+use engine::checkpoint;
+use engine::entries::RESTORING;
+
+/// Attempts to append the marker while the outcome is unknown, and the pause between them.
+const ATTEMPTS: u32 = 10;
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A shared journal that has no entries except the markers of interrupted restores.
+pub struct EmptyJournal {
+    journal: Arc<dyn Journal>,
+    objects: Arc<dyn Objects>,
+    encryption: Encryption,
+    tail: Slot,
+}
+
+impl EmptyJournal {
+    /// Checks the journal without changing it.
+    ///
+    /// # Errors
+    /// It holds a cluster or is unavailable.
+    pub async fn check(
+        journal: Arc<dyn Journal>,
+        objects: Arc<dyn Objects>,
+        keys: &Encryption,
+    ) -> Result<Self, StoreError> {
+        let encryption = keys.for_other_store();
+        let journal = encryption.journal(journal);
+        let tail = journal.tail().await.map_err(failed)?;
+        for slot in (1..tail.0).map(Slot) {
+            match journal.read(slot, 1).await {
+                Ok(records) if records.first().is_some_and(|first| first.body == RESTORING) => {}
+                Ok(_) | Err(JournalError::Trimmed { .. } | JournalError::Encrypted(_)) => {
+                    return Err(in_use());
+                }
+                Err(error) => return Err(failed(error)),
+            }
+        }
+        Ok(Self { journal, objects, encryption, tail })
+    }
+
+    /// Keeps members from starting until [`ReservedJournal::fill`] has succeeded.
+    ///
+    /// # Errors
+    /// A member has started since the check, or the journal is unavailable.
+    pub async fn reserve(self) -> Result<ReservedJournal, StoreError> {
+        let Self { journal, objects, encryption, tail: marker } = self;
+        let (nonce, mut attempts) = (Nonce(rand::random()), 1..ATTEMPTS);
+        loop {
+            match journal.append(marker, nonce, Bytes::from_static(RESTORING)).await {
+                Append::Committed => {
+                    return Ok(ReservedJournal { journal, objects, encryption, marker });
+                }
+                Append::Lost => return Err(in_use()),
+                Append::Unknown(_) if attempts.next().is_some() => tokio::time::sleep(PAUSE).await,
+                Append::Unknown(error) | Append::Refused(error) => return Err(failed(error)),
+            }
+        }
+    }
+}
+
+/// A shared journal that ends with this restore's marker.
+pub struct ReservedJournal {
+    journal: Arc<dyn Journal>,
+    objects: Arc<dyn Objects>,
+    encryption: Encryption,
+    marker: Slot,
+}
+
+impl ReservedJournal {
+    /// The objects that are stored with the journal.
+    #[must_use]
+    pub fn objects(&self) -> &dyn Objects {
+        &*self.objects
+    }
+
+    /// Makes `state` the one that all members start from. The checkpoint file is prepared in
+    /// `scratch`.
+    ///
+    /// # Errors
+    /// The file or the journal cannot be written.
+    pub async fn fill(
+        self,
+        state: &mut State,
+        scratch: &Destination,
+        progress: Progress<'_>,
+    ) -> Result<Digest, StoreError> {
+        // The data directories of the store that this one is restored from must not be taken for
+        // its own.
+        StoreId::renew(&*self.objects).await.map_err(failed)?;
+
+        state.start_new_journal();
+        let (epoch, clock) = (state.epoch(), state.clock());
+        let empty = Entry { epoch, clock, commands: Vec::new(), origins: Vec::new() };
+        for slot in 1..=self.marker.0 {
+            state.apply(Slot(slot), &empty);
+        }
+        let (folder, pinned) = (scratch.checkpoints(), state.checkpoint());
+        let (uploaded, mut changes) = watch::channel(0);
+        let objects = CountingObjects { inner: self.objects, uploaded };
+        let upload =
+            checkpoint::replace(&folder, &pinned, &*self.journal, &objects, &self.encryption);
+        let mut upload = std::pin::pin!(upload);
+        loop {
+            tokio::select! {
+                result = &mut upload => return result.map(|()| pinned.digest()).map_err(failed),
+                Ok(()) = changes.changed() => {
+                    let done = *changes.borrow();
+                    progress(done, state.sizes().in_use.max(done));
+                }
+            }
+        }
+    }
+}
+
+/// Counts the uploaded bytes, for the progress report.
+struct CountingObjects {
+    inner: Arc<dyn Objects>,
+    uploaded: watch::Sender<u64>,
+}
+
+impl Objects for CountingObjects {
+    fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
+        let uploaded = self.uploaded.clone();
+        let count = move |piece: &Bytes| uploaded.send_modify(|bytes| *bytes += piece.len() as u64);
+        self.inner.put(name, pieces.inspect_ok(count).boxed())
+    }
+
+    fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.inner.get(name)
+    }
+
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
+        self.inner.list()
+    }
+
+    fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
+        self.inner.delete(name)
+    }
+}
+
+fn in_use() -> StoreError {
+    StoreError(
+        "the journal already holds a cluster with this token: restore with another --initial-cluster-token, or \
+         into another database or prefix; or add --replace to give up that cluster's keys"
+            .to_owned(),
+    )
+}
+
+fn failed(error: impl std::fmt::Display) -> StoreError {
+    StoreError(format!("cannot restore into the journal: {error}; run the same command again"))
+}

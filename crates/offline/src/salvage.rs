@@ -1,0 +1,289 @@
+//! Gives up the damaged values of a stopped member with a file journal.
+//!
+//! A revision never gets a second content. A key whose current value is lost is deleted at a new
+//! revision, and history is compacted just far enough that no request can ask for a lost value.
+//! Both are ordinary entries of the journal, so watchers, caches and the archive learn of them as
+//! of any other change.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use encryption::Encryption;
+use journal::{FileJournal, FileOptions, Journal, Record};
+use state::{
+    Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
+    Revision, State, StoredValues, Txn, Undecided,
+};
+
+use crate::restore::{StoreError, is_directory_of_ours};
+use engine::SystemClock;
+use engine::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
+use engine::checkpoint::salvaged;
+use engine::damage::spare;
+use engine::error::{OpenError, REPLACE, without_remedy};
+use engine::level::check_stored;
+use engine::recover;
+use engine::values::{DAMAGED, FailedReads, ValueFolder};
+
+/// Where a data directory has its checkpoints.
+const CHECKPOINTS: &str = "checkpoints";
+/// The keys that one entry deletes. So many keys of the greatest usual length still fit into it.
+const KEYS_PER_ENTRY: usize = 32;
+
+/// What [`Salvage::give_up`] removes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Loss {
+    /// The damaged values that are their key's current one. These keys are deleted.
+    pub current: Vec<DamagedValue>,
+    /// The damaged values that have been replaced or deleted since. Their keys stay as they are.
+    pub old: Vec<DamagedValue>,
+    /// The keys that were written again with `ignore_value` after their value was damaged. They are
+    /// deleted too.
+    pub rewritten: Vec<Bytes>,
+    /// The first command that cannot be replayed. Without an assumption, the lists end there.
+    pub undecided: Option<Undecided>,
+    /// The revision at which history is compacted; `None` if nothing is lost.
+    pub compact: Option<Revision>,
+}
+
+/// A locked data directory whose values have all been read. Nothing is given up until
+/// [`Salvage::give_up`].
+pub struct Salvage {
+    journal: Arc<dyn Journal>,
+    /// The same journal without encryption.
+    files: Arc<dyn Journal>,
+    folder: PathBuf,
+    encryption: Encryption,
+    state: State,
+    failed_reads: FailedReads,
+    /// A revision above all that the store can have given out, whatever the outcome of the replayed
+    /// commands was.
+    unused: Revision,
+    loss: Loss,
+}
+
+impl Salvage {
+    /// Recovers the state as a start would. If a command cannot be replayed, `comparisons_hold`
+    /// decides it.
+    ///
+    /// # Errors
+    /// The directory is in use, or has damage to something other than values.
+    pub async fn open(
+        dir: &Path,
+        encryption: &Encryption,
+        comparisons_hold: Option<bool>,
+    ) -> Result<Self, StoreError> {
+        if !is_directory_of_ours(dir) {
+            let why = format!("{} is no data directory with a file journal", dir.display());
+            return Err(StoreError(why));
+        }
+        let opened = FileJournal::open(dir, FileOptions::default());
+        let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
+        finish_interrupted(dir, &journal).await?;
+
+        encryption.adopt_stored_key();
+        let files: Arc<dyn Journal> = Arc::new(journal);
+        let mut salvage = Self {
+            journal: encryption.journal(Arc::clone(&files)),
+            files,
+            folder: dir.join(CHECKPOINTS),
+            encryption: encryption.clone(),
+            state: State::new(),
+            failed_reads: FailedReads::default(),
+            unused: Revision::FIRST,
+            loss: Loss::default(),
+        };
+
+        salvage.replay(None).await.map_err(beyond_salvage)?;
+        if spare::repair(&salvage.folder, encryption, &salvage.state.view()) > 0 {
+            salvage.replay(None).await?;
+        }
+        salvage.loss.undecided = state::undecided(&salvage.state).cloned();
+        if let (Some(_), Some(comparisons_hold)) = (&salvage.loss.undecided, comparisons_hold) {
+            salvage.replay(Some(Assumption { comparisons_hold, emptied: Vec::new() })).await?;
+        }
+
+        salvage.find_loss()?;
+        Ok(salvage)
+    }
+
+    async fn replay(&mut self, assumption: Option<Assumption>) -> Result<(), OpenError> {
+        // The memory may not hold two states.
+        self.state = State::new();
+        let mut values = ValueFolder::temporary();
+        self.failed_reads = values.failed_reads().clone();
+        let folder = Some(self.folder.as_path());
+        let (mut state, written) =
+            recover::from_checkpoint(folder, &self.encryption, &mut values, &mut |_, _| {})?;
+        check_stored(state.cluster().level(), Level::NEWEST, "the checkpoint")?;
+        *state::assumption(&mut state) = assumption;
+
+        // A command takes at most one revision.
+        let mut unused = state.revision().next();
+        let mut count = |_: &Record, entry: &Entry, _: &State| {
+            unused.0 += entry.commands.len() as i64;
+        };
+        let replay =
+            recover::replay(&*self.journal, state, values, written, Level::NEWEST, &mut count);
+        self.state = replay.await?.state;
+        self.unused = unused;
+        Ok(())
+    }
+
+    fn find_loss(&mut self) -> Result<(), StoreError> {
+        let view = self.state.view();
+        let stored = StoredValues::of(&view);
+        for value in stored.damaged() {
+            if !stored.retained(value.at).is_some_and(|kv| self.failed_reads.is_damage(&kv)) {
+                return Err(StoreError(format!("{value}; raise the limit of open files")));
+            }
+            match stored.replaced_at(&value.key, value.at) {
+                Some(replaced) => {
+                    self.loss.compact = self.loss.compact.max(Some(replaced));
+                    self.loss.old.push(value);
+                }
+                None => self.loss.current.push(value),
+            }
+        }
+
+        let emptied = state::assumption(&mut self.state).take().map(|assumed| assumed.emptied);
+        let is_empty = |key: &Bytes| view.get(key).is_some_and(|kv| kv.value.is_empty());
+        let rewritten: BTreeSet<Bytes> = emptied.into_iter().flatten().filter(is_empty).collect();
+        self.loss.rewritten = rewritten.into_iter().collect();
+
+        let deletions = self.deletions().len() as i64;
+        if self.loss.undecided.is_some() {
+            self.loss.compact = Some(Revision(self.unused.0 + deletions));
+        } else if deletions > 0 {
+            self.loss.compact = Some(Revision(view.revision().0 + deletions));
+        }
+        Ok(())
+    }
+
+    /// What is lost.
+    #[must_use]
+    pub const fn loss(&self) -> &Loss {
+        &self.loss
+    }
+
+    /// True if the replay has stopped at a command for which [`Salvage::open`] was given no
+    /// assumption.
+    #[must_use]
+    pub fn needs_assumption(&self) -> bool {
+        state::undecided(&self.state).is_some()
+    }
+
+    /// Carries out [`Salvage::loss`] durably. Can be repeated after an interruption.
+    ///
+    /// # Errors
+    /// If the directory cannot be written, an alarm forbids the changes, or an assumption is
+    /// needed.
+    pub async fn give_up(mut self) -> Result<(), StoreError> {
+        if let Some(undecided) = state::undecided(&self.state) {
+            return Err(StoreError(undecided.to_string()));
+        }
+        let Some(revision) = self.loss.compact else { return Ok(()) };
+
+        if self.loss.undecided.is_some() {
+            self.replace_history(revision).await?;
+        } else {
+            for command in self.deletions() {
+                self.commit(vec![command]).await?;
+            }
+            self.commit(vec![self.as_server(Command::Compact { revision })]).await?;
+        }
+        // A start that still finds the file only reads some values once more.
+        drop(std::fs::remove_file(self.folder.join(DAMAGED)));
+        Ok(())
+    }
+
+    /// Stores the assumed state as a checkpoint at `revision`, which no client has seen and before
+    /// which all is compacted, because the revisions up to it may have had other contents.
+    async fn replace_history(&mut self, revision: Revision) -> Result<(), StoreError> {
+        // The deletions follow from the assumption, so they go into the checkpoint only. An empty
+        // entry takes their slot, in a segment of its own so that all before it can be trimmed.
+        let slot = self.state.slot().next();
+        let mut entry = Entry {
+            epoch: self.state.epoch(),
+            clock: self.state.clock(),
+            commands: Vec::new(),
+            origins: Vec::new(),
+        };
+        self.journal.start_segment();
+        let place = (slot, random_nonce());
+        let append = append_until_known(self.journal.clone(), place, entry.encode(), Level::NEWEST);
+        if !matches!(append.await, AppendOutcome::Committed) {
+            return Err(StoreError("the journal takes no entry; check the disk".to_owned()));
+        }
+
+        entry.commands = self.deletions();
+        let state = &mut self.state;
+        check(&state.apply(slot, &entry))?;
+        let by = revision.0.abs_diff(state.revision().0);
+        state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
+
+        // An archive that no longer finds its last entry in the journal begins a new timeline.
+        salvaged::write(&self.folder, &state.checkpoint(), &self.encryption).map_err(|error| {
+            let needed = state.sizes().in_use.div_ceil(1 << 20) + 1;
+            StoreError(format!("{error}; nothing was given up, and this needs {needed} MiB there"))
+        })?;
+        Ok(salvaged::install(&self.folder, &*self.files).await?)
+    }
+
+    /// The transactions that delete the keys without a value. Each takes one revision.
+    fn deletions(&self) -> Vec<Command> {
+        let current = self.loss.current.iter().map(|value| &value.key);
+        let keys: Vec<&Bytes> = current.chain(&self.loss.rewritten).collect();
+        let delete = |key: &&Bytes| {
+            Op::DeleteRange(DeleteRange { range: KeyRange::point((*key).clone()), prev_kv: false })
+        };
+        let transaction = |keys: &[&Bytes]| {
+            let success = keys.iter().map(delete).collect();
+            self.as_server(Command::Txn(Txn { success, ..Txn::default() }))
+        };
+        keys.chunks(KEYS_PER_ENTRY).map(transaction).collect()
+    }
+
+    fn as_server(&self, command: Command) -> Command {
+        if self.state.auth().is_enabled() { command.by(Identity::Server) } else { command }
+    }
+
+    async fn commit(&mut self, commands: Vec<Command>) -> Result<(), StoreError> {
+        let clock = SystemClock::new();
+        let appended =
+            append_and_apply(&mut self.state, &self.journal, &clock, commands, Level::NEWEST);
+        let taken = || StoreError("another process writes to the journal".to_owned());
+        check(&appended.await?.ok_or_else(taken)?)
+    }
+}
+
+/// Completes a [`Salvage::give_up`] that was interrupted after it had decided on a new history, if
+/// there was one in `dir`. The store does not open before.
+///
+/// # Errors
+/// If the directory cannot be written.
+pub async fn finish_interrupted(dir: &Path, journal: &FileJournal) -> Result<(), OpenError> {
+    salvaged::install(&dir.join(CHECKPOINTS), journal).await
+}
+
+/// Explains damage after which the store's keys are not known.
+fn beyond_salvage(error: OpenError) -> StoreError {
+    let OpenError::Checkpoint(damage) = error else { return error.into() };
+    StoreError(format!(
+        "{}; this command cannot tell which keys that loses. Start the server, which rebuilds the \
+         file if its journal or its --archive still has everything. If it cannot, {REPLACE}",
+        without_remedy(&damage)
+    ))
+}
+
+fn check(outcomes: &[Outcome]) -> Result<(), StoreError> {
+    match outcomes.iter().find_map(|outcome| outcome.result.as_ref().err()) {
+        None => Ok(()),
+        Some(refusal) => Err(StoreError(format!(
+            "the store refuses the change ({refusal:?}); start it, run `etcdctl alarm disarm`, \
+             stop it and run this command again"
+        ))),
+    }
+}

@@ -1,0 +1,191 @@
+//! Begins a timeline by appending to a shared journal directly, whether members run or not.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use encryption::Encryption;
+use journal::{Journal, Objects};
+use state::{Base, Command, Identity, Level, Revision, State, Superseded, Timeline};
+
+use crate::restore::StoreError;
+use engine::Clock;
+use engine::append::append_and_apply;
+use engine::checkpoint::base::{self, Bases};
+use engine::checkpoint::{self, Written, repaired};
+use engine::entries::tail;
+use engine::incarnation::{self, Database};
+use engine::recover;
+use engine::values::ValueFolder;
+use state::{Slot, View};
+
+/// How long the command competes with a running leader for a slot.
+const CONTEST: Duration = Duration::from_secs(60);
+
+/// A timeline that a subcommand has begun.
+pub struct Begun {
+    /// The slot of its entry.
+    pub slot: Slot,
+    /// Its first revision. Everything before is compacted.
+    pub revision: Revision,
+    /// True if the revision could not be taken from the clock; see [`state::FirstRevision`].
+    pub is_clock_wrong: bool,
+    /// The keys just before the entry, with all that running members have written until then.
+    pub before: View,
+}
+
+/// The way to a store whose members share a journal.
+#[derive(Clone)]
+pub struct SharedStore {
+    /// The journal, wrapped by `encryption`.
+    pub journal: Arc<dyn Journal>,
+    /// The objects beside it.
+    pub objects: Arc<dyn Objects>,
+    /// The store's keys.
+    pub encryption: Encryption,
+    /// The database below the journal, if it tells its incarnation.
+    pub database: Option<Arc<dyn Database>>,
+    /// Gives the first revision of a timeline.
+    pub clock: Arc<dyn Clock>,
+}
+
+/// A shared store whose present state has been read. Nothing is changed until
+/// [`OpenStore::begin_timeline`].
+pub struct OpenStore {
+    store: SharedStore,
+    state: State,
+    scratch: PathBuf,
+}
+
+impl OpenStore {
+    /// Reads the store as a new member would. `scratch` is a folder for temporary files, which is
+    /// created and removed.
+    ///
+    /// # Errors
+    /// If the journal or its checkpoints cannot be read.
+    pub async fn open(store: SharedStore, scratch: &Path) -> Result<Self, StoreError> {
+        clear(scratch)?;
+        let found = recover::recover(
+            &*store.journal,
+            Some(scratch),
+            Some(&*store.objects),
+            Level::NEWEST,
+            &store.encryption,
+            &ValueFolder::temporary(),
+        )
+        .await;
+        clear(scratch)?;
+        Ok(Self { store, state: found?.state, scratch: scratch.to_owned() })
+    }
+
+    /// The state at the end of the journal, as it was when the store was opened.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Begins a timeline with `content`, or else with what the journal has. `highest_known` is the
+    /// highest revision that clients are known to have seen elsewhere. Can be repeated after an
+    /// interruption.
+    ///
+    /// # Errors
+    /// If the database does not answer, or running members leave no slot.
+    pub async fn begin_timeline(
+        mut self,
+        content: Option<State>,
+        highest_known: Revision,
+    ) -> Result<Begun, StoreError> {
+        let known = content.iter().chain([&self.state]).map(State::revision);
+        let highest = known.fold(highest_known, Revision::max);
+        let chosen = state::first_revision(self.store.clock.wall(), highest);
+        let (first, objects) = (chosen.revision, Arc::clone(&self.store.objects));
+
+        checkpoint::remove_beyond_end(&*self.store.journal, &*objects).await.map_err(failed)?;
+        if let Some(content) = &content {
+            let bases = Bases::new(&self.scratch, Some(objects), &self.store.encryption);
+            let pinned = content.checkpoint();
+            let stored = encryption::unblock(move || bases.store(first, &pinned)).await;
+            stored.flatten().map_err(failed)?;
+        }
+
+        let timeline = Timeline { first, base: content.as_ref().map(|_| Base::Everything) };
+        let before = self.append(timeline).await?;
+        let slot = self.state.slot();
+        self.finish(timeline, content).await?;
+        Ok(Begun { slot, revision: first, is_clock_wrong: chosen.is_clock_wrong, before })
+    }
+
+    /// Appends the entry after whatever running members append. Returns the keys just before it.
+    async fn append(&mut self, timeline: Timeline) -> Result<state::View, StoreError> {
+        let SharedStore { journal, clock, .. } = &self.store;
+        let deadline = clock.monotonic() + CONTEST;
+        while clock.monotonic() < deadline {
+            if tail(&**journal).await?.0 > self.state.slot().0 + 1 {
+                let (state, values) = (std::mem::take(&mut self.state), ValueFolder::temporary());
+                let (written, mut ignore) = (Written::default(), |_: &_, _: &_, _: &_| {});
+                let replay =
+                    recover::replay(&**journal, state, values, written, Level::NEWEST, &mut ignore);
+                self.state = replay.await.map_err(failed)?.state;
+            }
+
+            let before = self.state.view();
+            let commands = vec![Command::Timeline(timeline).by(Identity::Server)];
+            let appended =
+                append_and_apply(&mut self.state, journal, &**clock, commands, Level::NEWEST);
+            match appended.await.map_err(failed)?.as_deref() {
+                Some([outcome]) if outcome.result.is_ok() => return Ok(before),
+                Some(_) => return Err(failed("another timeline has begun meanwhile")),
+                None => {}
+            }
+        }
+        Err(StoreError(
+            "nothing has changed, because a leader has taken every slot for a minute: stop the \
+             members or their busiest clients, and run the command again"
+                .to_owned(),
+        ))
+    }
+
+    /// Does what members need that cannot reach the entry, or cannot read it.
+    async fn finish(self, timeline: Timeline, content: Option<State>) -> Result<(), StoreError> {
+        let SharedStore { journal, objects, encryption, database, .. } = &self.store;
+
+        // Members of a lower level stop at the entry. They start from a checkpoint that lies behind
+        // it.
+        if self.state.cluster().level() < Command::Timeline(timeline).level() {
+            let state = match content {
+                Some(content) => Superseded::of(self.state).map(|rest| rest.continue_with(content)),
+                None => Some(self.state),
+            };
+            let pinned = state.expect("a timeline with a base supersedes the state").checkpoint();
+            let replaced =
+                checkpoint::replace(&self.scratch, &pinned, &**journal, &**objects, encryption)
+                    .await;
+            clear(&self.scratch)?;
+            replaced.map_err(unfinished)?;
+        }
+
+        if let Some(present) = database.as_ref().and_then(|database| database.incarnation()) {
+            incarnation::record(&**objects, present).await.map_err(unfinished)?;
+        }
+        repaired::announce(&**objects, timeline.first).await.map_err(unfinished)
+    }
+}
+
+fn clear(scratch: &Path) -> Result<(), StoreError> {
+    base::clear(scratch);
+    if !scratch.exists() {
+        return Ok(());
+    }
+    fs::remove_dir_all(scratch).map_err(|error| StoreError::io(scratch, &error))
+}
+
+fn failed(error: impl std::fmt::Display) -> StoreError {
+    StoreError(format!("no timeline has begun: {error}; run the command again"))
+}
+
+fn unfinished(error: impl std::fmt::Display) -> StoreError {
+    StoreError(format!(
+        "the new timeline has begun, but not all members can join it yet: {error}; run the command again"
+    ))
+}

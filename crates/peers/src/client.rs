@@ -1,0 +1,367 @@
+//! The follower's end of a peer connection.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use engine::replication::{FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers};
+use futures::future::BoxFuture;
+use http::{HeaderMap, Request, Response, header};
+use http_body::{Body, Frame};
+use hyper::body::Incoming;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use state::MemberId;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::dial::{Dialer, Transport};
+use super::message::{self, Opening};
+use super::queue::Queue;
+use super::store::KnownStore;
+use super::{FOLLOW, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
+use config::Url;
+use grpc::Decoder;
+use observe::peers::{ActiveConnection, Peer, PeerMetrics};
+
+/// The HTTP/2 receive window.
+const WINDOW: u32 = 8 << 20;
+/// Messages that are ready at the same time share a frame, up to this size.
+const COALESCE_BYTES: usize = 64 << 10;
+
+/// Opens peer connections for the engine.
+#[derive(Clone, Debug)]
+pub struct PeerClient {
+    cluster: u64,
+    store: KnownStore,
+    dialer: Dialer,
+    counts: PeerMetrics,
+    timing: Timing,
+    /// Runs the connections, because the caller's runtime may lack an I/O driver.
+    runtime: Handle,
+}
+
+impl PeerClient {
+    /// A client for the members of `cluster`. `runtime` must drive I/O and time.
+    #[must_use]
+    pub fn new(cluster: u64, dialer: Dialer, runtime: Handle) -> Self {
+        Self {
+            cluster,
+            store: KnownStore::default(),
+            dialer,
+            counts: PeerMetrics::default(),
+            timing: Timing::default(),
+            runtime,
+        }
+    }
+
+    /// Names `store` to the leader.
+    #[must_use]
+    pub fn of_store(self, store: KnownStore) -> Self {
+        Self { store, ..self }
+    }
+
+    /// Replaces the default times.
+    #[must_use]
+    pub fn timed(self, timing: Timing) -> Self {
+        Self { timing, ..self }
+    }
+
+    /// Reports traffic to `counts`.
+    #[must_use]
+    pub fn counting(self, counts: PeerMetrics) -> Self {
+        Self { counts, ..self }
+    }
+}
+
+impl Peers for PeerClient {
+    fn connect(
+        &self,
+        member: MemberId,
+        peer_urls: Vec<String>,
+        hello: Hello,
+    ) -> BoxFuture<'static, Result<PeerConnection, String>> {
+        let Self { cluster, store, dialer, counts, timing, runtime } = self.clone();
+        let peer = counts.of(member.0);
+        let first = message::encode_hello(Opening {
+            cluster,
+            store: store.get(),
+            hello,
+            heartbeat: timing.heartbeat,
+        });
+        let opening = runtime.spawn(open_any(dialer, peer_urls, first, Arc::clone(&peer), timing));
+        let mut opening = AbortOnDrop(opening);
+        Box::pin(async move {
+            let opened = (&mut opening.0).await;
+            let opened = opened.unwrap_or_else(|error| Err(error.to_string()));
+            opened.map_err(|why| {
+                peer.failed();
+                format!("member {:x}: {why}", member.0)
+            })
+        })
+    }
+}
+
+struct AbortOnDrop<T>(JoinHandle<T>);
+
+impl<T> Drop for AbortOnDrop<T> {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Tries one URL after the other.
+async fn open_any(
+    dialer: Dialer,
+    urls: Vec<String>,
+    hello: Bytes,
+    peer: Arc<Peer>,
+    timing: Timing,
+) -> Result<PeerConnection, String> {
+    let limit = timing.open_timeout();
+    let mut failures = Vec::new();
+    for url in urls {
+        let opened = match Url::parse(&url) {
+            Ok(parsed) => {
+                timeout(limit, open(&dialer, &parsed, hello.clone(), &peer, timing)).await
+            }
+            Err(why) => Ok(Err(why)),
+        };
+        match opened {
+            Ok(Ok(connection)) => return Ok(connection),
+            Ok(Err(why)) => failures.push(format!("{url}: {why}")),
+            Err(_) => failures.push(format!("{url}: no answer within {limit:?}")),
+        }
+    }
+    if failures.is_empty() {
+        return Err("it has no peer URL".to_owned());
+    }
+    Err(failures.join("; "))
+}
+
+async fn open(
+    dialer: &Dialer,
+    url: &Url,
+    hello: Bytes,
+    peer: &Arc<Peer>,
+    timing: Timing,
+) -> Result<PeerConnection, String> {
+    let transport = dialer.dial(url).await?;
+    let (mut sender, connection) = handshake(transport, timing).await.map_err(|e| e.to_string())?;
+    tokio::spawn(async move { drop(connection.await) });
+    let (to_leader, to_send) = mpsc::channel(MAX_QUEUED_MESSAGES);
+    let (keep_open, closed) = oneshot::channel();
+    let authority = if url.scheme().is_unix() { "localhost" } else { url.authority() };
+    let (began, sent) = (Instant::now(), Arc::clone(peer));
+    let request = Request::post(format!("http://{authority}{FOLLOW}"))
+        .header(header::CONTENT_TYPE, "application/grpc")
+        .header(header::TE, "trailers")
+        .body(RequestBody {
+            hello: Some(hello),
+            to_leader: to_send,
+            next: None,
+            closed,
+            peer: sent,
+        })
+        .map_err(|error| error.to_string())?;
+    let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+    let mut incoming = MessageReader::of(response, peer, timing.idle_timeout())?;
+    match incoming.next().await? {
+        Some(first) if message::is_welcome(first.clone()) => {}
+        Some(_) => return Err(message::unknown_message("the first response")),
+        None => return Err("the connection closed before its first message".to_owned()),
+    }
+    peer.answered(began.elapsed());
+    let active = ActiveConnection::with(Arc::clone(peer));
+    let (queue, from_leader) = Queue::new(MAX_QUEUED_MESSAGES, MAX_QUEUED_BYTES);
+    tokio::spawn(async move {
+        let why = receive(incoming, queue).await;
+        tracing::debug!(reason = why, "the peer connection has ended");
+        // Both directions end together.
+        drop((sender, keep_open, active));
+    });
+    Ok(PeerConnection { to_leader, from_leader })
+}
+
+type Connection = http2::Connection<TokioIo<Box<dyn Transport>>, RequestBody, TokioExecutor>;
+
+async fn handshake(
+    transport: Box<dyn Transport>,
+    timing: Timing,
+) -> hyper::Result<(http2::SendRequest<RequestBody>, Connection)> {
+    http2::Builder::new(TokioExecutor::new())
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(WINDOW)
+        .initial_connection_window_size(WINDOW)
+        .keep_alive_interval(timing.ping_interval())
+        .keep_alive_timeout(timing.ping_timeout())
+        .keep_alive_while_idle(true)
+        .handshake(TokioIo::new(transport))
+        .await
+}
+
+/// Decodes the leader's messages until the connection ends, and returns the cause.
+async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -> String {
+    loop {
+        let next = tokio::select! {
+            next = incoming.next() => next,
+            () = queue.closed() => return "closed by this member".to_owned(),
+        };
+        let message = match next {
+            Ok(Some(message)) => message,
+            Ok(None) => return "closed by the leader".to_owned(),
+            Err(why) => return why,
+        };
+        let size = message.len();
+        let message = match message::decode_leader_message(message) {
+            Ok(message) => message,
+            Err(why) => {
+                tracing::error!(reason = why, "closing the connection to the leader");
+                return why;
+            }
+        };
+        if !queue.send(message, size).await {
+            return "closed by this member".to_owned();
+        }
+    }
+}
+
+/// Splits the response body into messages, with an idle time-out.
+struct MessageReader {
+    body: Incoming,
+    decoder: Decoder,
+    idle_timeout: Duration,
+    peer: Arc<Peer>,
+}
+
+impl MessageReader {
+    fn of(
+        response: Response<Incoming>,
+        peer: &Arc<Peer>,
+        idle_timeout: Duration,
+    ) -> Result<Self, String> {
+        let (head, body) = response.into_parts();
+        if !head.status.is_success() {
+            return Err(format!("it answers {}: is it the peer URL of a member?", head.status));
+        }
+        check_status(&head.headers)?;
+        let peer = Arc::clone(peer);
+        Ok(Self { body, decoder: Decoder::new(MAX_MESSAGE_BYTES, false), idle_timeout, peer })
+    }
+
+    /// The next message; none at the end. Any bytes count as a sign of life: a large entry takes
+    /// its time.
+    async fn next(&mut self) -> Result<Option<Bytes>, String> {
+        loop {
+            let message = self.decoder.message();
+            if let Some(message) = message.map_err(|status| status.message.into_owned())? {
+                return Ok(Some(message));
+            }
+            let frame = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx));
+            let frame = timeout(self.idle_timeout, frame).await.map_err(|_| "idle time-out")?;
+            let frame = match frame {
+                Some(frame) => frame.map_err(|error| error.to_string())?,
+                None => return Ok(None),
+            };
+            match frame.into_data() {
+                Ok(data) => {
+                    self.peer.received(data.len());
+                    self.decoder.push(data);
+                }
+                Err(frame) => {
+                    if let Ok(trailers) = frame.into_trailers() {
+                        check_status(&trailers)?;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Fails if the headers hold a gRPC status other than OK.
+fn check_status(headers: &HeaderMap) -> Result<(), String> {
+    let Some(code) = headers.get("grpc-status").filter(|code| *code != "0") else { return Ok(()) };
+    let text = headers.get("grpc-message").map_or(&b""[..], |text| text.as_bytes());
+    let text = String::from_utf8_lossy(text);
+    Err(format!("{text} (gRPC code {})", code.to_str().unwrap_or("?")))
+}
+
+/// The follower's messages. The body ends when their sender is dropped, and fails when the other
+/// direction ends.
+struct RequestBody {
+    hello: Option<Bytes>,
+    to_leader: mpsc::Receiver<FollowerMessage>,
+    next: Option<Bytes>,
+    /// Ready once the other direction is over.
+    closed: oneshot::Receiver<Infallible>,
+    peer: Arc<Peer>,
+}
+
+impl RequestBody {
+    /// The next message, framed.
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        if let Some(next) = self.next.take() {
+            return Poll::Ready(Some(next));
+        }
+        self.to_leader.poll_recv(cx).map(|next| next.map(message::encode_follower_message))
+    }
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = Closed;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        if Pin::new(&mut self.closed).poll(cx).is_ready() {
+            return Poll::Ready(Some(Err(Closed)));
+        }
+        if let Some(hello) = self.hello.take() {
+            self.peer.sent(hello.len());
+            return Poll::Ready(Some(Ok(Frame::data(hello))));
+        }
+        let first = match self.poll_next(cx) {
+            Poll::Ready(Some(first)) => first,
+            Poll::Ready(None) => return Poll::Ready(None),
+            Poll::Pending => return Poll::Pending,
+        };
+        let mut coalesced = BytesMut::new();
+        while first.len() + coalesced.len() < COALESCE_BYTES {
+            let Poll::Ready(Some(next)) = self.poll_next(cx) else { break };
+            if coalesced.is_empty() {
+                if first.len() + next.len() > COALESCE_BYTES {
+                    self.next = Some(next);
+                    break;
+                }
+                coalesced.extend_from_slice(&first);
+            }
+            coalesced.extend_from_slice(&next);
+            if coalesced.len() >= COALESCE_BYTES {
+                break;
+            }
+        }
+        let data = if coalesced.is_empty() { first } else { coalesced.freeze() };
+        self.peer.sent(data.len());
+        Poll::Ready(Some(Ok(Frame::data(data))))
+    }
+}
+
+#[derive(Debug)]
+struct Closed;
+
+impl fmt::Display for Closed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the peer connection is closed")
+    }
+}
+
+impl std::error::Error for Closed {}

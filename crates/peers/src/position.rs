@@ -1,0 +1,84 @@
+//! Asks another member how far it has applied the journal. Followers acknowledge no entries, so
+//! the peer connection does not tell.
+
+use std::error::Error;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, Request};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use serde_json::{Value, json};
+use state::MemberId;
+use tokio::task::JoinSet;
+
+use super::dial::Dialer;
+use config::Url;
+
+/// The HTTP route on a peer listener.
+pub const PATH: &str = "/position";
+/// The header in which a member names its cluster and itself, as `CLUSTER/MEMBER` in hexadecimal.
+const CALLER: &str = "meridian-caller";
+const TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_BODY_BYTES: usize = 4096;
+
+/// The member that asks.
+#[derive(Clone, Copy)]
+pub struct Caller {
+    pub cluster: u64,
+    pub member: MemberId,
+}
+
+impl Caller {
+    /// The caller that a request claims to come from.
+    pub fn of(headers: &HeaderMap) -> Option<Self> {
+        let (cluster, member) = headers.get(CALLER)?.to_str().ok()?.split_once('/')?;
+        let id = |text| u64::from_str_radix(text, 16).ok();
+        Some(Self { cluster: id(cluster)?, member: MemberId(id(member)?) })
+    }
+}
+
+/// The body of [`PATH`].
+pub fn describe(status: &engine::Status) -> Value {
+    json!({
+        "id": format!("{:x}", status.member.0),
+        "role": format!("{:?}", status.role).to_lowercase(),
+        "applied": status.applied.0,
+        "revision": status.revision.0,
+    })
+}
+
+/// Returns the first response from one of a member's `urls`; null if it does not tell.
+pub async fn fetch(dialer: &Dialer, caller: Caller, urls: &[String]) -> Result<Value, String> {
+    if urls.is_empty() {
+        return Err("it has no peer URL".to_owned());
+    }
+    let attempts =
+        futures::future::select_ok(urls.iter().map(|url| Box::pin(get(dialer, caller, url))));
+    match tokio::time::timeout(TIMEOUT, attempts).await {
+        Ok(result) => result.map(|(position, _)| position).map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no response within {TIMEOUT:?}")),
+    }
+}
+
+async fn get(
+    dialer: &Dialer,
+    caller: Caller,
+    url: &str,
+) -> Result<Value, Box<dyn Error + Send + Sync>> {
+    let transport = TokioIo::new(dialer.dial(&Url::parse(url)?).await?);
+    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), transport).await?;
+    // Dropping the set closes the connection.
+    let mut task = JoinSet::new();
+    task.spawn(connection);
+    let request = Request::get(format!("http://localhost{PATH}"))
+        .header(CALLER, format!("{:x}/{:x}", caller.cluster, caller.member.0))
+        .body(Empty::<Bytes>::new())?;
+    let response = sender.send_request(request).await?;
+    if !response.status().is_success() {
+        return Ok(Value::Null);
+    }
+    let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await?;
+    Ok(serde_json::from_slice(&body.to_bytes())?)
+}

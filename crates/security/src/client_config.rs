@@ -1,0 +1,66 @@
+//! Client TLS for the subcommands that call a member, configured as for etcdctl.
+
+use std::env;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use rustls::crypto::aws_lc_rs;
+use rustls::sign::SingleCertAndKey;
+use tls::{Names, ServerVerifier};
+
+use super::files::Source;
+use super::{material, sources};
+
+const CAS: &str = "ETCDCTL_CACERT";
+const CERTIFICATE: &str = "ETCDCTL_CERT";
+const KEY: &str = "ETCDCTL_KEY";
+
+/// Builds the client configuration. Without `ETCDCTL_CACERT` it trusts the system's CAs.
+///
+/// # Errors
+/// A file is unreadable or invalid.
+pub fn from_environment() -> Result<Arc<ClientConfig>, String> {
+    let path = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
+    if path(CERTIFICATE).is_some() != path(KEY).is_some() {
+        return Err(format!("{CERTIFICATE} and {KEY} go together: set both or neither"));
+    }
+    let identity = path(CERTIFICATE).zip(path(KEY));
+    let tls = ClientTls { authorities: path(CAS), identity, skip_verify: false };
+    tls.config([CAS, CERTIFICATE, KEY]).map(Arc::new)
+}
+
+/// The TLS settings of a client.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ClientTls {
+    /// `None` trusts the system's CAs.
+    pub authorities: Option<PathBuf>,
+    /// The certificate and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    pub skip_verify: bool,
+}
+
+impl ClientTls {
+    /// Reads the files. Errors call the CAs, the certificate and the key by these `names`.
+    pub fn config(&self, names: [&'static str; 3]) -> Result<ClientConfig, String> {
+        let [cas_name, cert_name, key_name] = names;
+        let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(self.verifier(cas_name)?));
+        let Some((cert, key)) = &self.identity else { return Ok(builder.with_no_client_auth()) };
+        let (cert, key) = (Source::new(cert_name, cert), Source::new(key_name, key));
+        let identity = material::identity((&cert, &cert.read()?), (&key, &key.read()?))?;
+        Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.key))))
+    }
+
+    fn verifier(&self, name: &'static str) -> Result<ServerVerifier, String> {
+        let authorities = match self.authorities.as_ref().map(|path| Source::new(name, path)) {
+            _ if self.skip_verify => return Ok(ServerVerifier::trusting_all()),
+            Some(source) => material::authorities(&source, &source.read()?, false)?,
+            None => sources::system_authorities(name)?,
+        };
+        Ok(ServerVerifier::new(Arc::new(material::roots(&authorities)), Names::Alternative))
+    }
+}

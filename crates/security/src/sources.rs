@@ -1,0 +1,178 @@
+//! Locates and reads the credential files of a [`Tls`] configuration.
+
+use std::path::PathBuf;
+
+use super::files::{Contents, Source, Stamp};
+use super::material::{self, Authority, Identity};
+use super::revoked::RevocationList;
+use config::{Side, Tls};
+
+/// Maximum reads of files that keep changing while they are read.
+const ATTEMPTS: usize = 3;
+/// Locations of the system CA bundle, in Go's search order.
+const SYSTEM_BUNDLES: [&str; 6] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/pki/tls/cacert.pem",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+#[derive(Debug)]
+pub(super) struct Sources {
+    pub(super) cert: Source,
+    pub(super) key: Source,
+    pub(super) authorities: Option<Source>,
+    pub(super) revoked: Option<Source>,
+}
+
+/// Loads the separate certificate for outgoing connections, if configured. It is unused on the
+/// client side, but etcd refuses to start with an invalid one.
+pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, String> {
+    let Some((cert, key)) = &tls.calling else { return Ok(None) };
+    let (cert_flag, key_flag) = match tls.side {
+        Side::Clients => ("--client-cert-file", "--client-key-file"),
+        Side::Peers { .. } => ("--peer-client-cert-file", "--peer-client-key-file"),
+    };
+    let (cert, key) = (Source::new(cert_flag, cert), Source::new(key_flag, key));
+    let (cert_pem, key_pem) = (cert.read()?, key.read()?);
+    material::identity((&cert, &cert_pem), (&key, &key_pem)).map(Some)
+}
+
+/// Loads the system's CAs. The error suggests `setting` as the alternative.
+pub(super) fn system_authorities(setting: &str) -> Result<Vec<Authority>, String> {
+    let source = system_bundle("the system's CAs in").ok_or_else(|| {
+        format!("cannot verify the server: the system has no CA bundle: set {setting}")
+    })?;
+    material::authorities(&source, &source.read()?, true)
+}
+
+/// Flags by side: certificate, key, CAs, revocation list.
+fn flags(tls: &Tls) -> [&'static str; 4] {
+    let auto = tls.self_signed.is_some();
+    match (tls.side, auto) {
+        (Side::Clients, false) => {
+            ["--cert-file", "--key-file", "--trusted-ca-file", "--client-crl-file"]
+        }
+        (Side::Clients, true) => {
+            ["--auto-tls", "--auto-tls", "--trusted-ca-file", "--client-crl-file"]
+        }
+        (Side::Peers { .. }, false) => {
+            ["--peer-cert-file", "--peer-key-file", "--peer-trusted-ca-file", "--peer-crl-file"]
+        }
+        (Side::Peers { .. }, true) => {
+            ["--peer-auto-tls", "--peer-auto-tls", "--peer-trusted-ca-file", "--peer-crl-file"]
+        }
+    }
+}
+
+impl Sources {
+    pub(super) fn of(tls: &Tls) -> Result<Self, String> {
+        let [cert, key, authorities, revoked] = flags(tls);
+        let authorities = match &tls.trusted_ca_file {
+            Some(path) => Some(Source::new(authorities, path)),
+            None if tls.client_cert_auth => {
+                let (without, flag) = match tls.side {
+                    Side::Clients => (
+                        "--client-cert-auth without --trusted-ca-file, the system's CAs in",
+                        "--trusted-ca-file",
+                    ),
+                    Side::Peers { .. } => (
+                        "--peer-client-cert-auth without --peer-trusted-ca-file, the system's CAs in",
+                        "--peer-trusted-ca-file",
+                    ),
+                };
+                let missing =
+                    || format!("{without} the usual locations were not found: set {flag}");
+                Some(system_bundle(without).ok_or_else(missing)?)
+            }
+            None => None,
+        };
+        Ok(Self {
+            cert: Source::new(cert, &tls.cert_file),
+            key: Source::new(key, &tls.key_file),
+            authorities,
+            revoked: tls
+                .client_crl_file
+                .as_ref()
+                .filter(|_| tls.demands_certificate())
+                .map(|path| Source::new(revoked, path)),
+        })
+    }
+
+    fn all(&self) -> [Option<&Source>; 4] {
+        [Some(&self.cert), Some(&self.key), self.authorities.as_ref(), self.revoked.as_ref()]
+    }
+
+    pub(super) fn stamps(&self) -> [Stamp; 4] {
+        self.all().map(|source| source.map_or(Stamp::Absent, Source::stamp))
+    }
+
+    /// Reads all files, and retries if any changed meanwhile.
+    pub(super) fn read(&self) -> ([Stamp; 4], [Contents; 4]) {
+        let mut stamps = self.stamps();
+        let mut attempts = 1;
+        loop {
+            let read = self.all().map(|source| source.map_or(Ok(Vec::new()), Source::read));
+            let after = self.stamps();
+            if after == stamps || attempts == ATTEMPTS {
+                return (stamps, read);
+            }
+            stamps = after;
+            attempts += 1;
+        }
+    }
+
+    pub(super) fn identity(&self, read: &[Contents; 4]) -> Result<Identity, String> {
+        let [cert, key, ..] = read;
+        let (cert, key) = (cert.as_ref()?, key.as_ref()?);
+        material::identity((&self.cert, cert), (&self.key, key))
+    }
+
+    pub(super) fn authorities(
+        &self,
+        tls: &Tls,
+        read: &[Contents; 4],
+    ) -> Result<Vec<Authority>, String> {
+        let Some(source) = &self.authorities else { return Ok(Vec::new()) };
+        let all = material::authorities(source, read[2].as_ref()?, tls.trusted_ca_file.is_none())?;
+        self.warn_if_outside_validity(&all);
+        Ok(all)
+    }
+
+    /// Warns of CAs that are expired or not yet valid.
+    pub(super) fn warn_if_outside_validity(&self, all: &[Authority]) {
+        if let Some(source) = &self.authorities {
+            material::warn_if_outside_validity(source, all, material::now());
+        }
+    }
+
+    /// Parses the revocation list and logs the result, since it decides which clients are rejected.
+    pub(super) fn revoked(&self, read: &[Contents; 4]) -> Result<RevocationList, String> {
+        let Some(source) = &self.revoked else { return Ok(RevocationList::none()) };
+        let list = read[3]
+            .as_ref()
+            .map_err(Clone::clone)
+            .and_then(|bytes| RevocationList::read(bytes).map_err(|why| source.error(&why)));
+        match &list {
+            Ok(list) => {
+                tracing::info!(file = %source, count = list.len(), "read the revocation list");
+            }
+            Err(reason) => tracing::warn!(
+                reason,
+                "the revocation list cannot be used: rejecting all clients until it is fixed"
+            ),
+        }
+        list
+    }
+}
+
+/// As in Go: `SSL_CERT_FILE`, or the first bundle that exists.
+fn system_bundle(flag: &'static str) -> Option<Source> {
+    let named = std::env::var_os("SSL_CERT_FILE").filter(|name| !name.is_empty());
+    let path = named
+        .map(PathBuf::from)
+        .or_else(|| SYSTEM_BUNDLES.iter().map(PathBuf::from).find(|path| path.is_file()));
+    path.map(|path| Source::new(flag, &path))
+}

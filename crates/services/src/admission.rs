@@ -1,0 +1,203 @@
+//! Refuses the requests that would by themselves take the process past its memory limit.
+//!
+//! That has to happen before the journal: once such a request is in an entry, every member runs out
+//! of memory when it applies it, and again at every start.
+
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use state::{
+    Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
+};
+use tokio::sync::SemaphorePermit;
+
+use super::ServerState;
+use super::response::{Halt, Reader};
+use grpc::{Code, Status};
+
+/// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its
+/// part of the index.
+const TOMBSTONE_BYTES: u64 = 42;
+/// Deletions up to this size are always admitted, so that a full store can be emptied.
+const ALWAYS_ADMITTED: u64 = 4 << 20;
+
+const TOO_MANY_DELETIONS: Status = Status::fixed(
+    Code::ResourceExhausted,
+    "meridian: deleting so many keys at once needs more memory than --memory-limit leaves; delete a \
+     part of the range and compact, or raise the limit",
+);
+
+/// Checks that an encoded `TxnRequest` fits into memory once it is decoded. An operation may take
+/// two bytes before that, and hundreds afterwards.
+pub(super) fn check_operations(server: &ServerState, request: &[u8]) -> Result<(), Status> {
+    let Some(most) = server.engine.readers().shares.operations() else { return Ok(()) };
+    if request.len() as u64 <= 2 * most || count_operations(request, most) <= most {
+        return Ok(());
+    }
+    let text = format!(
+        "meridian: --memory-limit allows {most} operations and conditions in one transaction; split it, or raise the limit"
+    );
+    Err(Status::new(Code::ResourceExhausted, text))
+}
+
+/// The number of operations and conditions, nested ones included. Stops above `most`, and skips
+/// what is malformed, which the decoder reports.
+fn count_operations(request: &[u8], most: u64) -> u64 {
+    const COMPARE: u32 = 1;
+    const NESTED_TXN: u32 = 4;
+
+    let mut count = 0;
+    let mut transactions = vec![request];
+    while let Some(txn) = transactions.pop() {
+        for (field, item) in nested_fields(txn) {
+            count += 1;
+            if count > most {
+                return count;
+            }
+            if field != COMPARE {
+                let nested = nested_fields(item).filter(|(field, _)| *field == NESTED_TXN);
+                transactions.extend(nested.map(|(_, txn)| txn).filter(|txn| !txn.is_empty()));
+            }
+        }
+    }
+    count
+}
+
+/// The fields of a message that have bytes, with their numbers.
+fn nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        loop {
+            let (field, wire_type) = decode_key(&mut message).ok()?;
+            if wire_type != WireType::LengthDelimited {
+                skip_field(wire_type, field, &mut message, DecodeContext::default()).ok()?;
+                continue;
+            }
+            let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
+            let bytes;
+            (bytes, message) = message.split_at_checked(length)?;
+            return Some((field, bytes));
+        }
+    })
+}
+
+/// Sets memory aside for the values that a command keeps with `ignore_value`. Apply writes each of
+/// them again, so a request of a few bytes adds as much data as a put of those values. Hold the
+/// result until the command is applied.
+pub(super) async fn reserve_copies<'a>(
+    server: &'a ServerState,
+    command: &Command,
+) -> Result<Option<SemaphorePermit<'a>>, Status> {
+    let mut puts = Vec::new();
+    match command.bare() {
+        Command::Put(put) if put.ignore_value => puts.push(put),
+        Command::Txn(txn) => puts_that_keep_values(txn, &mut puts),
+        _ => {}
+    }
+    if puts.is_empty() {
+        return Ok(None);
+    }
+    // Boxed, because this future is part of that of every write.
+    Box::pin(wait_for_copies(server, puts)).await.map(Some)
+}
+
+fn puts_that_keep_values<'a>(txn: &'a Txn, puts: &mut Vec<&'a Put>) {
+    for op in txn.success.iter().chain(&txn.failure) {
+        match op {
+            Op::Put(put) if put.ignore_value => puts.push(put),
+            Op::Txn(nested) => puts_that_keep_values(nested, puts),
+            _ => {}
+        }
+    }
+}
+
+async fn wait_for_copies<'a>(
+    server: &'a ServerState,
+    mut puts: Vec<&Put>,
+) -> Result<SemaphorePermit<'a>, Status> {
+    // Both branches may name a key, but only one of them runs.
+    puts.sort_unstable_by_key(|put| &put.key);
+    puts.dedup_by(|a, b| a.key == b.key);
+    let bytes: usize = {
+        let view = server.engine.view();
+        puts.iter().filter_map(|put| view.get(&put.key)).map(|kv| kv.value.len()).sum()
+    };
+
+    // One value has been written before, so it may be written again whatever its size.
+    let readers = server.engine.readers();
+    let most = readers.shares.copies() as usize;
+    if bytes > most && puts.len() > 1 {
+        let text = format!(
+            "meridian: the puts with ignore_value would copy {bytes} bytes of values, and one \
+             transaction may copy {most}; split it"
+        );
+        return Err(Status::new(Code::ResourceExhausted, text));
+    }
+
+    let permit = readers.copies.acquire_many(bytes.min(most) as u32).await;
+    // The copies that were made during the wait may have used up the memory for values.
+    server.check_quota(1).await?;
+    Ok(permit.expect("nothing closes the semaphore"))
+}
+
+/// Checks that there is memory for the tombstones of the ranges that a command may delete.
+pub(super) async fn check_deletions(server: &ServerState, command: &Command) -> Result<(), Status> {
+    let mut ranges = Vec::new();
+    match command.bare() {
+        Command::DeleteRange(delete) if !delete.range.is_point() => ranges.push(&delete.range),
+        Command::Txn(txn) => deleted_ranges(txn, &mut ranges),
+        _ => {}
+    }
+    if ranges.is_empty() {
+        return Ok(());
+    }
+    // Boxed, because this future is part of that of every transaction.
+    Box::pin(check_ranges(server, ranges)).await
+}
+
+fn deleted_ranges<'a>(txn: &'a Txn, ranges: &mut Vec<&'a KeyRange>) {
+    for op in txn.success.iter().chain(&txn.failure) {
+        match op {
+            Op::DeleteRange(delete) if !delete.range.is_point() => ranges.push(&delete.range),
+            Op::Txn(nested) => deleted_ranges(nested, ranges),
+            _ => {}
+        }
+    }
+}
+
+async fn check_ranges(server: &ServerState, mut ranges: Vec<&KeyRange>) -> Result<(), Status> {
+    let readers = server.engine.readers();
+    let view = server.engine.view();
+    let used = view.sizes().keys + view.sizes().movable;
+    // A tombstone is about as large as the key that it deletes, so there is usually room for
+    // deleting everything.
+    let Some(room) = readers.shares.deletions(used).filter(|room| *room < used) else {
+        return Ok(());
+    };
+
+    ranges.sort_unstable();
+    ranges.dedup();
+    let revision = view.revision();
+    let mut reader = Reader::new(view, revision, &readers.views);
+    let mut left = room.max(ALWAYS_ADMITTED);
+    for range in ranges {
+        let query = RangeQuery { range: range.clone(), ..RangeQuery::default() };
+        let keys = Records::new(Selection::range(query, revision), readers.allowance.clone());
+        let (_, bytes) = reader.run(Tombstones { keys, bytes: 0 }, Tombstones::measure).await?;
+        left = left.checked_sub(bytes).ok_or(TOO_MANY_DELETIONS)?;
+    }
+    Ok(())
+}
+
+/// Adds up the memory of the tombstones for a range.
+struct Tombstones {
+    keys: Records,
+    bytes: u64,
+}
+
+impl Tombstones {
+    fn measure(&mut self, view: &View, turn: &mut Turn) -> Result<u64, Halt> {
+        self.keys.visit(view, Values::Skipped, turn, |kv, _| {
+            self.bytes += kv.key.len() as u64 + TOMBSTONE_BYTES;
+            Ok::<_, Pause>(())
+        })?;
+        Ok(self.bytes)
+    }
+}

@@ -1,0 +1,381 @@
+//! Identifies the caller and checks permissions.
+//!
+//! Reads are checked here, against permissions at least as new as the data read. Commands carry the
+//! caller's identity and are checked by the state machine when they are applied.
+
+use std::sync::Arc;
+
+use engine::EngineError;
+use http::HeaderValue;
+use http2::Fields;
+use state::{
+    Auth, Command, Identity, KeyRange, LeaseId, Records, Refusal, Selection, Turn, Txn, Values,
+    View,
+};
+
+use super::response::{Halt, Reader};
+use super::{Method, ServerState};
+use grpc::{Context, Peer, Status};
+
+use security::tokens::fingerprint;
+
+/// Metadata keys of the token: that of gRPC clients, then that of the gateway.
+const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
+/// Marks a request relayed by grpc-gateway, whose certificate does not identify the user.
+const GATEWAY_MARKER: &str = "grpcgateway-accept";
+/// Leased keys checked in one access to the state machine, so that commits are not delayed.
+const KEYS_PER_BATCH: usize = 1000;
+
+/// The token and certificate name of a request, kept to identify the caller later in a stream.
+pub(super) struct StreamCredentials {
+    token: Option<HeaderValue>,
+    common_name: Option<Arc<str>>,
+}
+
+/// The access that a method requires regardless of its arguments.
+enum Access {
+    Root,
+    Authenticated,
+    /// The handler checks the arguments, or the method is open to all.
+    PerRequest,
+}
+
+/// The match is exhaustive so that a new method cannot be left unprotected.
+const fn required_access(method: Method) -> Access {
+    match method {
+        Method::Compact
+        | Method::MemberAdd
+        | Method::MemberRemove
+        | Method::MemberUpdate
+        | Method::MemberPromote
+        | Method::Defragment
+        | Method::Diagnose
+        | Method::Rollback
+        | Method::Hash
+        | Method::HashKv
+        | Method::Snapshot
+        | Method::MoveLeader
+        | Method::Downgrade => Access::Root,
+        Method::Status
+        | Method::MemberList
+        | Method::Alarm
+        | Method::LeaseGrant
+        | Method::LeaseRevoke
+        | Method::LeaseTimeToLive
+        | Method::LeaseLeases => Access::Authenticated,
+        Method::Range
+        | Method::RangeStream
+        | Method::Put
+        | Method::DeleteRange
+        | Method::Txn
+        | Method::Watch
+        | Method::LeaseKeepAlive
+        | Method::Lock
+        | Method::Unlock
+        | Method::Campaign
+        | Method::Proclaim
+        | Method::Leader
+        | Method::Observe
+        | Method::Resign
+        | Method::HealthCheck
+        | Method::HealthList
+        | Method::HealthWatch => Access::PerRequest,
+        Method::AuthEnable
+        | Method::AuthDisable
+        | Method::AuthStatus
+        | Method::Authenticate
+        | Method::UserAdd
+        | Method::UserGet
+        | Method::UserList
+        | Method::UserDelete
+        | Method::UserChangePassword
+        | Method::UserGrantRole
+        | Method::UserRevokeRole
+        | Method::RoleAdd
+        | Method::RoleGet
+        | Method::RoleList
+        | Method::RoleDelete
+        | Method::RoleGrantPermission
+        | Method::RoleRevokePermission => Access::PerRequest,
+    }
+}
+
+/// Checks the access that the method requires regardless of its arguments.
+pub(super) fn check_method(
+    server: &ServerState,
+    method: Method,
+    context: &Context,
+) -> Result<(), Status> {
+    match required_access(method) {
+        Access::PerRequest => Ok(()),
+        Access::Authenticated => check(server, context, Auth::is_authenticated),
+        Access::Root => may_administer(server, context),
+    }
+}
+
+/// The caller's identity; `None` if the request is anonymous or authentication is disabled.
+pub fn identity(
+    server: &ServerState,
+    auth: &Auth,
+    context: &Context,
+) -> Result<Option<Identity>, Status> {
+    if !auth.is_enabled() {
+        return Ok(None);
+    }
+    let common_name = certificate_user(server, context);
+    Ok(identify(server, auth, token(&context.metadata), common_name)?)
+}
+
+pub(super) fn credentials(server: &ServerState, context: &Context) -> StreamCredentials {
+    let token = token(&context.metadata).cloned();
+    StreamCredentials { token, common_name: certificate_user(server, context).cloned() }
+}
+
+/// Like [`identity`], from the saved credentials of a stream.
+pub(super) fn stream_identity(
+    server: &ServerState,
+    auth: &Auth,
+    credentials: &StreamCredentials,
+) -> Result<Option<Identity>, Refusal> {
+    if !auth.is_enabled() {
+        return Ok(None);
+    }
+    identify(server, auth, credentials.token.as_ref(), credentials.common_name.as_ref())
+}
+
+/// The authenticated user, for the audit log. An invalid token is left to the handler to report.
+pub(super) fn user_name(server: &ServerState, credentials: &StreamCredentials) -> Option<Arc<str>> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return None;
+    }
+    let Some(token) = &credentials.token else { return credentials.common_name.clone() };
+    server.authentication.tokens.identify(token_text(token), &auth)?.name().cloned()
+}
+
+/// Returns true if the peer's certificate would authenticate a user in a gRPC request.
+pub(super) fn authenticates_by_certificate(server: &ServerState, peer: &Peer) -> bool {
+    let named = peer.common_name().is_some_and(|name| !name.is_empty());
+    named && server.authentication.certificates && server.engine.auth().is_enabled()
+}
+
+fn certificate_user<'a>(server: &ServerState, context: &'a Context) -> Option<&'a Arc<str>> {
+    // In etcd the gateway is a gRPC client itself, so the HTTP client's certificate never counts.
+    let is_direct = || !context.gateway && context.metadata.get(GATEWAY_MARKER).is_none();
+    context.peer.common_name().filter(|_| server.authentication.certificates && is_direct())
+}
+
+/// A token takes precedence over the certificate, even if it is invalid.
+fn identify(
+    server: &ServerState,
+    auth: &Auth,
+    token: Option<&HeaderValue>,
+    common_name: Option<&Arc<str>>,
+) -> Result<Option<Identity>, Refusal> {
+    let Some(token) = token else {
+        let auth_revision = auth.revision();
+        return Ok(common_name.cloned().map(|name| Identity::User { name, auth_revision }));
+    };
+    let text = token_text(token);
+    let found = server.authentication.tokens.identify(text, auth);
+    if found.is_none() {
+        tracing::warn!("token-fingerprint" = fingerprint(text), "invalid auth token");
+        return Err(Refusal::InvalidAuthToken);
+    }
+    Ok(found)
+}
+
+/// Runs a permission check against the current auth state. Passes if authentication is disabled.
+fn check(
+    server: &ServerState,
+    context: &Context,
+    permits: impl FnOnce(&Auth, Option<&Identity>) -> Result<(), Refusal>,
+) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Ok(());
+    }
+    let caller = identity(server, &auth, context)?;
+    Ok(permits(&auth, caller.as_ref())?)
+}
+
+/// Checks that the caller has the root role.
+pub(super) fn may_administer(server: &ServerState, context: &Context) -> Result<(), Status> {
+    check(server, context, Auth::may_administer)
+}
+
+/// Checks read permission. Call it after taking the view, so that permissions are at least as new.
+pub(super) fn may_read(
+    server: &ServerState,
+    context: &Context,
+    range: &KeyRange,
+) -> Result<(), Status> {
+    check(server, context, |auth, caller| {
+        require_current_revision(auth, caller, auth.may_read(caller, range))
+    })
+}
+
+/// Like [`may_read`], for a read-only transaction.
+pub(super) fn may_read_txn(
+    server: &ServerState,
+    context: &Context,
+    txn: &Txn,
+) -> Result<(), Status> {
+    check(server, context, |auth, caller| {
+        require_current_revision(auth, caller, auth.may_read_txn(caller, txn))
+    })
+}
+
+/// Checks read permission for the keys attached to a lease.
+pub(super) fn may_read_keys(
+    server: &ServerState,
+    context: &Context,
+    keys: &[bytes::Bytes],
+) -> Result<(), Status> {
+    check(server, context, |auth, caller| auth.may_read_keys(caller, keys.iter().map(|key| &**key)))
+}
+
+/// As [`may_read_keys`], for keys that are too many to copy.
+pub(super) async fn may_read_selected(
+    server: &ServerState,
+    context: &Context,
+    reader: &mut Reader,
+    keys: Selection,
+) -> Result<(), Status> {
+    struct Check {
+        auth: Arc<Auth>,
+        caller: Option<Identity>,
+        keys: Records,
+        result: Result<(), Refusal>,
+    }
+
+    fn step(check: &mut Check, view: &View, turn: &mut Turn) -> Result<(), Halt> {
+        let Check { auth, caller, keys, result } = check;
+        keys.visit(view, Values::Skipped, turn, |kv, _| {
+            *result =
+                result.and_then(|()| auth.may_read_keys(caller.as_ref(), [kv.key].into_iter()));
+            Ok(())
+        })
+    }
+
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Ok(());
+    }
+    let caller = identity(server, &auth, context)?;
+    let keys = Records::new(keys, server.engine.readers().allowance.clone());
+    let (check, ()) = reader.run(Check { auth, caller, keys, result: Ok(()) }, step).await?;
+    Ok(check.result?)
+}
+
+/// Attaches the caller's identity to a command. An anonymous command is rejected here, because the
+/// state machine would reject it anyway.
+pub(super) fn as_caller(
+    server: &ServerState,
+    context: &Context,
+    command: Command,
+) -> Result<Command, Status> {
+    as_caller_within_size(server, context, command, 0)
+}
+
+/// Like [`as_caller`], and checks the request size. etcd reports an invalid token first, then the
+/// size, then a missing user.
+pub(super) fn as_caller_within_size(
+    server: &ServerState,
+    context: &Context,
+    command: Command,
+    size: usize,
+) -> Result<Command, Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return server.check_size(size).map(|()| command);
+    }
+    let caller = identity(server, &auth, context)?;
+    server.check_size(size)?;
+    let Some(caller) = caller else {
+        state::check_alarms(server.engine.status().alarms.iter(), &command)?;
+        return Err(Refusal::UserEmpty.into());
+    };
+    Ok(command.by(caller))
+}
+
+/// Renewing a lease requires the same permissions as revoking it.
+pub(super) async fn may_renew(
+    server: &ServerState,
+    credentials: &StreamCredentials,
+    id: LeaseId,
+) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Ok(());
+    }
+    let caller = stream_identity(server, &auth, credentials)?.ok_or(Refusal::UserEmpty)?;
+    if auth.may_administer(Some(&caller)).is_err() {
+        server.engine.inspect(move |state| state.may_revoke_lease(Some(&caller), id)).await??;
+    }
+    Ok(())
+}
+
+/// Checks the caller's permissions on the keys of all leases, in batches.
+pub(super) async fn may_list_leases(server: &ServerState, context: &Context) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    let caller = identity(server, &auth, context)?;
+    if auth.may_administer(caller.as_ref()).is_ok() {
+        return Ok(());
+    }
+    let mut after = None;
+    loop {
+        let caller = caller.clone();
+        let batch = move |state: &state::State| {
+            state.may_list_leases(caller.as_ref(), after, KEYS_PER_BATCH)
+        };
+        after = server.engine.inspect(batch).await??;
+        if after.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Removes expired tokens from the state machine every second, until the engine stops.
+pub(super) async fn sweep_tokens(server: &ServerState) {
+    let mut ticker = tokio::time::interval(std::time::Duration::from_secs(1));
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        ticker.tick().await;
+        let auth = server.engine.auth();
+        let expired = server.authentication.tokens.expired(&auth);
+        if expired.is_empty() {
+            continue;
+        }
+        let command = Command::Auth(state::AuthChange::TokenExpire { digests: expired });
+        match server.engine.commit_internal(command).await {
+            Ok(_) => {}
+            Err(EngineError::Stopped) => return,
+            Err(error) => tracing::warn!(%error, "cannot remove expired tokens"),
+        }
+    }
+}
+
+/// Rejects an otherwise permitted read if the token has an outdated auth revision.
+fn require_current_revision(
+    auth: &Auth,
+    caller: Option<&Identity>,
+    result: Result<(), Refusal>,
+) -> Result<(), Refusal> {
+    result?;
+    match caller {
+        Some(Identity::User { auth_revision, .. }) if *auth_revision != auth.revision() => {
+            Err(Refusal::AuthOldRevision)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn token(metadata: &Fields) -> Option<&HeaderValue> {
+    TOKEN_KEYS.iter().find_map(|name| metadata.get(name))
+}
+
+fn token_text(token: &HeaderValue) -> &str {
+    let text = token.to_str().unwrap_or_default();
+    text.strip_prefix("Bearer ").unwrap_or(text)
+}

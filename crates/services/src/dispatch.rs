@@ -1,0 +1,392 @@
+//! The entry point of every client request: common checks, then dispatch to the method's handler.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::Engine;
+use engine::timeline::Bases;
+use http2::Fields;
+
+use super::audit::Auditor;
+use super::rollback::{self, Rollbacks};
+use super::server::{Authentication, Identity, Limits, ServerState};
+use super::shutdown::Shutdown;
+use super::snapshot::SnapshotLimit;
+use super::{
+    Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, kv, leader,
+    lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
+};
+use audit::AuditLog;
+use config::Config;
+use grpc::{Context, Kind, Messages, Payload, Peer, RequestRoom, Requests, Service, Status};
+use observe::metrics::{Meter, Metrics, Settings};
+use observe::spans::CallSpan;
+use wire::etcdserverpb as pb;
+use wire::status;
+
+/// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
+/// clone; every connection holds one.
+#[derive(Clone)]
+pub struct Services {
+    server: Arc<ServerState>,
+    snapshots: SnapshotLimit,
+    shutdown: Shutdown,
+    request_room: Option<RequestRoom>,
+    auditor: Option<Arc<Auditor>>,
+    config: Option<Arc<tokio::sync::Mutex<Config>>>,
+    rollbacks: Option<Rollbacks>,
+}
+
+impl Services {
+    /// Services with default authentication. Store metrics need `metrics.store` as the engine's
+    /// observer.
+    #[must_use]
+    pub fn new(engine: Engine, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
+        let authentication = Authentication::default();
+        let shared_journal = None;
+        Self::of(ServerState { engine, identity, limits, metrics, authentication, shared_journal })
+    }
+
+    /// Services without an audit log.
+    #[must_use]
+    pub fn of(server: ServerState) -> Self {
+        Self {
+            request_room: server.engine.readers().shares.large_requests().map(RequestRoom::new),
+            server: Arc::new(server),
+            snapshots: SnapshotLimit::default(),
+            shutdown: Shutdown::default(),
+            auditor: None,
+            config: None,
+            rollbacks: None,
+        }
+    }
+
+    /// Records requests in `log`, if there is one.
+    #[must_use]
+    pub fn with_audit_log(self, log: Option<AuditLog>) -> Self {
+        let auditor = log.map(|log| Arc::new(Auditor::new(Arc::clone(&self.server), log)));
+        Self { auditor, ..self }
+    }
+
+    /// Enables the Doctor service, which examines the files and the database of `config`.
+    pub fn with_doctor(self, config: &Config) -> Self {
+        Self { config: Some(Arc::new(config.clone().into())), ..self }
+    }
+
+    /// Enables the Timeline service, if the member has an archive too.
+    pub fn with_rollback(self, bases: Bases) -> Self {
+        Self { rollbacks: Some(Rollbacks::new(bases)), ..self }
+    }
+
+    pub fn audit_log(&self) -> Option<&AuditLog> {
+        self.auditor.as_ref().map(|auditor| &*auditor.log)
+    }
+
+    /// Ends the calls that would never finish, now and from now on.
+    pub fn begin_shutdown(&self) {
+        // Clients cannot renew their leases here any more, so none may expire while other calls
+        // finish.
+        self.engine.leases().stop_expiry();
+        self.shutdown.begin();
+    }
+
+    /// Writes the remaining audit records, within a time limit. Call it after connections have
+    /// closed.
+    pub async fn flush_audit_log(&self) {
+        if let Some(auditor) = &self.auditor {
+            auditor.flush().await;
+        }
+    }
+
+    /// Creates the metrics, with counters for every method.
+    #[must_use]
+    pub fn metrics(settings: Settings) -> Metrics {
+        Metrics::new(Method::ALL.iter().map(|method| method.name()), settings)
+    }
+
+    /// Removes expired tokens until the engine stops.
+    pub async fn sweep_tokens(self) {
+        authorize::sweep_tokens(&self).await;
+    }
+
+    /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
+    pub fn authenticates_by_certificate(&self, peer: &Peer) -> bool {
+        authorize::authenticates_by_certificate(self, peer)
+    }
+
+    /// Checks that the caller has the root role, if authentication is enabled.
+    ///
+    /// # Errors
+    /// The status with which a root-only method refuses this caller.
+    pub fn may_administer(&self, context: &Context) -> Result<(), Status> {
+        authorize::may_administer(self, context)
+    }
+
+    async fn handle_unary(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        self.check_learner(method, &message)?;
+        self.intercept(method, context)?;
+        usage::count(self, method, context, message.len());
+        let started = Instant::now();
+        let result = self.dispatch(method, context, message.clone()).await;
+        let took = started.elapsed();
+        if took > self.limits.warn_request_after {
+            slow::log_slow_request(method, context.peer.address, took, &message, &result);
+        }
+        result
+    }
+
+    async fn handle_server_stream(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Messages, Status> {
+        self.check_learner(method, &message)?;
+        self.intercept(method, context)?;
+        usage::count(self, method, context, message.len());
+        authorize::check_method(self, method, context)?;
+        match method {
+            Method::RangeStream => range::range_stream(self, context, decode(message)?).await,
+            Method::Observe => {
+                let leaders = election::observe(&self.server, context.clone(), &decode(message)?);
+                Ok(self.shutdown.interrupt_stream(leaders))
+            }
+            Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
+            Method::Rollback => {
+                rollback::rollback(self, self.rollbacks.as_ref(), decode(message)?).await
+            }
+            Method::HealthWatch => {
+                Ok(self.shutdown.interrupt_stream(health::watch(&decode(message)?)))
+            }
+            other => Err(other.misrouted()),
+        }
+    }
+
+    fn handle_bidirectional(
+        &self,
+        method: Method,
+        context: &Context,
+        requests: Requests,
+    ) -> Result<Messages, Status> {
+        self.check_learner(method, &Bytes::new())?;
+        self.intercept(method, context)?;
+        usage::count(self, method, context, 0);
+        let responses = match method {
+            Method::Watch => watch::watch(&self.server, context, requests),
+            Method::LeaseKeepAlive => lease::keep_alive(&self.server, context, requests),
+            other => return Err(other.misrouted()),
+        };
+        Ok(self.shutdown.interrupt_stream(leader::require_for_stream(self, context, responses)))
+    }
+
+    /// As in etcd, a learner serves only serializable ranges, status and snapshots.
+    fn check_learner(&self, method: Method, message: &Bytes) -> Result<(), Status> {
+        if !self.engine.cluster().is_learner() {
+            return Ok(());
+        }
+        let serializable = || {
+            let request: Result<pb::RangeRequest, _> = decode(message.clone());
+            request.is_ok_and(|request| request.serializable)
+        };
+        match method {
+            Method::Status | Method::Snapshot | Method::Diagnose => Ok(()),
+            Method::Range if serializable() => Ok(()),
+            _ => Err(status::NOT_FOR_LEARNERS),
+        }
+    }
+
+    /// The work of etcd's interceptor: counts the client version and checks `hasleader`.
+    fn intercept(&self, method: Method, context: &Context) -> Result<(), Status> {
+        let version = match context.metadata.get("client-api-version") {
+            Some(version) => std::str::from_utf8(version.as_bytes())
+                .map_err(|_| status::INVALID_CLIENT_VERSION)?,
+            None => "unknown",
+        };
+        self.metrics.client(version, method.name().kind);
+        if leader::is_required(context) && !self.has_leader() {
+            return Err(status::NO_LEADER);
+        }
+        Ok(())
+    }
+
+    async fn dispatch(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        match method {
+            Method::Range => range::range(self, context, message).await,
+            Method::Put => kv::put(self, context, message).await,
+            Method::DeleteRange => kv::delete_range(self, context, message).await,
+            Method::Txn => kv::txn(self, context, message).await,
+            other => Box::pin(self.dispatch_infrequent(other, context, message)).await,
+        }
+    }
+
+    /// Infrequent methods. Their future is boxed to keep that of the KV methods small.
+    async fn dispatch_infrequent(
+        &self,
+        method: Method,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        authorize::check_method(self, method, context)?;
+        match method {
+            Method::Compact => reply(&kv::compact(self, context, decode(message)?).await?),
+            Method::LeaseGrant => reply(&lease::grant_message(self, context, message).await?),
+            Method::LeaseRevoke => reply(&lease::revoke(self, context, decode(message)?).await?),
+            Method::LeaseTimeToLive => lease::time_to_live(self, context, decode(message)?).await,
+            Method::LeaseLeases => reply(&lease::list(self, context).await?),
+            Method::MemberList => reply(&cluster::member_list(self, decode(message)?).await?),
+            Method::MemberAdd => {
+                reply(&cluster::member_add(self, context, decode(message)?).await?)
+            }
+            Method::MemberRemove => {
+                reply(&cluster::member_remove(self, context, decode(message)?).await?)
+            }
+            Method::MemberUpdate => reply(&cluster::member_update(self, context, message).await?),
+            Method::MemberPromote => {
+                reply(&cluster::member_promote(self, context, decode(message)?).await?)
+            }
+            Method::Alarm => reply(&maintenance::alarm(self, context, decode(message)?).await?),
+            Method::Status => reply(&maintenance::status(self)),
+            Method::Defragment => reply(&maintenance::defragment(self)),
+            Method::Hash => reply(&maintenance::hash(self).await?),
+            Method::HashKv => reply(&maintenance::hash_kv(self, decode(message)?).await?),
+            Method::MoveLeader => reply(&maintenance::move_leader(self, decode(message)?).await?),
+            Method::Downgrade => {
+                reply(&downgrade::downgrade(self, context, decode(message)?).await?)
+            }
+            Method::Diagnose => reply(&doctor::diagnose(self, self.config.as_deref()).await?),
+            Method::HealthCheck => reply(&health::check(&decode(message)?)?),
+            Method::HealthList => reply(&health::list()),
+            other if other.name().service == "etcdserverpb.Auth" => {
+                auth::handle(self, other, context, message).await
+            }
+            other => self.dispatch_concurrency(other, context.clone(), message).await,
+        }
+    }
+
+    /// The Lock and Election services, whose requests can block until the client cancels them.
+    async fn dispatch_concurrency(
+        &self,
+        method: Method,
+        context: Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        match method {
+            Method::Lock => {
+                let waiting = lock::lock(&self.server, context, decode(message)?);
+                reply(&self.shutdown.interrupt(waiting).await?)
+            }
+            Method::Unlock => reply(&lock::unlock(&self.server, context, decode(message)?).await?),
+            Method::Campaign => {
+                let waiting = election::campaign(&self.server, context, decode(message)?);
+                reply(&self.shutdown.interrupt(waiting).await?)
+            }
+            Method::Proclaim => {
+                reply(&election::proclaim(&self.server, context, decode(message)?).await?)
+            }
+            Method::Leader => {
+                reply(&election::leader(&self.server, context, decode(message)?).await?)
+            }
+            Method::Resign => {
+                reply(&election::resign(&self.server, context, decode(message)?).await?)
+            }
+            other => Err(other.misrouted()),
+        }
+    }
+}
+
+impl Deref for Services {
+    type Target = ServerState;
+
+    fn deref(&self) -> &ServerState {
+        &self.server
+    }
+}
+
+impl Service for Services {
+    type Method = Method;
+
+    fn route(&self, path: &str) -> Result<(Method, Kind), Status> {
+        let method = Method::of_path(path)?;
+        Ok((method, method.name().kind))
+    }
+
+    fn meter(&self, method: Method) -> Meter {
+        Meter::start(&self.metrics, method as usize)
+    }
+
+    fn is_endless(&self, method: Method) -> bool {
+        matches!(
+            method,
+            Method::Watch | Method::LeaseKeepAlive | Method::Observe | Method::HealthWatch
+        )
+    }
+
+    fn request_room(&self) -> Option<&RequestRoom> {
+        self.request_room.as_ref()
+    }
+
+    fn waits_for_others(&self, method: Method) -> bool {
+        matches!(method, Method::Lock | Method::Campaign)
+    }
+
+    fn start_span(&self, method: Method, headers: &Fields) -> Option<Arc<CallSpan>> {
+        self.metrics.spans.as_ref()?.begin(method.name(), headers)
+    }
+
+    fn rejected(&self, method: Method, context: &Context, status: &Status) {
+        if let Some(auditor) = &self.auditor {
+            auditor.rejected(method, context, status);
+        }
+    }
+
+    async fn unary(
+        &self,
+        method: Method,
+        context: Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        let Some(auditor) = &self.auditor else {
+            return self.handle_unary(method, &context, message).await;
+        };
+        let handler = self.handle_unary(method, &context, message.clone());
+        Box::pin(auditor.unary(method, &context, message, handler)).await
+    }
+
+    async fn server_stream(
+        &self,
+        method: Method,
+        context: Context,
+        message: Bytes,
+    ) -> Result<Messages, Status> {
+        let Some(auditor) = &self.auditor else {
+            return self.handle_server_stream(method, &context, message).await;
+        };
+        let handler = self.handle_server_stream(method, &context, message.clone());
+        Box::pin(auditor.server_stream(method, &context, message, handler)).await
+    }
+
+    fn bidirectional(
+        &self,
+        method: Method,
+        context: Context,
+        requests: Requests,
+    ) -> Result<Messages, Status> {
+        let handler = |requests| self.handle_bidirectional(method, &context, requests);
+        match &self.auditor {
+            Some(auditor) => auditor.bidirectional(method, &context, requests, handler),
+            None => handler(requests),
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! The KV service's writes: put, delete, transaction, compaction. Reads are in `range.rs`.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::Committed;
+use state::{Command, OpReply, ReadOnlyTxn, Reply, Revision, Txn, View};
+
+use super::response::{self, Failure, Reader, UnaryResponse};
+use super::{ServerState, admission, authorize, decode, range, translate, unexpected_reply};
+use grpc::{Context, Payload, Status};
+use observe::request;
+use pb::request_op::Request;
+use wire::etcdserverpb as pb;
+
+/// Bytes that etcd's quota charges per key, in addition to key and value.
+const KEY_OVERHEAD: usize = 256;
+
+/// A request that has been executed, and whose response is still to be made.
+pub(super) struct Executed {
+    /// The revision after it.
+    pub(super) revision: Revision,
+    pub(super) reply: OpReply,
+    /// Has the records that the reply selects, if it selects any.
+    pub(super) view: Option<Arc<View>>,
+    /// True if it went through the journal.
+    is_committed: bool,
+}
+
+impl Executed {
+    fn of(Committed { outcome, view }: Committed) -> Result<Self, Status> {
+        let reply = match outcome.result? {
+            Reply::Put { prev_kv } => OpReply::Put { prev_kv },
+            Reply::DeleteRange { deleted, prev_kvs } => OpReply::DeleteRange { deleted, prev_kvs },
+            Reply::Txn(txn) => OpReply::Txn(txn),
+            _ => return Err(unexpected_reply()),
+        };
+        Ok(Self { revision: outcome.revision, reply, view, is_committed: true })
+    }
+
+    async fn respond(self, server: &ServerState) -> Result<Payload, Status> {
+        let Self { revision, reply, view, is_committed } = self;
+        let readers = server.engine.readers();
+        let header = server.header(revision);
+        let Some(view) = view else {
+            return Ok(Payload::Whole(response::without_records(header, reply)));
+        };
+
+        // Boxed, because this future is part of that of every write.
+        Box::pin(async move {
+            let explain = move |failure: Failure| {
+                if is_committed { failure.after_write(revision) } else { failure.into() }
+            };
+            let response = UnaryResponse::of_op(header, reply, &readers.allowance);
+            let mut reader = Reader::new(view, response.oldest_revision(), &readers.views);
+            let measured = reader.run(response, UnaryResponse::measure).await;
+            let (response, _) = measured.map_err(explain)?;
+            response::deliver(reader, response, &server.metrics, explain).await
+        })
+        .await
+    }
+}
+
+pub(super) async fn put(
+    server: &ServerState,
+    context: &Context,
+    message: Bytes,
+) -> Result<Payload, Status> {
+    let size = message.len();
+    let request: pb::PutRequest = decode(message)?;
+    server.check_quota(put_cost(&request)).await?;
+    let command = authorize::as_caller_within_size(
+        server,
+        context,
+        Command::Put(translate::put(request)?),
+        size,
+    )?;
+    let copies = admission::reserve_copies(server, &command).await?;
+    let committed = server.commit_for_response(command).await?;
+    drop(copies);
+    Executed::of(committed)?.respond(server).await
+}
+
+pub(super) async fn delete_range(
+    server: &ServerState,
+    context: &Context,
+    message: Bytes,
+) -> Result<Payload, Status> {
+    let size = message.len();
+    delete(server, context, decode(message)?, size).await?.respond(server).await
+}
+
+/// Commits a delete request of `size` bytes.
+pub(super) async fn delete(
+    server: &ServerState,
+    context: &Context,
+    request: pb::DeleteRangeRequest,
+    size: usize,
+) -> Result<Executed, Status> {
+    let command = Command::DeleteRange(translate::delete_range(request)?);
+    let command = authorize::as_caller_within_size(server, context, command, size)?;
+    admission::check_deletions(server, &command).await?;
+    Executed::of(server.commit_for_response(command).await?)
+}
+
+pub(super) async fn txn(
+    server: &ServerState,
+    context: &Context,
+    message: Bytes,
+) -> Result<Payload, Status> {
+    let size = message.len();
+    admission::check_operations(server, &message)?;
+    let request = decode(message)?;
+    transact(server, context, request, size).await?.respond(server).await
+}
+
+/// Executes a transaction request of `size` bytes.
+pub(super) async fn transact(
+    server: &ServerState,
+    context: &Context,
+    request: pb::TxnRequest,
+    size: usize,
+) -> Result<Executed, Status> {
+    server.check_quota(txn_cost(&request)).await?;
+    let (txn, serializable) = translate::txn(request, server.limits.max_txn_ops)?;
+    if txn.is_read_only() {
+        return Box::pin(read_only_txn(server, context, txn, serializable)).await;
+    }
+    let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
+    admission::check_deletions(server, &command).await?;
+    let _copies = admission::reserve_copies(server, &command).await?;
+    Executed::of(server.commit_for_response(command).await?)
+}
+
+/// Executes a read-only transaction on a view, without a journal entry.
+async fn read_only_txn(
+    server: &ServerState,
+    context: &Context,
+    txn: Txn,
+    serializable: bool,
+) -> Result<Executed, Status> {
+    let started = Instant::now();
+    let view = server.read_view(serializable).await?;
+    authorize::may_read_txn(server, context, &txn)?;
+
+    let readers = server.engine.readers();
+    let revision = view.revision();
+    let txn = ReadOnlyTxn::new(txn, &view, readers.allowance.clone());
+    let mut reader = Reader::new(view, txn.oldest_revision(), &readers.views);
+    let (txn, succeeded) = reader.run(txn, |txn, view, turn| Ok(txn.decide(view, turn)?)).await?;
+
+    let reply = txn.reply(succeeded);
+    let describe = || request::of_txn(txn.txn());
+    range::record_read(server, "read-only txn ", started, reply.is_ok(), describe, String::new);
+    let reply = reply?;
+    server.metrics.store.operations.txn(txn.txn(), &reply);
+
+    let view = Some(reader.into_view()?);
+    Ok(Executed { revision, reply: OpReply::Txn(reply), view, is_committed: false })
+}
+
+pub(super) async fn compact(
+    server: &ServerState,
+    context: &Context,
+    request: pb::CompactionRequest,
+) -> Result<pb::CompactionResponse, Status> {
+    let revision = Revision(request.revision);
+    let command = authorize::as_caller(server, context, Command::Compact { revision })?;
+    let outcome = server.commit(command).await?;
+    if request.physical {
+        server.engine.wait_for_compaction().await?;
+    }
+    let Reply::Compact = outcome.result? else { return Err(unexpected_reply()) };
+    Ok(pb::CompactionResponse { header: Some(server.header(outcome.revision)) })
+}
+
+fn put_cost(put: &pb::PutRequest) -> usize {
+    KEY_OVERHEAD + put.key.len() + put.value.len()
+}
+
+/// The cost of the more expensive branch.
+fn txn_cost(txn: &pb::TxnRequest) -> usize {
+    let cost = |ops: &[pb::RequestOp]| -> usize {
+        ops.iter()
+            .map(|op| match &op.request {
+                Some(Request::RequestPut(put)) => put_cost(put),
+                Some(Request::RequestTxn(txn)) => txn_cost(txn),
+                _ => 0,
+            })
+            .sum()
+    };
+    cost(&txn.success).max(cost(&txn.failure))
+}

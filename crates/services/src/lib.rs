@@ -1,0 +1,60 @@
+//! etcd's gRPC services, one file each. `services.rs` dispatches a request to its handler, which
+//! validates and translates it and calls the engine through [`ServerState`].
+
+mod admission;
+mod audit;
+mod auth;
+mod authorize;
+mod claim;
+mod cluster;
+mod dispatch;
+mod doctor;
+mod downgrade;
+mod election;
+mod health;
+mod kv;
+mod leader;
+mod lease;
+mod lock;
+mod maintenance;
+mod methods;
+mod range;
+mod response;
+mod rollback;
+mod server;
+mod shutdown;
+mod size;
+mod slow;
+mod snapshot;
+mod throttle;
+pub mod translate;
+mod usage;
+mod version;
+mod watch;
+
+use bytes::Bytes;
+
+pub use authorize::identity;
+pub use dispatch::Services;
+pub use maintenance::MIN_DB_SIZE;
+pub use methods::Method;
+pub use server::{Authentication, Identity, Limits, ServerState};
+pub use version::{ETCD_VERSION, VERSION};
+
+use grpc::{Code, Payload, Status, frame};
+
+fn decode<M: prost::Message + Default>(message: Bytes) -> Result<M, Status> {
+    M::decode(message).map_err(|error| {
+        Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
+    })
+}
+
+#[allow(clippy::unnecessary_wraps)]
+fn reply(message: &impl prost::Message) -> Result<Payload, Status> {
+    Ok(Payload::Whole(frame(message)))
+}
+
+/// The state machine's reply does not match the command. This bug fails only the one request.
+fn unexpected_reply() -> Status {
+    Status::fixed(Code::Internal, "meridian: internal error: unexpected response type")
+}

@@ -1,0 +1,180 @@
+//! The Maintenance service: status, alarms, hashes and leadership transfer.
+
+use std::time::{Duration, Instant};
+
+use engine::EngineError;
+use state::{AlarmAction, AlarmType, Command, MemberId, Reply, Revision};
+
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::response::run_blocking;
+use super::version::{ETCD_VERSION, version_of};
+use super::{ServerState, authorize, cluster, translate, unexpected_reply};
+use grpc::{Context, Status};
+use pb::alarm_request::AlarmAction as Action;
+use wire::etcdserverpb as pb;
+use wire::status;
+
+/// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
+pub const MIN_DB_SIZE: u64 = 4096;
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A hash reads the whole store and cannot be interrupted, so one runs at a time.
+static HASHES: Semaphore = Semaphore::const_new(1);
+
+pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
+    let status = server.engine.status();
+    let downgrade = status.cluster.downgrade();
+    let storage_version = version_of(&status.cluster);
+    let mut errors = Vec::new();
+    if status.leader.0 == 0 {
+        errors.push("etcdserver: no leader".to_owned());
+    }
+    errors.extend(status.alarms.iter().map(alarm_text));
+    let refused = engine::WritesRefused::of(&status);
+    errors.extend(refused.filter(|it| *it != engine::WritesRefused::Quota).map(|it| it.describe()));
+    pb::StatusResponse {
+        header: Some(server.current_header()),
+        version: ETCD_VERSION.to_owned(),
+        db_size: signed(status.allocated_bytes.max(MIN_DB_SIZE)),
+        leader: status.leader.0,
+        raft_index: status.durable.0,
+        raft_term: status.epoch.0,
+        raft_applied_index: status.applied.0,
+        errors,
+        db_size_in_use: signed(status.in_use_bytes),
+        is_learner: server.engine.cluster().is_learner(),
+        storage_version: storage_version.to_string(),
+        db_size_quota: status.quota.map_or(-1, signed),
+        downgrade_info: Some(pb::DowngradeInfo {
+            enabled: downgrade.is_some(),
+            target_version: downgrade.map_or_else(String::new, |to| to.to_string()),
+        }),
+    }
+}
+
+pub(super) async fn alarm(
+    server: &ServerState,
+    context: &Context,
+    request: pb::AlarmRequest,
+) -> Result<pb::AlarmResponse, Status> {
+    let alarm = translate::alarm_type(request.alarm);
+    let action = match Action::try_from(request.action) {
+        Ok(Action::Activate) => AlarmAction::Activate,
+        Ok(Action::Deactivate) => AlarmAction::Deactivate,
+        Ok(Action::Get) | Err(_) => return list_alarms(server, alarm).await,
+    };
+    authorize::may_administer(server, context)?;
+    // Alarm type NONE changes nothing, but the response is still linearizable.
+    let Some(alarm) = alarm else {
+        server.engine.linearizable_view().await?;
+        return alarm_response(server, Vec::new());
+    };
+    let command = Command::Alarm { action, member: MemberId(request.member_id), alarm };
+    let outcome = server.commit(authorize::as_caller(server, context, command)?).await?;
+    let Reply::Alarm(alarms) = outcome.result? else { return Err(unexpected_reply()) };
+    alarm_response(server, alarms)
+}
+
+async fn list_alarms(
+    server: &ServerState,
+    only: Option<AlarmType>,
+) -> Result<pb::AlarmResponse, Status> {
+    server.engine.linearizable_view().await?;
+    let mut alarms = server.engine.status().alarms;
+    alarms.retain(|alarm| only.is_none_or(|only| alarm.alarm == only));
+    alarm_response(server, alarms)
+}
+
+#[allow(clippy::unnecessary_wraps)]
+fn alarm_response(
+    server: &ServerState,
+    alarms: Vec<state::Alarm>,
+) -> Result<pb::AlarmResponse, Status> {
+    let alarms = alarms.iter().map(translate::alarm_member).collect();
+    Ok(pb::AlarmResponse { header: Some(server.current_header()), alarms })
+}
+
+/// A no-op with etcd's log lines and metric: space is reclaimed continuously.
+pub(super) fn defragment(server: &ServerState) -> pb::DefragmentResponse {
+    let started = Instant::now();
+    tracing::info!("starting defragment");
+    tracing::info!("finished defragment");
+    server.metrics.store.defragment.observe(started.elapsed());
+    pb::DefragmentResponse { header: None }
+}
+
+/// Transfers leadership. A transfer to the current leader succeeds without effect.
+pub(super) async fn move_leader(
+    server: &ServerState,
+    request: pb::MoveLeaderRequest,
+) -> Result<pb::MoveLeaderResponse, Status> {
+    let engine = server.engine.status();
+    if engine.leader != engine.member {
+        return Err(status::NOT_LEADER);
+    }
+    let target = MemberId(request.target_id);
+    let members = engine.cluster.members();
+    if members.is_empty() {
+        cluster::check_is_local(server, target.0).map_err(|_| status::BAD_TRANSFEREE)?;
+    } else if members.get(&target).is_none_or(|member| member.learner) {
+        return Err(status::BAD_TRANSFEREE);
+    }
+    if target != engine.member {
+        tracing::info!(to = %format_args!("{:x}", target.0), "leadership transfer starting");
+        let moved =
+            timeout(TRANSFER_TIMEOUT, server.engine.cluster().transfer_leadership(Some(target)))
+                .await;
+        let moved = moved.unwrap_or(Err(EngineError::Timeout));
+        moved.map_err(|reason| {
+            tracing::warn!(%reason, "leadership transfer failed");
+            status::TRANSFER_TIMED_OUT
+        })?;
+        tracing::info!("leadership transfer finished");
+    }
+    Ok(pb::MoveLeaderResponse { header: None })
+}
+
+pub(super) async fn hash(server: &ServerState) -> Result<pb::HashResponse, Status> {
+    let started = Instant::now();
+    let view = server.engine.serializable_view()?;
+    let header = Some(server.header(view.revision()));
+    let hashed = run_blocking(&HASHES, move || view.hash(Revision(0))).await??;
+    server.metrics.store.hash.observe(started.elapsed());
+    Ok(pb::HashResponse { header, hash: hashed.hash })
+}
+
+pub(super) async fn hash_kv(
+    server: &ServerState,
+    request: pb::HashKvRequest,
+) -> Result<pb::HashKvResponse, Status> {
+    let started = Instant::now();
+    let view = server.engine.serializable_view()?;
+    let header = Some(server.header(view.revision()));
+    let revision = Revision(request.revision);
+    let hashed = run_blocking(&HASHES, move || view.hash(revision)).await??;
+    server.metrics.store.hash_revision.observe(started.elapsed());
+    Ok(pb::HashKvResponse {
+        header,
+        hash: hashed.hash,
+        compact_revision: hashed.compact_revision.0,
+        hash_revision: hashed.revision.0,
+    })
+}
+
+/// Formats an alarm as in etcd's `StatusResponse.errors`.
+fn alarm_text(alarm: &state::Alarm) -> String {
+    let name = match alarm.alarm {
+        AlarmType::NoSpace => "NOSPACE",
+        AlarmType::Corrupt => "CORRUPT",
+    };
+    match alarm.member.0 {
+        0 => format!("alarm:{name}"),
+        member => format!("memberID:{member} alarm:{name}"),
+    }
+}
+
+fn signed(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
+}

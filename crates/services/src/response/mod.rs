@@ -1,0 +1,85 @@
+//! Makes the responses that have records, piece by piece and directly from a view.
+//!
+//! Protobuf puts the length of a message before it, so each is made in two readings: one adds up
+//! lengths and reads no value, the other writes the bytes as fast as the client takes them. Both go
+//! in turns (`reader.rs`), so a response of any size needs about one piece of memory (`writer.rs`),
+//! delays no other call, and ends when its client leaves.
+//!
+//! `unary.rs` makes the responses of the KV service and of leases, whose other fields `shape.rs`
+//! encodes. `chunks.rs` makes those of `RangeStream`, and `events.rs` those of a watch. Tests check
+//! that the bytes equal prost's.
+
+mod chunks;
+mod events;
+mod protobuf;
+mod reader;
+mod shape;
+#[cfg(test)]
+mod tests;
+mod unary;
+mod writer;
+
+use std::sync::Arc;
+
+use futures::{StreamExt, stream};
+
+pub(super) use chunks::RangeChunks;
+pub(super) use events::{EventMessages, with_shared_events, without_events};
+pub(super) use reader::{Failure, Halt, Reader, run_blocking, run_waiting};
+pub(super) use shape::Shape;
+pub(super) use unary::{Size, UnaryResponse, single_key, without_records};
+pub(super) use writer::{Encoder, Piece, Remainder};
+
+use super::throttle::Courtesy;
+use grpc::{Messages, Payload, Pieces, Status};
+use observe::metrics::Metrics;
+
+/// Sends a response that has been measured. `explain` turns a failure into the call's status.
+///
+/// The first piece is made before the headers are sent, so most failures are an ordinary error of
+/// the call.
+pub(super) async fn deliver(
+    mut reader: Reader,
+    response: UnaryResponse,
+    metrics: &Arc<Metrics>,
+    explain: impl Fn(Failure) -> Status + Send + 'static,
+) -> Result<Payload, Status> {
+    let (response, first) = match reader.run(response, Encoder::next_piece).await {
+        Ok(done) => done,
+        Err(failure) => return Err(explain(failure)),
+    };
+    if first.remainder == Remainder::Nothing {
+        return Ok(Payload::Whole(first.bytes));
+    }
+
+    let outline = response.outline();
+    let rest = pieces(reader, response, metrics, explain);
+    let stream = Box::pin(stream::iter([Ok(first.bytes)]).chain(rest));
+    Ok(Payload::Pieces(Pieces { outline, stream }))
+}
+
+/// The remaining pieces of `encoder`. Each is made when it is asked for.
+pub(super) fn pieces(
+    mut reader: Reader,
+    encoder: impl Encoder,
+    metrics: &Arc<Metrics>,
+    explain: impl Fn(Failure) -> Status + Send + 'static,
+) -> Messages {
+    // The client may never ask.
+    reader.share_view();
+
+    let sending = Some((reader, encoder, Courtesy::new(Arc::clone(metrics))));
+    let pieces = stream::unfold(sending, |sending| async move {
+        let (mut reader, encoder, mut courtesy) = sending?;
+        courtesy.yield_to_writes();
+        Some(match reader.run(encoder, Encoder::next_piece).await {
+            Ok((_, Piece { bytes, remainder: Remainder::Nothing })) => (Ok(bytes), None),
+            Ok((encoder, piece)) => (Ok(piece.bytes), Some((reader, encoder, courtesy))),
+            Err(failure) => (Err(failure), None),
+        })
+    });
+    // Go clients report any status that follows a part of a message as `unexpected EOF`.
+    let log =
+        |status: &Status| tracing::warn!(%status, "a response has ended before it was complete");
+    Box::pin(pieces.map(move |piece| piece.map_err(&explain).inspect_err(log)))
+}

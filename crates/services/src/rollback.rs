@@ -1,0 +1,212 @@
+//! The Timeline service, which takes a running store back to an earlier state from its archive.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use backup::{Archiver, Doubt, Restored, Selection, Store, Target, TimelineId};
+use engine::timeline::{self, Bases, Changes, Difference, RollbackError};
+use engine::{Clock, Engine, SystemClock};
+use futures::stream;
+use state::{Revision, Timestamp};
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use super::ServerState;
+use grpc::{Code, Messages, Status, frame};
+use wire::timeline::rollback_response::Step;
+use wire::timeline::{self as pb, rollback_request};
+
+/// How long a rollback waits until the archive has the store's present state, and how often it
+/// looks.
+const ARCHIVE_WAIT: Duration = Duration::from_secs(15);
+const ARCHIVE_POLL: Duration = Duration::from_millis(300);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// Progress reports take one place at most. The others are for the preview and the result, which
+/// must never wait for a client that does not read.
+const QUEUE: usize = 4;
+
+/// What a member needs for rollbacks.
+#[derive(Clone)]
+pub(super) struct Rollbacks {
+    bases: Bases,
+    /// One at a time, because each holds a second set of keys in memory.
+    turn: Arc<Semaphore>,
+}
+
+impl Rollbacks {
+    pub(super) fn new(bases: Bases) -> Self {
+        Self { bases, turn: Arc::new(Semaphore::new(1)) }
+    }
+}
+
+pub(super) async fn rollback(
+    server: &ServerState,
+    rollbacks: Option<&Rollbacks>,
+    request: pb::RollbackRequest,
+) -> Result<Messages, Status> {
+    let selection = selection(&request)?;
+    let (Some(rollbacks), Some(archiver)) = (rollbacks, server.metrics.archive.archiver()) else {
+        return Err(refused(
+            "this member has no --archive, which is where earlier states are kept; with a snapshot, \
+             use `meridian restore`",
+        ));
+    };
+    let turn = Arc::clone(&rollbacks.turn).try_acquire_owned();
+    let turn =
+        turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
+    timeline::check_rollback(&server.engine).map_err(status_of)?;
+    let archived = server.engine.linearizable_view().await?.revision();
+    wait_for_archive(&archiver, archived).await?;
+
+    let (steps, mut responses) = mpsc::channel(QUEUE);
+    let job = Job {
+        engine: server.engine.clone(),
+        bases: rollbacks.bases.clone(),
+        store: archiver.store().clone().sparing_memory(),
+        archived,
+        runtime: Handle::current(),
+        steps,
+    };
+    let work = move || job.run(selection, request.carry_out, turn);
+    let started = std::thread::Builder::new().name("rollback".to_owned()).spawn(work);
+    started.map_err(|error| refused(format!("cannot start a thread: {error}")))?;
+
+    let encode = |step| frame(&pb::RollbackResponse { step: Some(step) });
+    let next = move |cx: &mut std::task::Context<'_>| {
+        responses.poll_recv(cx).map(|step| step.map(|step| step.map(encode)))
+    };
+    Ok(Box::pin(stream::poll_fn(next)))
+}
+
+fn selection(request: &pb::RollbackRequest) -> Result<Selection, Status> {
+    let target = match request.target {
+        Some(rollback_request::Target::TimeMs(time)) => Target::Time(Timestamp(time)),
+        Some(rollback_request::Target::Revision(revision)) => Target::Revision(Revision(revision)),
+        None => return Err(Status::fixed(Code::InvalidArgument, "meridian: no time or revision")),
+    };
+    let timeline = (request.timeline != 0).then_some(TimelineId(request.timeline));
+    Ok(Selection { target, timeline })
+}
+
+/// Waits until the archive has `revision`. It then has every earlier state, and a rollback can be
+/// undone.
+async fn wait_for_archive(archiver: &Archiver, revision: Revision) -> Result<(), Status> {
+    let has_it = async {
+        loop {
+            let catalog = archiver.catalog().await?;
+            let mut ranges = catalog.timelines().map(|it| it.start().revision..=it.end().revision);
+            if ranges.any(|range| range.contains(&revision)) {
+                return Ok::<(), backup::Error>(());
+            }
+            tokio::time::sleep(ARCHIVE_POLL).await;
+        }
+    };
+    match tokio::time::timeout(ARCHIVE_WAIT, has_it).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) => Err(refused(format!("the archive cannot be read: {error}"))),
+        Err(_) => Err(refused(format!(
+            "the archive does not have the present revision {revision} yet, so a rollback could not be \
+             undone; look at the leader's log, and try again when its meridian_archive_lag_seconds is 0"
+        ))),
+    }
+}
+
+/// One preview or rollback, on a thread of its own.
+struct Job {
+    engine: Engine,
+    bases: Bases,
+    store: Store,
+    /// The store's revision when the call arrived, which the archive has.
+    archived: Revision,
+    runtime: Handle,
+    steps: mpsc::Sender<Result<Step, Status>>,
+}
+
+impl Job {
+    fn run(self, selection: Selection, carry_out: bool, turn: OwnedSemaphorePermit) {
+        let last = self.preview(selection).and_then(|(restored, preview)| {
+            if !carry_out {
+                return Ok(preview);
+            }
+            drop(self.steps.try_send(Ok(preview)));
+            self.carry_out(&restored)
+        });
+
+        // The client may send its next request as soon as it has this.
+        drop(turn);
+        drop(self.steps.try_send(last));
+    }
+
+    fn preview(&self, selection: Selection) -> Result<(Restored, Step), Status> {
+        let mut reported = Instant::now();
+        let mut progress = |done, total| {
+            if reported.elapsed() >= PROGRESS_INTERVAL && self.steps.capacity() == QUEUE {
+                reported = Instant::now();
+                drop(self.steps.try_send(Ok(Step::Progress(pb::Progress { done, total }))));
+            }
+        };
+
+        let values = timeline::scratch(&self.engine, &self.bases);
+        let restored = self.runtime.block_on(async {
+            tokio::select! {
+                restored = backup::restore_into(&self.store, selection, &values, &mut progress) => {
+                    restored.map_err(refused)
+                }
+                () = self.steps.closed() => Err(refused("the client has left")),
+            }
+        });
+        let mut restored = restored?;
+
+        // A time after the last entry of the present timeline only means that nothing was written
+        // since.
+        if restored.state.revision() >= self.archived {
+            restored.doubts.retain(|doubt| !matches!(doubt, Doubt::PastEnd { .. }));
+        }
+
+        let present = self.engine.view();
+        let Difference { total, by_prefix } = Difference::between(&present, &restored.state.view());
+        let preview = pb::Preview {
+            revision: restored.state.revision().0,
+            time_ms: restored.time.0,
+            timeline: restored.timeline.0,
+            present_revision: present.revision().0,
+            total: Some(changes(Vec::new(), total)),
+            by_prefix: by_prefix.into_iter().map(|(prefix, it)| changes(prefix, it)).collect(),
+            warnings: restored.warnings(SystemClock::new().wall()),
+        };
+        Ok((restored, Step::Preview(preview)))
+    }
+
+    fn carry_out(&self, earlier: &Restored) -> Result<Step, Status> {
+        let is_wanted = || !self.steps.is_closed();
+        let done = timeline::roll_back(&self.engine, &self.bases, &earlier.state, is_wanted);
+        let done = done.map_err(status_of)?;
+        tracing::warn!(
+            to_revision = %earlier.state.revision(),
+            last_revision = %done.last,
+            revision = %done.first,
+            "rolled the store back; a rollback to its last revision undoes that"
+        );
+        Ok(Step::Done(pb::Done {
+            last_revision: done.last.0,
+            first_revision: done.first.0,
+            is_clock_wrong: done.is_clock_wrong,
+        }))
+    }
+}
+
+fn changes(prefix: Vec<u8>, Changes { added, changed, removed }: Changes) -> pb::Changes {
+    pb::Changes { prefix: prefix.into(), added, changed, removed }
+}
+
+fn refused(why: impl std::fmt::Display) -> Status {
+    status_of(RollbackError::Refused(why.to_string()))
+}
+
+fn status_of(error: RollbackError) -> Status {
+    let code = match error {
+        RollbackError::Refused(_) => Code::FailedPrecondition,
+        RollbackError::Unknown { .. } => Code::Unknown,
+    };
+    Status::new(code, error.to_string())
+}

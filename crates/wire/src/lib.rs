@@ -1,0 +1,87 @@
+//! Wire formats: gRPC's status and framing, and the protobuf messages generated from `proto/` at
+//! build time. The journal and checkpoints never store these types.
+
+pub mod grpc;
+mod nested;
+mod secret;
+pub mod status;
+
+pub use nested::MAX_MESSAGE_DEPTH;
+
+/// The descriptors of etcd's messages, as an encoded `FileDescriptorSet`. The JSON gateway
+/// translates by them.
+pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// Traces, for an OpenTelemetry collector.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod otlp {
+    include!(concat!(env!("OUT_DIR"), "/otlp.rs"));
+}
+
+/// Profiles, for pprof.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod profile {
+    include!(concat!(env!("OUT_DIR"), "/profile.rs"));
+}
+
+/// The peer protocol between members.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod peer {
+    include!(concat!(env!("OUT_DIR"), "/meridian.peer.v1.rs"));
+}
+
+/// The service behind `meridian doctor`.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod doctor {
+    include!(concat!(env!("OUT_DIR"), "/meridian.doctor.v1.rs"));
+}
+
+/// The service behind `meridian rollback`.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod timeline {
+    include!(concat!(env!("OUT_DIR"), "/meridian.timeline.v1.rs"));
+}
+
+/// User options and permissions.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod authpb {
+    include!(concat!(env!("OUT_DIR"), "/authpb.rs"));
+}
+
+/// Keys and events.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod mvccpb {
+    include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
+}
+
+/// etcd's requests and responses.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod etcdserverpb {
+    pub use super::nested::{TxnRequest, TxnResponse};
+
+    include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
+}
+
+/// The standard health service.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod health {
+    include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
+}
+
+/// The records of etcd's write-ahead log.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod raftpb {
+    include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));
+}
+
+/// The Lock service.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod v3lockpb {
+    include!(concat!(env!("OUT_DIR"), "/v3lockpb.rs"));
+}
+
+/// The Election service.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod v3electionpb {
+    include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
+}
