@@ -1,4 +1,12 @@
 //! Decides when a member reads the journal, and which entries of other members it applies.
+//!
+//! Entries reach a member in two ways: the leader sends them, which is fast, or the member reads
+//! them, which always works. Both deliver only committed entries, and a slot never changes. So they
+//! may overlap, repeat and skip freely: the member applies whichever copy of the next slot comes
+//! first, and ignores the rest.
+//!
+//! Even a leader, and a follower that misses nothing, reads once a second. That is how an idle
+//! member notices a newer epoch, an outage, or a database that has lost entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,7 +45,22 @@ pub(super) struct CatchUp {
     wanted: Slot,
     /// Entries that the leader delivered after a gap. Without them a follower would hardly gain on
     /// a busy leader if reads take as long as appends.
-    early: BTreeMap<Slot, (Option<Nonce>, Bytes)>,
+    early: BTreeMap<Slot, EarlyEntry>,
+}
+
+/// A committed entry that waits for those before it.
+struct EarlyEntry {
+    nonce: Option<Nonce>,
+    body: Bytes,
+}
+
+/// Where a member expects its next entries from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EntrySource {
+    /// The leader sends them over an open connection.
+    Leader,
+    /// Nobody sends them.
+    Journal,
 }
 
 impl CatchUp {
@@ -76,6 +99,7 @@ impl CatchUp {
         self.reading
     }
 
+    /// Reads if the last read ended at least `interval` ago.
     pub(super) fn poll(&mut self, step: &mut Step<'_>, interval: Duration) {
         if step.since(self.last_read) >= interval {
             self.read(step);
@@ -89,26 +113,38 @@ impl CatchUp {
         if slot > next {
             self.keep_early(stored);
             self.read(step);
-        } else if slot == next && !step.local.appending {
-            step.push(Action::Apply { slot, nonce, body: body.clone() });
-            self.early.retain(|early, _| *early > slot);
-            for slot in (slot.0 + 1..).map(Slot) {
-                let Some((nonce, body)) = self.early.remove(&slot) else { break };
-                step.push(Action::Apply { slot, nonce, body });
-            }
+            return;
+        }
+
+        // While an append is in flight, the next slot belongs to the pipeline: the append's
+        // outcome applies whatever that slot holds. Here the entry would be applied a second time.
+        if slot < next || step.local.appending {
+            return;
+        }
+        step.push(Action::Apply { slot, nonce, body: body.clone() });
+
+        // This entry may have closed a gap.
+        self.early.retain(|early, _| *early > slot);
+        for slot in (slot.0 + 1..).map(Slot) {
+            let Some(EarlyEntry { nonce, body }) = self.early.remove(&slot) else { break };
+            step.push(Action::Apply { slot, nonce, body });
         }
     }
 
     fn keep_early(&mut self, stored: Stored<'_>) {
-        self.early.insert(stored.slot, (stored.nonce, stored.body.clone()));
-        let mut bytes: usize = self.early.values().map(|(_, body)| body.len()).sum();
+        let entry = EarlyEntry { nonce: stored.nonce, body: stored.body.clone() };
+        self.early.insert(stored.slot, entry);
+
+        let mut bytes: usize = self.early.values().map(|entry| entry.body.len()).sum();
         while (self.early.len() > MAX_EARLY_ENTRIES || bytes > MAX_EARLY_BYTES)
-            && let Some((_, (_, body))) = self.early.pop_first()
+            && let Some((_, oldest)) = self.early.pop_first()
         {
-            bytes -= body.len();
+            bytes -= oldest.body.len();
         }
     }
 
+    /// Takes the result of a read, as in [`Event::JournalRead`](super::Event::JournalRead), and
+    /// decides whether another follows.
     pub(super) fn read_finished(
         &mut self,
         step: &mut Step<'_>,
@@ -118,15 +154,17 @@ impl CatchUp {
         self.last_read = step.now;
         self.latency = self.reading_for(step);
         self.reachable_since = result.is_ok().then(|| self.reachable_since.unwrap_or(step.now));
+
         match result {
-            // There may be more.
+            // A read is limited in size, so only one that brings nothing shows the end.
             Ok(true) => return self.read(step),
             Ok(false) => {}
+            // The entries that this member lacks are gone, and only a start loads a checkpoint.
             Err(JournalError::Trimmed { first }) => {
                 let applied = step.applied();
                 let why = format!(
-                    "the journal begins at slot {first}, and this member has applied up to {applied}: it starts again \
-                     from a checkpoint"
+                    "the journal begins at slot {first}, and this member has applied up to \
+                     {applied}: it starts again from a checkpoint"
                 );
                 return step.push(Action::Stop(StopReason::Overtaken, why));
             }
@@ -135,19 +173,22 @@ impl CatchUp {
             }
             Err(error) => tracing::warn!(%error, "cannot read the journal"),
         }
+
         if self.wanted > step.applied() && !step.local.appending {
             // Without the delay, a journal that fails or lags would be read in a busy loop.
             step.push(Action::RepeatReadWaiting { slot: self.wanted, after: DELIVERY_DELAY });
         }
     }
 
-    /// Gets the entries up to `slot` for a linearizable read. A `connected` leader has a moment
-    /// to deliver them.
-    pub(super) fn want(&mut self, step: &mut Step<'_>, slot: Slot, connected: bool) {
+    /// Gets the entries up to `slot` for a linearizable read.
+    pub(super) fn want(&mut self, step: &mut Step<'_>, slot: Slot, source: EntrySource) {
         if slot <= step.applied() {
             return;
         }
-        if connected && slot > self.wanted {
+
+        // The entry is most likely on its way from the leader, so the first request for a slot
+        // waits a moment. It comes back with the slot already wanted, and then reads the journal.
+        if source == EntrySource::Leader && slot > self.wanted {
             step.push(Action::RepeatReadWaiting { slot, after: DELIVERY_DELAY });
         } else {
             self.read(step);
@@ -157,7 +198,10 @@ impl CatchUp {
 
     /// For how long the journal has been reachable without interruption.
     pub(super) fn reachable_for(&self, step: &Step<'_>) -> Duration {
-        let since = self.reachable_since.filter(|_| step.since(self.last_read) < REACHABLE_FOR);
-        since.map_or(Duration::ZERO, |since| step.since(since))
+        // A read that hangs never reports a failure, so old successes must not count for ever.
+        if step.since(self.last_read) >= REACHABLE_FOR {
+            return Duration::ZERO;
+        }
+        self.reachable_since.map_or(Duration::ZERO, |since| step.since(since))
     }
 }

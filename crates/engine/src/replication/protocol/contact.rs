@@ -1,6 +1,11 @@
 //! Decides whether the journal answers this member, from the reads and appends that the member
 //! makes anyway.
 //!
+//! A member without the journal can neither write nor serve a linearizable read. It must say so, or
+//! its clients would stay with it and their watches would just fall silent. A leader must also let
+//! its followers go, so that one who does reach the journal can take over. This is about
+//! availability only: a wrong verdict here loses no data.
+//!
 //! An idle member reads the journal once a second, so watching costs no request. Only while a
 //! request has no answer does the member add a *probe*, a request for the end of the journal. It is
 //! small and has a connection of its own, so it tells an outage from a large entry on a slow link.
@@ -155,7 +160,9 @@ impl JournalContact {
             self.waiting_since.get_or_insert(step.now);
         }
 
-        let (patience, wait) = (patience(&step.config), self.wait(step.now));
+        // Several probes fit into the patience, so one that fails does not cut the member off.
+        let patience = patience(&step.config);
+        let wait = self.wait(step.now);
         if wait.min(step.since(self.last_probe)) >= patience / 4 {
             self.probe(step);
         }

@@ -1,5 +1,16 @@
-//! Detects a corrupt state. The leader has all members compute a digest at the same slot and
-//! appends its own result.
+//! Detects a member whose state differs from the leader's, through a bug or bad memory.
+//!
+//! States can only be compared at the same slot, so the comparison goes through the journal, in two
+//! entries:
+//!
+//! 1. The leader appends [`Command::DigestDue`]. Every member that applies it pins its state at
+//!    that slot and computes a digest in the background.
+//! 2. The leader appends its own result as [`Command::DigestIs`]. Every member compares that with
+//!    its own.
+//!
+//! There is no vote: a member that differs from the leader raises the CORRUPT alarm and stops, even
+//! if the leader is the one that is wrong. The alarm makes all members refuse writes until an
+//! operator has looked.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,6 +18,7 @@ use std::time::Duration;
 use state::{Command, Digest, Slot};
 
 use super::event::{Action, Step};
+use crate::status::Role;
 
 /// The digests kept of each side.
 const MAX_DIGESTS: usize = 8;
@@ -20,6 +32,7 @@ const DISK_BYTES_PER_SECOND: u64 = 4 << 20;
 pub(super) struct Digests {
     local: BTreeMap<Slot, Digest>,
     leader: BTreeMap<Slot, Digest>,
+    /// When this member last proposed a comparison, and the slot that it had applied then.
     proposed_at: Duration,
     proposed_after: Slot,
 }
@@ -36,15 +49,19 @@ impl Digests {
 
     /// Starts a comparison if the interval has passed and the state has changed.
     pub(super) fn propose_if_due(&mut self, step: &mut Step<'_>) {
+        // The entries of the last comparison are no change, or an idle store would compare for
+        // ever.
         let changed = step.applied().0 > self.proposed_after.0 + OWN_ENTRIES;
         let for_disk =
             Duration::from_secs(step.local.state.sizes().on_disk / DISK_BYTES_PER_SECOND);
         if changed && step.since(self.proposed_at) >= step.config.digest_interval.max(for_disk) {
-            (self.proposed_at, self.proposed_after) = (step.now, step.applied());
+            self.proposed_at = step.now;
+            self.proposed_after = step.applied();
             step.push(Action::Propose(Command::DigestDue));
         }
     }
 
+    /// Acts on the commands of a comparison in an applied entry.
     pub(super) fn applied(&mut self, step: &mut Step<'_>, commands: &[Command]) {
         for command in commands {
             match command.bare() {
@@ -58,20 +75,16 @@ impl Digests {
         }
     }
 
-    pub(super) fn computed(
-        &mut self,
-        step: &mut Step<'_>,
-        slot: Slot,
-        digest: Digest,
-        leads: bool,
-    ) {
-        if leads {
+    /// Takes this member's own digest of the state at `slot`.
+    pub(super) fn computed(&mut self, step: &mut Step<'_>, slot: Slot, digest: Digest, role: Role) {
+        if role == Role::Leader {
             step.push(Action::Propose(Command::DigestIs { slot, digest }));
         }
         self.local.insert(slot, digest);
         step.actions.extend(self.compare(slot));
     }
 
+    /// The action to take if both digests of `slot` are known and differ.
     fn compare(&mut self, slot: Slot) -> Option<Action> {
         let pair = self.local.get(&slot).copied().zip(self.leader.get(&slot).copied());
         for digests in [&mut self.local, &mut self.leader] {
@@ -79,11 +92,13 @@ impl Digests {
                 digests.pop_first();
             }
         }
+
         let (local, leader) = pair.filter(|(local, leader)| local != leader)?;
         let why = format!(
-            "this member's state differs from the leader's at slot {slot}: its digest is {local}, the leader's \
-             {leader}. The CORRUPT alarm is on and all members refuse writes. If only this member differs, empty its \
-             --data-dir and start it again, so that it loads a shared checkpoint; then run `etcdctl alarm disarm`"
+            "this member's state differs from the leader's at slot {slot}: its digest is {local}, \
+             the leader's {leader}. The CORRUPT alarm is on and all members refuse writes. If only \
+             this member differs, empty its --data-dir and start it again, so that it loads a \
+             shared checkpoint; then run `etcdctl alarm disarm`"
         );
         tracing::error!(%why, "CORRUPT");
         Some(Action::StopCorrupt(why))
@@ -118,7 +133,7 @@ mod tests {
             for is_local in [local_first, !local_first] {
                 assert!(step.actions.is_empty());
                 if is_local {
-                    digests.computed(&mut step, slot, Digest { keys: 0, rest: 0 }, false);
+                    digests.computed(&mut step, slot, Digest { keys: 0, rest: 0 }, Role::Follower);
                 } else {
                     digests.applied(&mut step, &[Command::DigestIs { slot, digest: of_leader }]);
                 }

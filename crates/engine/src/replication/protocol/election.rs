@@ -1,4 +1,16 @@
 //! A follower's failure detector: decides when the leader must be replaced.
+//!
+//! There are no votes. A follower that finds the leader dead appends a claim, and the journal
+//! grants the first that gets a slot. A mistake is therefore safe, but not free: the commands in
+//! flight are ordered again, and every lease gets its full time back. The rules here keep three
+//! situations from causing elections that would not help:
+//!
+//! * Several followers notice the same failure. Each waits a little longer than the one before it
+//!   ([`stagger`]).
+//! * The journal is away for all members. The leader is *excused* until it has had time to see the
+//!   journal return.
+//! * Only the network between two members is broken. A new leader that visibly appends is in
+//!   *grace*, and the follower works around it instead of taking the epoch back.
 
 use std::time::Duration;
 
@@ -32,13 +44,26 @@ pub(super) struct FailureDetector {
     last_applied: Duration,
     /// When a read of the journal last found new entries.
     last_progress: Option<Duration>,
-    /// Since when there is no connection, and the failed attempts since then.
-    outage: Option<(Duration, u32)>,
+    /// Set from the loss of the connection until the leader's next message.
+    disconnection: Option<Disconnection>,
     /// Until when the leader is excused, because the journal was away for this member too.
     excused_until: Option<Duration>,
     /// The journal has answered since then. A journal that is always slow excuses a silent leader
     /// only once.
     is_excuse_final: bool,
+}
+
+/// A time without a connection to the leader.
+#[derive(Clone, Copy)]
+struct Disconnection {
+    since: Duration,
+    failed_attempts: u32,
+}
+
+impl Disconnection {
+    fn since(now: Duration) -> Self {
+        Self { since: now, failed_attempts: 0 }
+    }
 }
 
 impl FailureDetector {
@@ -48,7 +73,7 @@ impl FailureDetector {
             last_message: now,
             last_applied: now,
             last_progress: None,
-            outage: None,
+            disconnection: None,
             excused_until: None,
             is_excuse_final: false,
         }
@@ -56,7 +81,7 @@ impl FailureDetector {
 
     pub(super) fn message_received(&mut self, now: Duration) {
         self.last_message = now;
-        self.outage = None;
+        self.disconnection = None;
         self.excused_until = None;
         self.is_excuse_final = false;
     }
@@ -82,11 +107,11 @@ impl FailureDetector {
     }
 
     pub(super) fn disconnected(&mut self, now: Duration) {
-        self.outage = Some((now, 0));
+        self.disconnection = Some(Disconnection::since(now));
     }
 
     pub(super) fn connect_failed(&mut self, now: Duration) {
-        self.outage.get_or_insert((now, 0)).1 += 1;
+        self.disconnection.get_or_insert(Disconnection::since(now)).failed_attempts += 1;
     }
 
     /// Judges the leader. `blocked` is how long a forwarded command has waited while the journal
@@ -98,24 +123,36 @@ impl FailureDetector {
         blocked: Duration,
         expected: impl FnOnce() -> Duration,
     ) -> Option<Failure> {
-        let (timeout, delay) = (step.config.election_timeout, stagger(step)?);
-        let (silence, after) =
-            (step.since(self.last_message), |limit: Duration| limit.saturating_add(delay));
-        if step.cluster().leader().is_none() && silence >= after(timeout / 20) {
-            Some(Failure::Removed)
-        } else if self.excused_until.is_some_and(|until| step.now < until) {
-            None
-        } else if silence >= after(timeout) {
-            Some(Failure::Silent)
-        } else if self.outage.is_some_and(|(since, attempts)| {
-            attempts >= 2 && step.since(since) >= after(timeout / 5)
-        }) {
-            Some(Failure::Unreachable)
-        } else {
-            let waited = blocked.min(step.since(self.last_applied));
-            let overdue = waited.saturating_sub(after(2 * timeout));
-            (!overdue.is_zero() && overdue > expected()).then_some(Failure::Stalled)
+        let timeout = step.config.election_timeout;
+        let delay = stagger(step)?;
+        let staggered = |limit: Duration| limit.saturating_add(delay);
+        let silence = step.since(self.last_message);
+
+        // The state itself says that nobody leads, so there is no leader to wait for or to excuse.
+        if step.cluster().leader().is_none() && silence >= staggered(timeout / 20) {
+            return Some(Failure::Removed);
         }
+        if self.excused_until.is_some_and(|until| step.now < until) {
+            return None;
+        }
+        if silence >= staggered(timeout) {
+            return Some(Failure::Silent);
+        }
+
+        // Failing connections say more than silence, so they shorten the wait. A single failure
+        // may be an accident.
+        if let Some(Disconnection { since, failed_attempts }) = self.disconnection
+            && failed_attempts >= 2
+            && step.since(since) >= staggered(timeout / 5)
+        {
+            return Some(Failure::Unreachable);
+        }
+
+        // A leader that commits other entries is busy, not stalled, so each entry restarts the
+        // wait.
+        let waited = blocked.min(step.since(self.last_applied));
+        let overdue = waited.saturating_sub(staggered(2 * timeout));
+        (!overdue.is_zero() && overdue > expected()).then_some(Failure::Stalled)
     }
 
     /// True if the leader is new and the journal shows that it appends.
@@ -129,6 +166,8 @@ impl FailureDetector {
         step.since(self.last_message) < step.config.election_timeout
     }
 
+    /// True if neither a message nor the journal has shown a leader at work for longer than an
+    /// election should take.
     pub(super) fn has_lost_leader(&self, config: &Config, now: Duration) -> bool {
         let last_sign = self.last_message.max(self.last_progress.unwrap_or_default());
         now.saturating_sub(last_sign) > 2 * config.election_timeout

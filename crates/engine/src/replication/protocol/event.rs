@@ -18,8 +18,11 @@ use crate::status::StopReason;
 #[derive(Clone, Copy)]
 pub(crate) struct Config {
     pub(crate) member: MemberId,
-    /// A random number that tells this process from earlier ones of the member.
+    /// A random number, new each time the engine is opened. Forwarded commands are numbered from 1
+    /// in each session, so without it a member could take an entry with the commands of its
+    /// previous life for the outcome of its present ones.
     pub(crate) session: u64,
+    /// The highest level that this member can apply.
     pub(crate) level: Level,
     pub(crate) election_timeout: Duration,
     pub(crate) request_timeout: Duration,
@@ -44,6 +47,7 @@ pub(crate) struct Local<'a> {
 
 /// Something that has happened to the member. A role ignores the events that do not concern it.
 pub(crate) enum Event<'a> {
+    /// [`TICK`](super::TICK) has passed. All time-outs are checked now.
     Tick,
     /// The commit loop can append or forward.
     Ready,
@@ -59,7 +63,8 @@ pub(crate) enum Event<'a> {
     },
     /// [`Action::ReadJournal`] has found an entry.
     Entry(Stored<'a>),
-    /// [`Action::ReadJournal`] has ended; `true` if any of its entries was applied.
+    /// [`Action::ReadJournal`] has ended. `Ok(true)` means that the member has applied entries of
+    /// that read, so there may be more; `Ok(false)` that the read brought nothing new.
     JournalRead(Result<bool, JournalError>),
     /// [`Action::ProbeJournal`] has found the last entry, or has failed.
     JournalProbed(Option<Slot>),
@@ -70,13 +75,16 @@ pub(crate) enum Event<'a> {
 
     /// [`Action::Connect`] has succeeded.
     Connected,
+    /// [`Action::Connect`] has failed.
     ConnectFailed,
     /// The connection to the leader is closed or congested.
     Disconnected,
+    /// The leader has sent a message.
     Received(LeaderMessage),
     /// The commands that [`Action::ForwardBacklog`] asked for.
     Forward(Vec<Numbered>),
 
+    /// A follower has opened a connection. `connection` tells several of one member apart.
     FollowerConnected {
         connection: u64,
         member: MemberId,
@@ -84,12 +92,16 @@ pub(crate) enum Event<'a> {
     FollowerDisconnected {
         connection: u64,
     },
+    /// A follower has announced that it shuts down.
     FollowerLeaving(MemberId),
+    /// A follower has forwarded commands.
     Forwarded(Forwarded),
     /// A request to make this follower, or any, the leader.
     Transfer(Option<MemberId>),
+    /// The client of [`Event::Transfer`] has left.
     TransferCancelled,
 
+    /// A client asks about the deadline of a lease. [`Action::CompleteLease`] repeats the `id`.
     LeaseRequest {
         id: u64,
         request: LeaseRequest,
@@ -102,12 +114,15 @@ pub(crate) enum Event<'a> {
     /// The client of a lease request has timed out or left.
     LeaseCancelled(u64),
 
+    /// The result of [`Action::ComputeDigest`], for the state at that slot.
     DigestComputed(Slot, Digest),
+    /// The commit loop ends.
     Shutdown,
 }
 
 /// A command of a local client on its way to the leader.
 pub(crate) struct Numbered {
+    /// Counts the forwarded commands of this session. The leader writes it into the entry.
     pub(crate) number: u64,
     pub(crate) command: Command,
     /// When the client sent it.
@@ -118,7 +133,9 @@ pub(crate) struct Numbered {
 pub(crate) struct Forwarded {
     pub(crate) member: MemberId,
     pub(crate) session: u64,
+    /// The epoch in which the follower sent the commands.
     pub(crate) epoch: Epoch,
+    /// The number of the first command. The others follow.
     pub(crate) first: u64,
     pub(crate) commands: Vec<Command>,
 }
@@ -159,6 +176,7 @@ pub(crate) enum Action {
         nonce: Option<Nonce>,
         body: Bytes,
     },
+    /// Read the entries from this slot on, for [`Event::Entry`] and then [`Event::JournalRead`].
     ReadJournal(Slot),
     /// Ask for the end of the journal, for [`Event::JournalProbed`].
     ProbeJournal {
@@ -195,15 +213,18 @@ pub(crate) enum Action {
         id: u64,
         request: LeaseRequest,
     },
+    /// Respond to the client of [`Event::LeaseRequest`].
     CompleteLease {
         id: u64,
         response: LeaseResponse,
     },
+    /// Respond to the client of [`Event::Transfer`].
     CompleteTransfer(Result<MemberId, EngineError>),
     /// Compute the digest of the current state in the background.
     ComputeDigest,
     /// Raise the CORRUPT alarm, then stop.
     StopCorrupt(String),
+    /// Stop the member. The text is for the log and for the clients that wait.
     Stop(StopReason, String),
 }
 
@@ -220,6 +241,7 @@ impl<'a> Step<'a> {
         self.actions.push(action);
     }
 
+    /// The time that has passed since `moment`.
     pub(super) fn since(&self, moment: Duration) -> Duration {
         self.now.saturating_sub(moment)
     }
@@ -232,6 +254,7 @@ impl<'a> Step<'a> {
         self.local.state.epoch()
     }
 
+    /// The slot of the last applied entry.
     pub(super) fn applied(&self) -> Slot {
         self.local.state.slot()
     }

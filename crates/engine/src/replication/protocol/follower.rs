@@ -1,11 +1,27 @@
 //! The role of every member but the leader: connect, forward, and claim the next epoch if the
 //! leader fails.
+//!
+//! A follower is in one of three modes:
+//!
+//! ```text
+//!                   the leader fails, and is in grace
+//!     Forwarding -------------------------------------> Detached
+//!       |    ^   <-------------------------------------     |
+//!       |    |            a connection opens                |
+//!       |    |                                              | the leader still fails,
+//!       |    | the claim is withdrawn                       | and its grace is over
+//!       v    |                                              |
+//!     Candidate <-------------------------------------------+
+//! ```
+//!
+//! It goes straight from forwarding to candidate if the leader fails and is not in grace (see
+//! `election`). A claim that is granted, whoever made it, ends the epoch and with it this role.
 
 use std::time::Duration;
 
 use state::{Entry, Outcome};
 
-use super::catch_up::{CatchUp, FAST_POLL, SLOW_POLL};
+use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
 use super::contact::{JournalContact, transfer_time};
 use super::election::{Failure, FailureDetector};
 use super::event::{Action, Config, Event, Step};
@@ -42,6 +58,7 @@ enum Mode {
     Candidate,
 }
 
+/// The state of the connection to the leader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Connection {
     Closed { retry_at: Duration },
@@ -68,6 +85,7 @@ impl Follower {
         }
     }
 
+    /// Where lease requests go at present.
     pub(super) fn lease_route(&self) -> Route {
         match (self.mode, self.connection) {
             (Mode::Detached { .. }, _) => Route::Unreachable,
@@ -84,6 +102,7 @@ impl Follower {
         self.connection == Connection::Open
     }
 
+    /// Tells the failure detector how long this member has been waiting for the journal.
     pub(super) fn follow_contact(&mut self, step: &Step<'_>, contact: &JournalContact) {
         self.detector.journal_waited(step, contact.wait(step.now));
     }
@@ -118,8 +137,12 @@ impl Follower {
                 }
             }
             Event::JournalRead(Ok(true)) => self.detector.journal_advanced(step.now),
+            // The read has reached the end, or has failed. Either way an append is worth trying.
             Event::JournalRead(_) => self.behind = false,
-            Event::ReadWaiting(slot) => catch_up.want(step, slot, connected),
+            Event::ReadWaiting(slot) => {
+                let source = if connected { EntrySource::Leader } else { EntrySource::Journal };
+                catch_up.want(step, slot, source);
+            }
             Event::Transfer(_) => {
                 step.push(Action::CompleteTransfer(Err(EngineError::not_leader())))
             }
@@ -130,6 +153,7 @@ impl Follower {
         }
     }
 
+    /// Sends waiting commands where the mode says.
     fn dispatch(&mut self, step: &mut Step<'_>, catch_up: &mut CatchUp) {
         match &mut self.mode {
             Mode::Forwarding => {
@@ -138,6 +162,8 @@ impl Follower {
                     step.push(Action::ForwardBacklog { limit });
                 }
             }
+            // The other modes compete for slots. They append one entry at a time, because a second
+            // would probably lose its slot along with the first.
             _ if step.local.appending => {}
             _ if self.behind => catch_up.read(step),
             Mode::Candidate => step.push(Action::Append(vec![step.claim(step.config.member)])),
@@ -157,8 +183,10 @@ impl Follower {
         };
         catch_up.poll(step, interval);
         self.connect_if_due(step);
+
+        // A command's wait counts against the leader only while the journal answers this member.
         let blocked = self.outstanding.longest_wait(step).min(catch_up.reachable_for(step));
-        // On a slow journal, another leader would be no faster.
+        // On a slow journal another leader would be no faster, so an append gets the time it needs.
         let expected = || catch_up.latency() + transfer_time(self.outstanding.bytes());
         if self.mode != Mode::Candidate
             && let Some(failure) = self.detector.failure(step, blocked, expected)
@@ -167,26 +195,34 @@ impl Follower {
         }
     }
 
+    /// Becomes a candidate, or detaches from a leader that is in grace.
     fn leader_failed(&mut self, step: &mut Step<'_>, failure: Failure, leases: &mut LeaseRequests) {
         if failure == Failure::Silent && self.connection == Connection::Open {
             // If the leader is alive, this tells it that its messages do not arrive.
             self.disconnect(step, leases);
         }
+
         let epoch = step.epoch();
         if failure == Failure::Removed || !self.detector.is_in_grace(step) {
             tracing::warn!(%epoch, ?failure, "the leader has failed, claiming the next epoch");
             self.mode = Mode::Candidate;
         } else if self.mode == Mode::Forwarding {
             tracing::warn!(%epoch, "the leader works but cannot be reached, appending directly");
-            // Outstanding commands stay outstanding: in this epoch they can still take effect.
+            // The outstanding commands are not appended with the rest. The leader may have received
+            // them, and can order them for as long as its epoch lasts, so they could take effect
+            // twice.
             self.mode = Mode::Detached { announce_at: step.now };
         }
     }
 
     pub(super) fn connect_if_due(&mut self, step: &mut Step<'_>) {
-        let due =
+        let is_due =
             matches!(self.connection, Connection::Closed { retry_at } if retry_at <= step.now);
-        let Some(leader) = step.cluster().leader().filter(|_| due) else { return };
+        if !is_due {
+            return;
+        }
+        let Some(leader) = step.cluster().leader() else { return };
+
         let urls = step.cluster().peer_urls(leader).unwrap_or_default().to_vec();
         let Config { member, session, .. } = step.config;
         let hello =
@@ -207,8 +243,13 @@ impl Follower {
         if matches!(self.mode, Mode::Detached { .. }) {
             self.mode = Mode::Forwarding;
         }
+
+        // Nobody knows how much of the last connection arrived. The old commands go before any new
+        // one, because the leader skips every number below the highest that it has seen.
         self.outstanding.resend(step);
         leases.retry(step, Route::Leader);
+
+        // The leader sends only the entries that it commits from now on.
         catch_up.read(step);
     }
 
@@ -223,20 +264,22 @@ impl Follower {
         self.outstanding.applied(step, entry, outcomes);
     }
 
-    /// An entry was applied that did not end the epoch.
-    pub(super) fn applied(&mut self, step: &Step<'_>, own: bool) {
+    /// An entry was applied that did not end the epoch. `is_own` if this member appended it.
+    pub(super) fn applied(&mut self, step: &Step<'_>, is_own: bool) {
         self.detector.entry_applied(step.now);
+
         let leader_is_back = step.cluster().leader().is_some()
             && self.connection == Connection::Open
             && self.detector.has_recent_message(step);
         match self.mode {
             // Either the claim was not granted, or it lost its slot to a leader that would also win
             // the next ones.
-            Mode::Candidate if own || leader_is_back => {
+            Mode::Candidate if is_own || leader_is_back => {
                 tracing::info!(epoch = %step.epoch(), "withdrawing the claim");
-                (self.mode, self.behind) = (Mode::Forwarding, false);
+                self.mode = Mode::Forwarding;
+                self.behind = false;
             }
-            Mode::Candidate | Mode::Detached { .. } => self.behind |= !own,
+            Mode::Candidate | Mode::Detached { .. } => self.behind |= !is_own,
             Mode::Forwarding => {}
         }
     }

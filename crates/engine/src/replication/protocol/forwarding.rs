@@ -1,8 +1,18 @@
 //! The commands that a follower has forwarded and not yet seen in the journal.
 //!
-//! A command takes effect at most once. Within an epoch it is sent again under the same number, and
-//! the leader skips numbers that it has seen. It returns to the backlog only when the epoch is
-//! over.
+//! No response travels from the leader to the follower. The leader only notes in the entry which
+//! commands came from where, and the follower, which applies that entry anyway, finds its own
+//! numbers and has their outcomes. So a broken connection loses nothing, and a client that has its
+//! response can read its write on the same member.
+//!
+//! A command must take effect at most once, although the follower cannot know whether a message has
+//! arrived. Two rules see to that:
+//!
+//! * Within an epoch, the command goes only to that epoch's leader and always under the same
+//!   number. The leader skips the numbers that it has seen.
+//! * The command goes anywhere else only when the follower has applied the claim that ends the
+//!   epoch. By then it has applied every entry before that claim without finding the command, and
+//!   an entry of the old epoch after the claim is void.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,6 +36,7 @@ pub(super) struct Outstanding {
 }
 
 impl Outstanding {
+    /// How many more commands may be forwarded.
     pub(super) fn room(&self) -> usize {
         MAX_OUTSTANDING.saturating_sub(self.commands.len())
     }
@@ -45,15 +56,18 @@ impl Outstanding {
         self.commands.extend(commands.into_iter().map(|command| (command.number, command)));
     }
 
+    /// Sends all outstanding commands again, in the order of their numbers.
     pub(super) fn resend(&self, step: &mut Step<'_>) {
         send(step, self.commands.values());
     }
 
     /// Responds to the commands of this process that an applied entry holds.
     pub(super) fn applied(&mut self, step: &mut Step<'_>, entry: &Entry, outcomes: &[Outcome]) {
+        // A void entry holds commands of an epoch that is over. They were retried when it ended.
         if is_void(outcomes) {
             return;
         }
+
         let own = (step.config.member, step.config.session);
         for origin in entry.origins.iter().filter(|origin| (origin.member, origin.session) == own) {
             let numbers = origin.first..origin.first + origin.count;
@@ -63,13 +77,16 @@ impl Outstanding {
                 }
             }
         }
+
         // The journal advances, so a command that has timed out is no sign of a stalled leader: its
-        // refusal was lost.
+        // refusal was lost. It is safe to forget, because its client has been told that the outcome
+        // is unknown, and it is never sent again.
         while self.longest_wait(step) > step.config.request_timeout {
             self.commands.pop_first();
         }
     }
 
+    /// Fails the `count` commands from `first` on, which the leader will never order.
     pub(super) fn refused(
         &mut self,
         step: &mut Step<'_>,
@@ -77,8 +94,8 @@ impl Outstanding {
         count: u64,
         error: &EngineError,
     ) {
-        for (number, _) in self.commands.extract_if(first..first.saturating_add(count), |_, _| true)
-        {
+        let numbers = first..first.saturating_add(count);
+        for (number, _) in self.commands.extract_if(numbers, |_, _| true) {
             step.push(Action::Respond { number, result: Err(error.clone()) });
         }
     }
@@ -100,7 +117,8 @@ impl Outstanding {
 fn send<'a>(step: &mut Step<'_>, commands: impl Iterator<Item = &'a Numbered>) {
     let mut commands = commands.peekable();
     while let Some(first) = commands.next() {
-        let (mut run, mut bytes) = (vec![first.command.clone()], first.command.size());
+        let mut run = vec![first.command.clone()];
+        let mut bytes = first.command.size();
         while let Some(next) = commands.next_if(|next| {
             bytes += next.command.size();
             next.number == first.number + run.len() as u64 && bytes <= step.config.max_message_bytes

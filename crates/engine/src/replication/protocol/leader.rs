@@ -1,11 +1,15 @@
 //! The leader's role: order the commands of all members, raise the level, transfer leadership.
+//!
+//! The leader has no privilege in the journal. It is merely the member to which the others send
+//! their commands, and any of its appends can lose its slot. It keeps nothing that its successor
+//! would need: when the epoch ends, each follower retries what is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use state::{Cluster, Command, MemberId, Origin};
 
-use super::catch_up::{CatchUp, SLOW_POLL};
+use super::catch_up::{CatchUp, EntrySource, SLOW_POLL};
 use super::contact::JournalContact;
 use super::event::{Action, Event, Forwarded, Step};
 use crate::commit::ForwardedId;
@@ -28,21 +32,30 @@ pub(super) struct Leader {
     connections: BTreeMap<u64, MemberId>,
     /// Followers that announced their shutdown. They are not detached.
     shut_down: BTreeSet<MemberId>,
-    /// The newest command accepted from each process of a follower. Two may forward at the same
-    /// time, until the older learns of the newer.
-    accepted: BTreeMap<(MemberId, u64), ForwardedId>,
+    /// The number of the newest command accepted from each session of a follower. Two processes of
+    /// one member may forward at the same time, until the older learns of the newer.
+    accepted: BTreeMap<Sender, u64>,
     /// The follower that is to lead the next epoch.
     successor: Option<MemberId>,
     /// At the last tick, all members supported a higher level.
     may_raise_level: bool,
     /// The last sign that a member may be detached.
     detached_sign: Option<Duration>,
+    /// Set while the leader leaves the journal to detached members.
     paused_until: Option<Duration>,
+    /// Counts the ticks outside of pauses.
     ticks: u32,
     /// The duration of the newest append.
     last_append: Duration,
     /// The followers were sent away, because the journal does not answer.
     has_dismissed: bool,
+}
+
+/// The scope in which forwarded commands are numbered.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Sender {
+    member: MemberId,
+    session: u64,
 }
 
 impl Leader {
@@ -76,12 +89,13 @@ impl Leader {
             Event::Ready if self.paused_until.is_none() => self.dispatch(step),
             Event::BatchClosed(commands) => self.transfer_before_removal(step, commands),
             Event::AppendRefused(entry, error) => {
+                // No entry will ever tell the followers about these commands, so a message must.
                 for &Origin { member, session, first, count, .. } in &entry.origins {
                     let message = LeaderMessage::Refused { first, count, error: error.clone() };
                     step.push(Action::SendToFollower { member, session, message });
                 }
             }
-            Event::ReadWaiting(slot) => catch_up.want(step, slot, false),
+            Event::ReadWaiting(slot) => catch_up.want(step, slot, EntrySource::Journal),
             Event::FollowerConnected { connection, member } => {
                 self.shut_down.remove(&member);
                 self.connections.insert(connection, member);
@@ -94,7 +108,9 @@ impl Leader {
             Event::FollowerLeaving(member) if self.connections_of(member) == 1 => {
                 self.shut_down.insert(member);
             }
-            // In another epoch the follower retries the commands itself.
+            // Commands of another epoch are ignored, even if this member led that one too. Their
+            // sender retries them under new numbers when it sees that epoch end, so they would take
+            // effect twice.
             Event::Forwarded(forwarded) if forwarded.epoch == step.epoch() => {
                 self.accept(step, forwarded)
             }
@@ -104,17 +120,23 @@ impl Leader {
         }
     }
 
+    /// Decides what is appended next.
+    ///
     /// A claim for the successor and a new level are appended alone, when the pipeline has drained.
+    /// An entry behind the claim would be void. And the level is raised for the members of the
+    /// applied state, which an entry in flight could still change.
     fn dispatch(&mut self, step: &mut Step<'_>) {
         if self.successor.take_if(|member| !step.cluster().may_lead(*member)).is_some() {
             fail_transfer(step, "the member was removed");
         }
+
         let exclusive = match self.successor {
             Some(member) => Some(step.claim(member)),
             None if self.may_raise_level => next_level(step.cluster(), step.config.level)
                 .map(|level| Command::LevelRaise { level }),
             None => None,
         };
+
         match exclusive {
             Some(command) if step.local.at_tail => step.push(Action::Append(vec![command])),
             Some(_) => {}
@@ -125,15 +147,18 @@ impl Leader {
     /// Queues a follower's commands, except those that it has sent before.
     fn accept(&mut self, step: &mut Step<'_>, forwarded: Forwarded) {
         let Forwarded { member, session, first, commands, .. } = forwarded;
-        let none = ForwardedId { member, session, number: 0 };
-        let newest = self.accepted.entry((member, session)).or_insert(none);
+        let newest = self.accepted.entry(Sender { member, session }).or_insert(0);
         for (number, command) in (first..).zip(commands) {
-            if number <= newest.number {
+            // A follower repeats its outstanding commands over each new connection. It sends them
+            // in order, so the highest number is all that the leader has to remember.
+            if number <= *newest {
                 continue;
             }
-            newest.number = number;
+            *newest = number;
+
+            // The follower has checked the level too, but on its own state, which may be older.
             step.push(match check_command(&command, step.cluster(), step.config.level) {
-                Ok(()) => Action::Enqueue(*newest, command),
+                Ok(()) => Action::Enqueue(ForwardedId { member, session, number }, command),
                 Err(error) => {
                     let message = LeaderMessage::Refused { first: number, count: 1, error };
                     Action::SendToFollower { member, session, message }
@@ -142,6 +167,8 @@ impl Leader {
         }
     }
 
+    /// Chooses a successor. [`Leader::dispatch`] then appends the claim in its name, so the
+    /// handover takes one append and no time-out.
     fn transfer(&mut self, step: &mut Step<'_>, to: Option<MemberId>) {
         if to == Some(step.config.member) {
             return step.push(Action::CompleteTransfer(Ok(step.config.member)));
@@ -154,8 +181,11 @@ impl Leader {
 
     /// Lets a successor order the leader's own removal, so that the cluster needs no election.
     fn transfer_before_removal(&mut self, step: &Step<'_>, commands: &[Command]) {
+        // Permissions are checked only in apply. Without this look ahead, any user could move the
+        // leadership with a removal that is going to be refused.
+        let leader = step.config.member;
         let removes_leader = |command: &Command| {
-            matches!(command.bare(), Command::MemberRemove { member } if *member == step.config.member)
+            matches!(command.bare(), Command::MemberRemove { member } if *member == leader)
                 && step.local.state.auth().may_administer(command.identity()).is_ok()
         };
         if commands.iter().any(removes_leader) {
@@ -163,6 +193,7 @@ impl Leader {
         }
     }
 
+    /// A connected follower that may lead: `wanted`, or else the one with the lowest id.
     fn find_successor(&self, cluster: &Cluster, wanted: Option<MemberId>) -> Option<MemberId> {
         let voters = self.connections.values().copied().filter(|id| cluster.may_lead(*id));
         voters.filter(|id| wanted.is_none_or(|wanted| *id == wanted)).min()
@@ -172,10 +203,13 @@ impl Leader {
         self.connections.values().filter(|id| **id == member).count()
     }
 
+    /// Ends a pause that is over, and begins one if it is due and a member may be detached: one
+    /// that has started, has no connection and has not said that it shuts down.
     fn update_pause(&mut self, step: &Step<'_>) {
         if self.paused_until.is_some_and(|until| step.now < until) {
             return;
         }
+
         self.ticks = self.ticks.wrapping_add(1);
         let mut started =
             step.cluster().members().iter().filter(|(_, member)| member.version.is_some());
@@ -202,6 +236,7 @@ impl Leader {
         }
     }
 
+    /// Tells the client of a transfer how it has ended.
     pub(super) fn end_epoch(self, step: &mut Step<'_>) {
         match self.successor {
             Some(member) if step.cluster().leader() == Some(member) => {

@@ -1,4 +1,8 @@
 //! Routes lease requests to the leader's lease clock, and repeats them until they have a response.
+//!
+//! Unlike a command, such a request may be served any number of times: a second renewal only moves
+//! the deadline once more. So after a broken connection or a new epoch, all are simply sent again.
+//! Whether a response can be trusted is decided by the caller, in the crate's `leases.rs`.
 
 use std::collections::BTreeMap;
 
@@ -25,11 +29,14 @@ pub(super) enum Route {
 /// The lease requests without a response, by id. They outlive connections and epochs.
 #[derive(Default)]
 pub(super) struct LeaseRequests {
+    /// Those that a lease clock is working on.
     sent: BTreeMap<u64, LeaseRequest>,
+    /// Those that have to be sent, for the first time or again.
     waiting: BTreeMap<u64, LeaseRequest>,
 }
 
 impl LeaseRequests {
+    /// Sends a request along `route`, or keeps it for later.
     pub(super) fn add(
         &mut self,
         step: &mut Step<'_>,
@@ -53,6 +60,7 @@ impl LeaseRequests {
         requests.insert(id, request);
     }
 
+    /// Completes a request. After [`LeaseResponse::Unknown`] it waits for the next retry instead.
     pub(super) fn response(
         &mut self,
         step: &mut Step<'_>,
@@ -65,6 +73,8 @@ impl LeaseRequests {
             self.waiting.insert(id, request);
         } else {
             step.push(Action::CompleteLease { id, response: response.clone() });
+
+            // This response has made room for a request that had to wait.
             if route == Route::Leader
                 && let Some((id, request)) = self.waiting.pop_first()
             {
@@ -73,6 +83,7 @@ impl LeaseRequests {
         }
     }
 
+    /// Sends the waiting requests, if there is a way.
     pub(super) fn retry(&mut self, step: &mut Step<'_>, route: Route) {
         if route != Route::Wait {
             for (id, request) in std::mem::take(&mut self.waiting) {
@@ -81,6 +92,7 @@ impl LeaseRequests {
         }
     }
 
+    /// Gives up on the responses to all sent requests. They wait for the next retry.
     pub(super) fn connection_closed(&mut self) {
         self.waiting.append(&mut self.sent);
     }

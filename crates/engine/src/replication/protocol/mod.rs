@@ -1,8 +1,19 @@
 //! The replication protocol as a pure state machine: `step(now, event) -> actions`.
 //!
-//! It has no clock, randomness, task or channel. `event` lists its inputs and outputs, `leader` and
-//! `follower` are the two roles, and the other modules serve both. The files in `transcripts/` show
-//! it at work.
+//! It has no clock, randomness, task or channel, so a test can replay any order of events. The
+//! files in `transcripts/` are such replays, and the quickest way to see the protocol at work.
+//!
+//! A member's role follows from its applied state alone: it leads if the last granted claim names
+//! it. No message and no time-out makes a leader. A follower that finds the leader dead merely
+//! *asks* for the next epoch, by appending a claim, and learns the answer like everybody else, by
+//! applying the entry that got the slot.
+//!
+//! * `event` lists the inputs and outputs.
+//! * `leader` and `follower` are the two roles. Their data lasts for one epoch. A follower keeps
+//!   its outstanding commands in `forwarding`, and judges the leader with `election`.
+//! * The rest outlives epochs and serves both roles: `catch_up` reads the journal, `contact`
+//!   watches whether it answers, `leases` routes renewals, and `digests` compares the members'
+//!   states.
 
 mod catch_up;
 mod contact;
@@ -66,8 +77,16 @@ pub(super) struct Protocol {
     /// The journal has refused an append since the last tick. A claim is not repeated before the
     /// next one.
     refused: bool,
-    /// The cluster's level and the member that holds it back, as last logged.
-    logged_level: Option<(Level, Option<String>)>,
+    /// The level is logged only when this changes.
+    logged_level: Option<LevelReport>,
+}
+
+/// What the log says about the cluster's level.
+#[derive(PartialEq, Eq)]
+struct LevelReport {
+    level: Level,
+    /// Describes the member that keeps it from rising.
+    held_back_by: Option<String>,
 }
 
 /// A role with its data. Each epoch starts with a new one.
@@ -118,11 +137,12 @@ impl Protocol {
         }
     }
 
-    /// As of the last step.
+    /// What this member tells its clients about the leader, as of the last step.
     pub(super) fn leadership(&self) -> Leadership {
         self.leadership
     }
 
+    /// When the journal last answered. Leases expire by that moment, not by the present time.
     pub(super) fn journal_answers(&self, now: Duration) -> JournalAnswers {
         JournalAnswers { last: self.contact.last_answer(), wait: self.contact.wait(now) }
     }
@@ -140,6 +160,7 @@ impl Protocol {
         local: Local<'_>,
     ) -> Vec<Action> {
         let mut step = Step { now, config: self.config, local, actions: Vec::new() };
+
         self.watch_journal(&mut step, &event);
         self.handle_in_any_role(&mut step, &event);
         match (event, &mut self.role) {
@@ -154,12 +175,16 @@ impl Protocol {
             }
         }
         self.judge_leadership(&mut step);
+
+        // The loop is ready again right after a refusal. Without this pause a claim would be
+        // offered to a full journal in a busy loop.
         if self.refused {
             step.actions.retain(|action| !matches!(action, Action::Append(_)));
         }
         step.actions
     }
 
+    /// Tells [`JournalContact`] about every event that shows whether the journal answers.
     fn watch_journal(&mut self, step: &mut Step<'_>, event: &Event<'_>) {
         self.contact.begin_step(step.now);
         match event {
@@ -174,6 +199,8 @@ impl Protocol {
                 self.contact.note_latency(*took);
                 self.contact.append_answered(step.now);
             }
+            // A journal that says that it is full has answered, and another leader would find it
+            // just as full.
             Event::AppendRefused(_, EngineError::NoSpace) => self.contact.append_answered(step.now),
             Event::Applied { append: None, .. } => self.contact.append_overtaken(),
             Event::LeaseOverdue => self.contact.confirm(step),
@@ -181,19 +208,24 @@ impl Protocol {
         }
     }
 
+    /// Lets the role react to the state of the journal, and decides what clients are told about the
+    /// leader.
     fn judge_leadership(&mut self, step: &mut Step<'_>) {
-        let (is_cut_off, is_missing) = match &mut self.role {
+        let is_cut_off;
+        let is_missing;
+        match &mut self.role {
             RoleState::Leader(leader) => {
                 leader.follow_contact(step, &self.contact);
-                (self.contact.is_cut_off(), false)
+                is_cut_off = self.contact.is_cut_off();
+                is_missing = false;
             }
             RoleState::Follower(follower) => {
                 follower.follow_contact(step, &self.contact);
                 // A follower that hears its leader gets all entries, even without the journal.
-                let is_cut_off = self.contact.is_cut_off() && !follower.is_connected();
-                (is_cut_off, follower.has_lost_leader(&step.config, step.now))
+                is_cut_off = self.contact.is_cut_off() && !follower.is_connected();
+                is_missing = follower.has_lost_leader(&step.config, step.now);
             }
-        };
+        }
 
         // This counts from the member's own observation, not from the leader's last message. After
         // a suspension that message is old, but newer ones are about to be read.
@@ -208,13 +240,14 @@ impl Protocol {
     }
 
     fn handle_in_any_role(&mut self, step: &mut Step<'_>, event: &Event<'_>) {
-        let (route, leads) = (self.role.lease_route(), self.role() == Role::Leader);
+        let route = self.role.lease_route();
+        let role = self.role();
         match event {
             Event::AppendRefused(..) => self.refused = true,
             Event::Tick => {
                 self.refused = false;
                 self.leases.retry(step, route);
-                if leads {
+                if role == Role::Leader {
                     self.digests.propose_if_due(step);
                 }
                 self.log_level(step.local.state);
@@ -231,12 +264,13 @@ impl Protocol {
             }
             Event::LeaseCancelled(id) => self.leases.cancel(*id),
             Event::DigestComputed(slot, digest) => {
-                self.digests.computed(step, *slot, *digest, leads)
+                self.digests.computed(step, *slot, *digest, role)
             }
             _ => {}
         }
     }
 
+    /// Reacts to an entry that the state machine has applied. Only here does a role change.
     fn applied(
         &mut self,
         step: &mut Step<'_>,
@@ -244,32 +278,47 @@ impl Protocol {
         outcomes: &[Outcome],
         append: Option<Duration>,
     ) {
+        // Responses go first, because one entry can both hold forwarded commands and end the epoch.
+        // The end of the epoch retries all that are still outstanding, and these would take effect
+        // twice.
         if let RoleState::Follower(follower) = &mut self.role {
             follower.respond(step, entry, outcomes);
         }
+
         match &mut self.role {
             _ if step.epoch() != self.epoch => self.begin_epoch(step),
             RoleState::Leader(leader) => leader.applied(step.now, append),
-            RoleState::Follower(follower) => follower.applied(step, append.is_some()),
+            RoleState::Follower(follower) => {
+                let is_own = append.is_some();
+                follower.applied(step, is_own);
+            }
         }
         self.digests.applied(step, &entry.commands);
+
         if step.cluster().is_removed(self.config.member) {
-            // etcd's words.
+            // These are etcd's words, which operators and their tools look for.
             let error = "the member has been permanently removed from the cluster";
-            tracing::warn!(member = %format_args!("{:x}", self.config.member.0), error, "server error");
+            let member = format_args!("{:x}", self.config.member.0);
+            tracing::warn!(%member, error, "server error");
             tracing::warn!("data-dir used by this member must be removed");
             step.push(Action::Stop(StopReason::Removed, error.to_owned()));
         }
     }
 
+    /// Replaces the role by that of the new epoch, even if the same member leads it. Nothing that
+    /// was forwarded or accepted in the old epoch carries over.
     fn begin_epoch(&mut self, step: &mut Step<'_>) {
+        // This action goes first, because it closes all connections, and the follower below opens a
+        // new one.
         self.epoch = step.epoch();
         step.push(Action::BeginEpoch);
+
         let next = RoleState::new(&self.config, step.local.state, step.now, Some(step.now));
         match std::mem::replace(&mut self.role, next) {
             RoleState::Leader(leader) => leader.end_epoch(step),
             RoleState::Follower(follower) => follower.end_epoch(step),
         }
+
         match &mut self.role {
             RoleState::Leader(_) => {
                 tracing::info!(epoch = %self.epoch, "this member is the leader")
@@ -279,6 +328,9 @@ impl Protocol {
                 follower.connect_if_due(step);
             }
         }
+
+        // The old leader will not respond any more. A lease request may safely be served twice, so
+        // all are sent again.
         self.leases.connection_closed();
         self.leases.retry(step, self.role.lease_route());
     }
@@ -286,17 +338,23 @@ impl Protocol {
     fn log_level(&mut self, state: &State) {
         let cluster = state.cluster();
         let highest = cluster.members().values().map(|member| member.level).max();
-        let current = (cluster.level(), held_back(cluster, highest.unwrap_or_default()));
-        if self.logged_level.as_ref() == Some(&current) {
+        let report = LevelReport {
+            level: cluster.level(),
+            held_back_by: held_back(cluster, highest.unwrap_or_default()),
+        };
+        if self.logged_level.as_ref() == Some(&report) {
             return;
         }
-        match self.logged_level.insert(current) {
-            (level, Some(by)) => {
+
+        let LevelReport { level, held_back_by } = self.logged_level.insert(report);
+        match held_back_by {
+            Some(by) => {
                 tracing::info!(cluster_level = %level, %by, "the cluster's level is held back")
             }
-            (level, None) => {
-                tracing::info!(cluster_level = %level, "the cluster's level: no program of a lower one can join")
-            }
+            None => tracing::info!(
+                cluster_level = %level,
+                "the cluster's level: no program of a lower one can join"
+            ),
         }
     }
 }

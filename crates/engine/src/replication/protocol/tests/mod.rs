@@ -13,7 +13,8 @@
 //! | `kill M`, `start M` | the process ends; a new one replays the journal |
 //! | `pause M`, `resume M` | the process is suspended, and messages to it are lost |
 //! | `drop FROM TO`, `heal` | messages in one direction are lost; all arrive again |
-//! | `cut M`, `mend M` | M's reads of the journal fail and its appends wait; the journal answers M again |
+//! | `cut M` | M's reads of the journal fail and its appends wait |
+//! | `mend M` | the journal answers M again |
 //! | `reset M` | M's connection to the leader breaks |
 //! | `status` | prints each member's role, epoch, slot and revision |
 
