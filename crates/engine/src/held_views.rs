@@ -20,9 +20,11 @@ const PRUNE_AFTER: usize = 1024;
 
 /// The view of one reader, or of several that were started together. Clones share it.
 #[derive(Clone)]
-pub struct HeldView(Arc<Slot>);
+pub struct HeldView(Arc<Hold>);
 
-struct Slot {
+/// What a reader shares with the commit loop. The loop's reference is weak, so a reader that ends
+/// frees its view at once.
+struct Hold {
     /// `None` once it has been taken away.
     view: Mutex<Option<Arc<View>>>,
     /// The oldest revision that the reader needs; `None` if it can use no other view.
@@ -69,14 +71,14 @@ struct List {
 }
 
 struct Entry {
-    slot: Weak<Slot>,
+    hold: Weak<Hold>,
     /// When the reader was last seen to have used its view.
     used_at: Option<Duration>,
 }
 
 /// A reader as [`HeldViews::limit`] sees it.
 struct Reader {
-    slot: Arc<Slot>,
+    hold: Arc<Hold>,
     view: Arc<View>,
     idle: Duration,
 }
@@ -106,21 +108,22 @@ impl HeldViews {
         on_release: Option<Box<dyn Fn() + Send + Sync>>,
     ) -> HeldView {
         let used = AtomicBool::new(true);
-        let slot = Arc::new(Slot { view: Mutex::new(Some(view)), oldest, used, on_release });
+        let hold = Arc::new(Hold { view: Mutex::new(Some(view)), oldest, used, on_release });
 
         let mut list = self.0.lock();
         if list.entries.len() >= list.prune_at {
-            list.entries.retain(|entry| entry.slot.strong_count() > 0);
+            list.entries.retain(|entry| entry.hold.strong_count() > 0);
             list.prune_at = 2 * list.entries.len() + PRUNE_AFTER;
         }
-        list.entries.push(Entry { slot: Arc::downgrade(&slot), used_at: None });
-        HeldView(slot)
+        list.entries.push(Entry { hold: Arc::downgrade(&hold), used_at: None });
+        HeldView(hold)
     }
 
     /// Brings what readers retain beside the `newest` view within the tolerance.
     pub(crate) fn limit(&self, newest: &Arc<View>, tolerance: Tolerance, now: Duration) {
         let mut readers = self.readers(now);
         let total = sum(&retained(&readers, newest));
+
         // A new view costs a reader some repeated work, so none gets one without need.
         if total.memory <= tolerance.memory / 2 && total.disk == 0 {
             return;
@@ -146,13 +149,13 @@ impl HeldViews {
     fn readers(&self, now: Duration) -> Vec<Reader> {
         let mut readers = Vec::new();
         self.0.lock().entries.retain_mut(|entry| {
-            let Some(slot) = entry.slot.upgrade() else { return false };
-            let Some(view) = slot.view.lock().clone() else { return false };
-            if slot.used.swap(false, Relaxed) {
+            let Some(hold) = entry.hold.upgrade() else { return false };
+            let Some(view) = hold.view.lock().clone() else { return false };
+            if hold.used.swap(false, Relaxed) {
                 entry.used_at = Some(now);
             }
             let idle = now.saturating_sub(entry.used_at.unwrap_or(now));
-            readers.push(Reader { slot, view, idle });
+            readers.push(Reader { hold, view, idle });
             true
         });
         readers.sort_by_key(|reader| reader.view.revision());
@@ -165,13 +168,14 @@ impl Reader {
     fn move_to(&self, newest: &Arc<View>) -> bool {
         // The reader's own view may be compacted just as far and still have the records, because
         // they are removed later.
-        let moves = self.slot.oldest.is_some_and(|oldest| newest.compact_revision() <= oldest);
+        let moves = self.hold.oldest.is_some_and(|oldest| newest.compact_revision() <= oldest);
         if moves {
-            *self.slot.view.lock() = Some(Arc::clone(newest));
+            *self.hold.view.lock() = Some(Arc::clone(newest));
         }
         moves
     }
 
+    /// Takes the reader's view away, which ends its response.
     fn release(&self, retained: Retained) {
         tracing::warn!(
             revision = %self.view.revision(),
@@ -180,8 +184,8 @@ impl Reader {
             idle = ?self.idle,
             "ending a response that is read too slowly and keeps old data from being freed"
         );
-        *self.slot.view.lock() = None;
-        if let Some(on_release) = &self.slot.on_release {
+        *self.hold.view.lock() = None;
+        if let Some(on_release) = &self.hold.on_release {
             on_release();
         }
     }
