@@ -1,8 +1,14 @@
 //! Appends one entry to one slot, and repeats the append until its outcome is known.
+//!
+//! An append that times out may have been stored, may be stored later, or never. Guessing is wrong
+//! either way: taken for committed, a write is acknowledged that may not exist; taken for failed
+//! and tried in the next slot, it may take effect twice. So the same entry goes to the same slot
+//! again, until the slot is occupied. Its nonce then tells whose entry it is.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::Backoff;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -14,9 +20,8 @@ use crate::clock::Clock;
 use crate::entries::read_entry;
 use crate::error::OpenError;
 
-/// The pause before an append is repeated; it doubles up to the maximum.
-const MIN_BACKOFF: Duration = Duration::from_millis(5);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// The pauses before an append is repeated.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
 
 /// The final outcome of an append.
 pub enum AppendOutcome {
@@ -34,34 +39,38 @@ pub enum AppendOutcome {
     Diverged(String),
 }
 
+/// A nonce for a new entry. Every repetition of its append must use the same one.
 pub fn random_nonce() -> Nonce {
     Nonce(rand::rng().random())
 }
 
 /// Appends `body` until the slot is seen occupied, always with the same nonce. A free slot proves
 /// nothing, because an append that timed out can still arrive. Another member's entry is decoded if
-/// its level is at most `own`.
+/// its level is at most `own_level`.
 pub fn append_until_known(
     journal: Arc<dyn Journal>,
-    (slot, nonce): (Slot, Nonce),
+    slot: Slot,
+    nonce: Nonce,
     body: Bytes,
-    own: Level,
+    own_level: Level,
 ) -> BoxFuture<'static, AppendOutcome> {
     let appending = async move {
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = BACKOFF;
         let mut unknown = false;
         loop {
             match journal.append(slot, nonce, body.clone()).await {
                 Append::Committed => return AppendOutcome::Committed,
-                Append::Lost => return read_winner(&*journal, slot, own).await,
+                Append::Lost => return read_winner(&*journal, slot, own_level).await,
                 Append::Unknown(JournalError::Diverged(why))
                 | Append::Refused(JournalError::Diverged(why)) => {
                     return AppendOutcome::Diverged(why);
                 }
-                // A refusal says nothing about an earlier attempt that may still arrive.
+                // A refusal says nothing about an earlier attempt that may still arrive, unless the
+                // journal is sealed and takes none any more.
                 Append::Refused(why) if !unknown || matches!(why, JournalError::Sealed(_)) => {
                     return AppendOutcome::Refused(why);
                 }
+                // In these two cases no repetition can tell the outcome.
                 Append::Unknown(why @ JournalError::Trimmed { .. }) => {
                     return AppendOutcome::Overtaken(why.to_string());
                 }
@@ -71,12 +80,12 @@ pub fn append_until_known(
                 Append::Unknown(error) | Append::Refused(error) => {
                     unknown = true;
                     tracing::warn!(%slot, %error, "append of unknown outcome, retrying");
-                    tokio::time::sleep(backoff).await;
-                    backoff = (backoff * 2).min(MAX_BACKOFF);
+                    tokio::time::sleep(backoff.next_pause()).await;
                 }
             }
         }
     };
+
     Box::pin(appending.inspect(move |outcome| {
         // The caller puts the commands of a lost append into another slot, where they would take
         // effect again.
@@ -86,8 +95,9 @@ pub fn append_until_known(
     }))
 }
 
-async fn read_winner(journal: &dyn Journal, slot: Slot, own: Level) -> AppendOutcome {
-    match read_entry(journal, slot, own).await {
+/// Reads the entry that has taken `slot`, which the caller must apply before it appends again.
+async fn read_winner(journal: &dyn Journal, slot: Slot, own_level: Level) -> AppendOutcome {
+    match read_entry(journal, slot, own_level).await {
         Ok((entry, record)) => AppendOutcome::Lost(Box::new(entry), record),
         Err(OpenError::Journal(JournalError::Diverged(why))) => AppendOutcome::Diverged(why),
         Err(OpenError::Journal(why @ JournalError::Trimmed { .. })) => {
@@ -106,12 +116,13 @@ pub async fn append_and_apply(
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
     commands: Vec<Command>,
-    own: Level,
+    own_level: Level,
 ) -> Result<Option<Vec<Outcome>>, OpenError> {
     let slot = state.slot().next();
     let entry = Entry { epoch: state.epoch(), clock: clock.wall(), commands, origins: Vec::new() };
-    match append_until_known(Arc::clone(journal), (slot, random_nonce()), entry.encode(), own).await
-    {
+    let append =
+        append_until_known(Arc::clone(journal), slot, random_nonce(), entry.encode(), own_level);
+    match append.await {
         AppendOutcome::Committed => Ok(Some(state.apply(slot, &entry))),
         AppendOutcome::Lost(winner, _) => {
             state.apply(slot, &winner);

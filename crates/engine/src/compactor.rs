@@ -35,12 +35,14 @@ async fn periodic(shared: &Shared, retention: Duration) {
     let mut samples: VecDeque<Revision> = VecDeque::new();
     let mut due = Instant::now() + retention;
     let mut compacted = Revision::default();
+
     while !shared.inbox.is_closed() {
         samples.push_back(shared.view().revision());
         if samples.len() > window {
             samples.pop_front();
         }
         tokio::time::sleep(interval).await;
+
         let oldest = samples.front().copied().unwrap_or_default();
         if Instant::now() < due || oldest == compacted {
             continue;
@@ -59,6 +61,7 @@ fn samples_kept(retention: Duration, interval: Duration) -> usize {
     usize::try_from(spans).unwrap_or(usize::MAX).clamp(1, 1 << 20) + 1
 }
 
+/// Compacts all but the newest `keep` revisions, at every [`REVISION_INTERVAL`].
 async fn by_revision(shared: &Shared, keep: i64) {
     let mut compacted = Revision::NEVER_COMPACTED;
     while !shared.inbox.is_closed() {
@@ -70,10 +73,12 @@ async fn by_revision(shared: &Shared, keep: i64) {
     }
 }
 
+/// True if the history is compacted up to `revision` afterwards.
 async fn compact(shared: &Shared, revision: Revision) -> bool {
     tracing::info!(%revision, "starting auto compaction");
     match shared.commit_internal(Command::Compact { revision }).await {
         Ok(outcome) => {
+            // Each member runs a compactor of its own, so another may have come first.
             let done = matches!(outcome.result, Ok(_) | Err(state::Refusal::Compacted));
             tracing::info!(%revision, done, "finished auto compaction");
             done

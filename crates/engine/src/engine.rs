@@ -1,102 +1,33 @@
-//! The engine's handle, and the start that puts an engine together.
+//! The handle through which requests reach a running engine. `open.rs` makes one.
 
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, select};
-use journal::{FailureSignal, Journal};
-use state::{Auth, Command, Epoch, MemberId, Outcome, State, View};
+use journal::FailureSignal;
+use state::{Auth, Command, Epoch, Outcome, Revision, State, View};
 use tokio::sync::watch;
 
-use crate::checkpoint::{self, Checkpointer, Written};
-use crate::clock::Clock;
-use crate::commit::{self, Applier, Committed, Continuity, Node, Shared, Standalone, gate};
-use crate::damage::{self, Admission, Copies, Scrubber};
-use crate::error::{EngineError, OpenError};
-use crate::incarnation::{self, Witness};
+use crate::commit::{self, Committed, Shared};
+use crate::error::EngineError;
 use crate::leases::Leases;
-use crate::observer::{CommitTimes, Observer};
-use crate::options::Options;
+use crate::observer::CommitTimes;
 use crate::readers::Readers;
-use crate::recover::Recovered;
-use crate::replication::{ClusterOptions, Driver, DriverHandle, Membership, join};
-use crate::spawner::{Guarded, Spawner};
+use crate::replication::{DriverHandle, Membership};
 use crate::status::Status;
-use crate::values::Mover;
 use crate::watch::{Hub, Stream};
-use crate::{compactor, recover};
-
-/// The dependencies of an engine. Storage, time, threads and network are passed in, so that tests
-/// can replace them.
-pub struct Parts {
-    /// Makes entries durable.
-    pub journal: Arc<dyn Journal>,
-    /// The directory for checkpoints. Without one the journal is never trimmed.
-    pub checkpoints: Option<PathBuf>,
-    /// The source of time.
-    pub clock: Arc<dyn Clock>,
-    /// Runs blocking work.
-    pub spawner: Arc<dyn Spawner>,
-    /// The id of a standalone member. A member of a cluster gets its id when it joins.
-    pub member: MemberId,
-    /// `None` for a standalone member.
-    pub cluster: Option<ClusterOptions>,
-    /// Receives measurements; `()` discards them.
-    pub observer: Arc<dyn Observer>,
-    /// Limits and intervals.
-    pub options: Options,
-}
-
-/// The futures that the caller must run for an engine to work.
-pub struct Tasks {
-    /// Ends after [`Engine::stop`], or when the member stops by itself. Best run on a thread of its
-    /// own.
-    pub commit_loop: BoxFuture<'static, ()>,
-    /// Delivers events to watchers.
-    pub watches: BoxFuture<'static, ()>,
-    /// Compacts automatically, if that is configured.
-    pub compactor: BoxFuture<'static, ()>,
-}
 
 /// The handle through which requests read, write and watch one member's store. Clones are cheap,
 /// and a process may run any number of engines.
 #[derive(Clone)]
 pub struct Engine {
+    /// The way into the commit loop, and all that it publishes.
     pub(crate) shared: Arc<Shared>,
     /// `None` for a standalone member.
-    driver: Option<Arc<DriverHandle>>,
-    hub: Hub,
+    pub(crate) driver: Option<Arc<DriverHandle>>,
+    pub(crate) hub: Hub,
 }
 
 impl Engine {
-    /// Recovers the state and joins the cluster, if there is one. Claims an epoch unless another
-    /// member leads.
-    ///
-    /// # Errors
-    /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
-    pub async fn open(mut parts: Parts) -> Result<(Self, Tasks), OpenError> {
-        let failure = parts.options.failure.clone();
-        parts.spawner = Arc::new(Guarded { spawner: parts.spawner, failure: failure.clone() });
-
-        // After a disk failure the outcome of the claim stays unknown, and the recovery would
-        // repeat it for ever.
-        let mut opened = None;
-        let recovery = async { opened = Some(assemble(parts).await) };
-        tokio::select! {
-            biased;
-            _ = failure.wait() => {}
-            () = failure.guard_task("the recovery", recovery) => {}
-        }
-        let Some(opened) = opened else { return Err(OpenError::Failed(failure.wait().await)) };
-
-        let (engine, mut tasks) = opened?;
-        tasks.watches = failure.guard_task("the watch hub", tasks.watches).boxed();
-        tasks.compactor = failure.guard_task("the compactor", tasks.compactor).boxed();
-        Ok((engine, tasks))
-    }
-
     /// The newest applied state.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
@@ -118,10 +49,15 @@ impl Engine {
     /// [`EngineError::Timeout`] if the member cannot catch up in time; otherwise as
     /// [`Engine::serializable_view`].
     pub async fn linearizable_view(&self) -> Result<Arc<View>, EngineError> {
+        // A standalone member needs no round trip: it publishes every write before it acknowledges
+        // it, and has its journal to itself.
         self.shared.check_not_halted()?;
         if let Some(driver) = &self.driver {
             driver.catch_up().await?;
         }
+
+        // Catching up may have applied the entry of a timeline with a base, or found a loss, so
+        // these checks come after it.
         self.shared.check_not_superseded()?;
         self.serializable_view()
     }
@@ -265,6 +201,16 @@ impl Engine {
         Ok(())
     }
 
+    /// Tells the engine that its archive has a history up to `revision` which its journal does not
+    /// continue. If the store is below that, it has gone back, and its leader begins a timeline
+    /// before it orders anything more.
+    ///
+    /// Call it before the commit loop runs, if the archive can be read by then. Until the call,
+    /// revisions of that history can be given out again.
+    pub fn stay_above(&self, revision: Revision) {
+        self.shared.continuity.lock().archived = revision;
+    }
+
     /// Refuses new requests. The commit loop completes the accepted ones and ends.
     pub fn stop(&self) {
         self.shared.inbox.close();
@@ -274,143 +220,5 @@ impl Engine {
     #[must_use]
     pub fn stopping(&self) -> bool {
         self.shared.inbox.is_closed()
-    }
-}
-
-/// Recovers the state, and puts an engine together around it.
-async fn assemble(parts: Parts) -> Result<(Engine, Tasks), OpenError> {
-    let began = parts.clock.monotonic();
-    let Entered { found, member, copies, continuity } = enter(&parts).await?;
-    let Parts { journal, checkpoints, clock, spawner, cluster, observer, options, .. } = parts;
-    let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
-    let folder = checkpoints.as_deref();
-
-    let state = found.state;
-    let checkpoint = found.checkpoint;
-    let recovery = clock.monotonic().saturating_sub(began);
-    let status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
-    let alone = if cluster.is_none() { folder } else { None };
-    let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
-    let scrubber = Scrubber::new(&found.values, &options.encryption, copies, &spawner);
-    let checkpointer = Checkpointer::new(
-        checkpoints,
-        Arc::clone(&journal),
-        objects,
-        Arc::clone(&spawner),
-        &options,
-        checkpoint,
-        found.tail_bytes,
-    );
-    let mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
-    let shared = Arc::new(Shared::new(&state, status, admission, continuity, clock, options));
-    let (hub, watches) = start_hub(&shared);
-    let applier = Applier::new(
-        state,
-        Arc::clone(&shared),
-        hub.clone(),
-        observer,
-        checkpointer,
-        mover,
-        scrubber,
-    );
-    let mut node = Node::new(Arc::clone(&shared), Arc::clone(&journal), applier);
-    node.publish_status();
-    let (commit_loop, driver) = match cluster {
-        None => (commit::run(node, Standalone).boxed(), None),
-        Some(cluster) => {
-            let objects = Arc::clone(&cluster.objects);
-            let recording = gate::keep_record(Arc::clone(&shared), Arc::clone(&journal), objects);
-            let (driver, handle) = Driver::new(&mut node, member, cluster, journal, spawner);
-            let both = select(commit::run(node, driver).boxed(), recording.boxed());
-            (both.map(drop).boxed(), Some(handle))
-        }
-    };
-    let compactor = compactor::run(Arc::clone(&shared)).boxed();
-    Ok((Engine { shared, driver, hub }, Tasks { commit_loop, watches: watches.boxed(), compactor }))
-}
-
-/// A process that has become a member, and has the state at the journal's end.
-struct Entered {
-    found: Recovered,
-    member: MemberId,
-    copies: Option<Copies>,
-    continuity: Continuity,
-}
-
-/// Recovers, joins and claims. Begins again if a new timeline replaces the state meanwhile.
-async fn enter(parts: &Parts) -> Result<Entered, OpenError> {
-    loop {
-        match try_to_enter(parts).await {
-            Err(OpenError::Superseded(_)) if parts.checkpoints.is_some() => {}
-            entered => return entered,
-        }
-    }
-}
-
-async fn try_to_enter(parts: &Parts) -> Result<Entered, OpenError> {
-    let Parts { journal, clock, spawner, cluster, options, .. } = parts;
-    let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
-    let (folder, own) = (parts.checkpoints.as_deref(), options.level);
-    let copies = folder.map(|folder| Copies::new(journal, objects.clone(), folder, options));
-    checkpoint::recycle_unfinished(folder, &options.reserve);
-    let mut found = recover::recover_member(
-        &**journal,
-        folder,
-        objects.as_deref(),
-        copies.as_ref(),
-        &**spawner,
-        options,
-    )
-    .await?;
-
-    let state = &mut found.state;
-    let member = match cluster {
-        None => parts.member,
-        Some(cluster) => join(state, journal, &**clock, cluster, own).await?,
-    };
-    let witness = match folder.and_then(checkpoint::read_applied) {
-        None => Witness::Ignorant,
-        Some(_) => Witness::Earlier,
-    };
-    let present = options.database.as_ref().and_then(|database| database.incarnation());
-    let recorded = match objects.zip(present) {
-        Some((objects, present)) => incarnation::recorded(&*objects, present).await?,
-        None => None,
-    };
-    let database = options.database.clone();
-    let continuity = Continuity::new(database, recorded, witness);
-
-    let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
-    if claims && state::undecided(state).is_none() {
-        recover::claim(state, journal, &**clock, member, own).await?;
-    }
-    Ok(Entered { found, member, copies, continuity })
-}
-
-/// The status of a member that has recovered `state` from `checkpoint` and the journal.
-fn first_status(state: &State, checkpoint: Written, options: &Options) -> Status {
-    Status {
-        quota: options.quota,
-        durable: state.slot(),
-        checkpoint: checkpoint.slot,
-        checkpoint_at: checkpoint.at,
-        checkpoint_bytes: checkpoint.bytes,
-        damage: Arc::new(damage::report_at_start(state)),
-        ..Status::default()
-    }
-}
-
-/// The watch hub and its dispatch loop.
-fn start_hub(shared: &Shared) -> (Hub, impl Future<Output = ()> + Send + use<>) {
-    let mut options = shared.options.watch.clone();
-    options.max_watcher_bytes = options.max_watcher_bytes.or(shared.readers.shares.watchers());
-    Hub::new(shared.published.subscribe(), shared.readers.views.clone(), options)
-}
-
-/// Runs an engine's tasks on the current runtime until it stops. For tests and small programs.
-pub async fn run(tasks: Tasks) {
-    tokio::select! {
-        () = tasks.commit_loop => {}
-        _ = futures::future::join(tasks.watches, tasks.compactor) => {}
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use basics::Backoff;
 use bytes::Bytes;
 use journal::{Journal, JournalError, Nonce, Objects, Record, Slot};
 use state::{DecodeError, Entry, Level, Outcome, Reply, State};
@@ -9,11 +10,9 @@ use state::{DecodeError, Entry, Level, Outcome, Reply, State};
 use crate::error::{NEWER, OpenError, REPLACE};
 use crate::level::check_stored;
 
-/// The attempts of a read and the pause between them, which doubles up to the maximum: about six
-/// seconds in all.
+/// The attempts of a request, and the pauses between them: a good four seconds in all.
 const TRIES: u32 = 12;
-const MIN_BACKOFF: Duration = Duration::from_millis(5);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
 
 /// The body with which `meridian restore` blocks a shared journal until it has finished.
 pub const RESTORING: &[u8] = b"RESTORING";
@@ -33,12 +32,14 @@ impl<'a> From<&'a Record> for Stored<'a> {
     }
 }
 
-/// Decodes an entry. One above this member's `own` level is an error.
-pub fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, OpenError> {
+/// Decodes an entry. One above this member's `own_level` is an error.
+pub fn decode(slot: Slot, body: &Bytes, own_level: Level) -> Result<Entry, OpenError> {
     if body == RESTORING {
-        let why = "a restore into this journal is in progress or was interrupted: run `meridian restore` again";
+        let why = "a restore into this journal is in progress or was interrupted: run `meridian \
+                   restore` again";
         return Err(OpenError::Entry(why.to_owned()));
     }
+
     let entry = Entry::decode(body).map_err(|error| {
         let remedy = match error {
             DecodeError::Newer { .. } => format!("; {NEWER}"),
@@ -48,7 +49,10 @@ pub fn decode(slot: Slot, body: &Bytes, own: Level) -> Result<Entry, OpenError> 
             "the journal's entry at slot {slot} cannot be understood: {error}{remedy}"
         ))
     })?;
-    check_stored(entry.level(), own, format_args!("the journal's entry at slot {slot}"))?;
+
+    // The whole entry is checked before any of it is applied. A member that skipped a command would
+    // go on with another state than the rest.
+    check_stored(entry.level(), own_level, format_args!("the journal's entry at slot {slot}"))?;
     Ok(entry)
 }
 
@@ -75,11 +79,11 @@ pub(crate) fn is_void(outcomes: &[Outcome]) -> bool {
 pub(crate) async fn read_entry(
     journal: &dyn Journal,
     slot: Slot,
-    own: Level,
+    own_level: Level,
 ) -> Result<(Entry, Record), OpenError> {
     let records = read(journal, slot, 1).await?;
     let Some(record) = records.into_iter().next() else { return Err(missing(slot)) };
-    Ok((decode(record.slot, &record.body, own)?, record))
+    Ok((decode(record.slot, &record.body, own_level)?, record))
 }
 
 /// Reads from `slot`, which is known to be occupied. Retries while the backend lags or is
@@ -89,47 +93,44 @@ pub async fn read(
     slot: Slot,
     limit: usize,
 ) -> Result<Vec<Record>, OpenError> {
-    let mut pause = MIN_BACKOFF;
-    let mut last = missing(slot);
-    for _ in 0..TRIES {
-        match journal.read(slot, limit).await {
-            Ok(records) if records.is_empty() => last = missing(slot),
-            Ok(records) => return Ok(records),
-            Err(error @ JournalError::Unavailable(_)) => last = error.into(),
-            Err(error) => return Err(error.into()),
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(MAX_BACKOFF);
+    // A read may lag behind the tail, so an empty answer is not yet a missing entry.
+    let records = with_retries(|| journal.read(slot, limit), Vec::is_empty).await?;
+    if records.is_empty() {
+        return Err(missing(slot));
     }
-    Err(last)
+    Ok(records)
 }
 
 /// The first free slot. Retries while the backend is unavailable.
 pub async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
-    let mut pause = MIN_BACKOFF;
-    for _ in 1..TRIES {
-        match journal.tail().await {
-            Err(JournalError::Unavailable(_)) => tokio::time::sleep(pause).await,
-            answer => return Ok(answer?),
-        }
-        pause = (pause * 2).min(MAX_BACKOFF);
-    }
-    Ok(journal.tail().await?)
+    Ok(with_retries(|| journal.tail(), |_| false).await?)
 }
 
 /// The names of the objects beside the journal. Retries while the backend is unavailable.
 pub(crate) async fn object_names(objects: &dyn Objects) -> Result<Vec<String>, JournalError> {
-    let mut pause = MIN_BACKOFF;
-    let mut listed = objects.list().await;
+    let listed = with_retries(|| objects.list(), |_| false).await?;
+    Ok(listed.into_iter().map(|object| object.name).collect())
+}
+
+/// Repeats `request` while the backend is unavailable or its answer `lags`, at most [`TRIES`]
+/// times. Returns the last result.
+async fn with_retries<T, F>(
+    request: impl Fn() -> F,
+    lags: fn(&T) -> bool,
+) -> Result<T, JournalError>
+where
+    F: Future<Output = Result<T, JournalError>>,
+{
+    let mut backoff = BACKOFF;
     for _ in 1..TRIES {
-        if !matches!(listed, Err(JournalError::Unavailable(_))) {
-            break;
+        match request().await {
+            Err(JournalError::Unavailable(_)) => {}
+            Ok(answer) if lags(&answer) => {}
+            result => return result,
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(MAX_BACKOFF);
-        listed = objects.list().await;
+        tokio::time::sleep(backoff.next_pause()).await;
     }
-    Ok(listed?.into_iter().map(|object| object.name).collect())
+    request().await
 }
 
 fn missing(slot: Slot) -> OpenError {

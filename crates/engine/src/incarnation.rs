@@ -1,10 +1,22 @@
 //! Tells when a shared journal's database may have forgotten entries although no member can show
 //! it.
 //!
-//! A member that remembers a lost entry stops, and the operator repairs. But the members that knew
-//! may be dead, or have had no disks. What remains is the database's own account of what has
-//! happened to it: its *incarnation*. The last one that the store has accounted for is kept beside
-//! the journal, so it goes back in time together with the entries.
+//! A member that remembers a lost entry stops, and the operator repairs (`lost_entries.rs`). But
+//! the members that knew may be dead, or have had no disks. What remains is the database's own
+//! account of what has happened to it: its *incarnation*. The last one that the store has accounted
+//! for is kept beside the journal, so it goes back in time together with the entries: a restored or
+//! promoted database brings a record that does not match it.
+//!
+//! A new timeline after every change would be safe, but each restart of the database would then
+//! make all clients list again. So the change is weighed against the leader as a [`Witness`]. The
+//! more an event can lose, the more the leader must have seen to rule a loss out:
+//!
+//! | event | what it can lose | the least witness |
+//! |---|---|---|
+//! | restart | nothing, unless the files were exchanged | `Earlier` |
+//! | promotion, if commits waited for a standby | nothing, unless it was a recovery | `Recent` |
+//! | any other promotion | the last entries | `Complete` |
+//! | copy or restore | any number of entries | `Complete` |
 
 use std::fmt;
 
@@ -53,7 +65,7 @@ impl Database for Incarnation {
 }
 
 /// How much a member can say about the end of the history, given that the journal has all that it
-/// remembers.
+/// remembers. The variants are ordered from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Witness {
     /// It has started with an empty data directory.
@@ -74,14 +86,15 @@ impl Incarnation {
         (self.place, self.branch, self.run) == (other.place, other.branch, other.run)
     }
 
-    /// What has happened to the database since `self`, if that may have lost entries that `witness`
-    /// would not miss.
+    /// What has happened to the database since `self`, if that may have lost entries without
+    /// `witness` noticing.
     pub(crate) fn doubt(self, present: Self, witness: Witness) -> Option<&'static str> {
         let (event, needed) = if self.place != present.place {
             ("was copied or restored", Witness::Complete)
         } else if self.branch != present.branch {
-            // A recovery to a point in time looks like a promotion, but loses more than the last
-            // moments.
+            // If commits waited for a standby, a promotion loses nothing. But a recovery to a point
+            // in time looks the same, and a member that was running would notice what that loses.
+            // The setting that counts is the one from before the event.
             let needed = if self.is_replicated { Witness::Recent } else { Witness::Complete };
             ("was promoted or recovered from a backup", needed)
         } else if self.run != present.run {
@@ -104,8 +117,10 @@ impl Incarnation {
     }
 }
 
-/// The incarnation that the store has accounted for. An interrupted [`record`] leaves two; then it
-/// is the `present` one.
+/// The incarnation that the store has accounted for; `None` if it has never recorded one.
+///
+/// An interrupted [`record`] leaves two. Then the `present` one is chosen, because it was written
+/// only after it had been accounted for. Otherwise the one that promises less is.
 pub(crate) async fn recorded(
     objects: &dyn Objects,
     present: Incarnation,
@@ -118,6 +133,8 @@ pub(crate) async fn recorded(
 /// Records that the store has accounted for `present`: nothing was lost, or a timeline has begun
 /// since.
 pub async fn record(objects: &dyn Objects, present: Incarnation) -> Result<(), JournalError> {
+    // The new record is written before the old one is deleted. A store without any record has
+    // nothing to doubt, so there must be no moment without one.
     let name = present.name();
     match objects.put(&name, stream::empty().boxed()).await {
         Ok(()) | Err(JournalError::Occupied(_)) => {}

@@ -1,5 +1,14 @@
 //! Keep-alive and time-to-live: the lease operations that need no journal entry. Grants and
 //! revocations are commands.
+//!
+//! An acknowledged renewal is a promise that the lease lives for its whole time from then on. It is
+//! kept in the leader's memory only, so three things uphold it:
+//!
+//! * Only the leader ends leases, and by the same clock that takes the renewals
+//!   (`commit/lease_clock.rs`).
+//! * A new leader gives every lease its full time, which covers all renewals before its epoch.
+//! * A leader that was replaced may still grant renewals, of which its successor never hears. So a
+//!   renewal is acknowledged only after the journal has shown that the epoch had not ended.
 
 use std::sync::Arc;
 
@@ -66,15 +75,22 @@ impl Leases<'_> {
         if self.shared.inbox.is_closed() {
             return Err(EngineError::Stopped);
         }
+
         if let Some(driver) = self.driver {
             return self.renew_at_leader(driver, id).await;
         }
+
+        // A standalone member has no successor to fear, and needs no request to its journal.
         if let Some(ttl) = self.try_renew(id) {
             return Ok(ttl);
         }
-        // The client hears of an expiry only when the revocation is durable.
+
+        // The lease has expired, but the client hears of that only when the revocation is durable.
+        // A restart before then would bring the lease back.
         let after_revocation = async {
             loop {
+                // This is created before the look at the lease, so that no revocation is missed in
+                // between.
                 let removed = self.shared.leases.removed();
                 if let Some(ttl) = self.try_renew(id) {
                     return ttl;
@@ -93,6 +109,7 @@ impl Leases<'_> {
         self.shared.leases.stop();
     }
 
+    /// The response to a renewal by the local clock; `None` while the lease is expiring.
     fn try_renew(self, id: LeaseId) -> Option<i64> {
         match self.shared.leases.renew(id, self.shared.clock.monotonic()) {
             Renewal::Renewed(ttl) => Some(ttl),
@@ -104,26 +121,29 @@ impl Leases<'_> {
     async fn renew_at_leader(self, driver: &DriverHandle, id: LeaseId) -> Result<i64, EngineError> {
         let current_epoch = || self.shared.status.lock().epoch;
         let epoch = current_epoch();
-        if let LeaseResponse::Seconds(seconds) =
-            driver.lease_request(LeaseRequest::Renew(id)).await?
-        {
-            // The leader may have been replaced, or may have missed a grant by a detached member.
+        let response = driver.lease_request(LeaseRequest::Renew(id)).await?;
+
+        if let LeaseResponse::Seconds(seconds) = response {
+            // The journal is asked after the response, so it shows whatever happened before it.
             driver.catch_up().await?;
             match seconds {
-                // Any later epoch starts after the renewal and resets all leases.
+                // The epoch has lasted, so its leader granted the renewal. Any later epoch starts
+                // after the renewal and resets all leases.
                 Some(seconds) if current_epoch() == epoch => return Ok(seconds),
-                None if self
-                    .shared
-                    .inspect(move |state| state.leases().ttl(id))
-                    .await?
-                    .is_none() =>
-                {
-                    return Ok(0);
+                Some(_) => {}
+                // The leader may have missed a grant by a detached member, so "no such lease" is
+                // believed only if the state agrees.
+                None => {
+                    let ttl = self.shared.inspect(move |state| state.leases().ttl(id)).await?;
+                    if ttl.is_none() {
+                        return Ok(0);
+                    }
                 }
-                _ => {}
             }
         }
-        // Without a reliable response from the leader, the renewal goes through the journal.
+
+        // Without a reliable response from the leader, the renewal goes through the journal, where
+        // every leader sees it.
         match self.shared.commit_internal(Command::LeaseRenew { ids: vec![id] }).await?.result {
             Ok(Reply::LeaseRenew(seconds)) => Ok(seconds.first().copied().unwrap_or(0)),
             _ => Err(EngineError::Timeout),
@@ -143,12 +163,16 @@ impl Leases<'_> {
             // Another member may have granted the lease a moment ago.
             driver.catch_up().await?;
         }
+
         let found = self.shared.inspect(move |state| {
             let ttl = state.leases().ttl(id)?;
             let none = || LeaseKeys::Copied(Vec::new());
             Some((ttl, if with_keys { LeaseKeys::of(state, id) } else { none() }))
         });
         let Some((granted_ttl, keys)) = found.await? else { return Ok(None) };
+
+        // The state says that the lease exists. If the leader cannot say for how long, the granted
+        // time is reported.
         let remaining = match self.driver {
             None => self.shared.leases.remaining(id, self.shared.clock.monotonic()),
             Some(driver) => match driver.lease_request(LeaseRequest::Remaining(id)).await? {

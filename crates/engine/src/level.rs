@@ -1,5 +1,10 @@
-//! Checks of levels: a command is ordered only if every member can apply it. `docs/replication.md`
-//! has the rule.
+//! Checks of levels: a command is ordered only if every member can apply it.
+//!
+//! During an upgrade, programs of different ages apply the same journal. An entry cannot be skipped
+//! or taken back, so one that an older member does not understand would stop that member for good.
+//! Each member therefore publishes the highest *level* of commands that it can apply, and the
+//! leader raises the cluster's level, by an entry, when all have published a higher one.
+//! `docs/replication.md` lists the levels.
 
 use state::{Cluster, Command, Entry, Level, Member, MemberId};
 
@@ -21,52 +26,55 @@ fn member_below(cluster: &Cluster, level: Level) -> Option<(MemberId, &Member)> 
     cluster.lowest().filter(|(_, lowest)| lowest.level < level && cluster.level() < level)
 }
 
-/// Rejects a command above the cluster's level. A standalone member uses its `own` level instead.
+/// Rejects a command above the cluster's level. A standalone member uses its `own_level` instead.
 pub(crate) fn check_command(
     command: &Command,
     cluster: &Cluster,
-    own: Level,
+    own_level: Level,
 ) -> Result<(), EngineError> {
-    let (required, standalone) = (command.level(), cluster.members().is_empty());
-    let current = if standalone { own } else { cluster.level() };
+    let required = command.level();
+    let standalone = cluster.members().is_empty();
+    let current = if standalone { own_level } else { cluster.level() };
     if required <= current {
         return Ok(());
     }
+
     let cause = match held_back(cluster, required) {
-        _ if standalone => format!("this member goes up to level {own}"),
+        _ if standalone => format!("this member goes up to level {own_level}"),
         Some(by) => format!("the cluster's is {current}, held back by {by}"),
         None => format!("the cluster's is {current} and about to rise"),
     };
     Err(EngineError::HeldBack(format!("this takes level {required}: {cause}")))
 }
 
-/// Rejects stored data above this member's `own` level. `subject` names the data in the error.
+/// Rejects stored data above this member's `own_level`. `subject` names the data in the error.
 pub fn check_stored(
     required: Level,
-    own: Level,
+    own_level: Level,
     subject: impl std::fmt::Display,
 ) -> Result<(), OpenError> {
-    if required <= own {
+    if required <= own_level {
         return Ok(());
     }
-    let remedy = if own < Level::NEWEST {
+    let remedy = if own_level < Level::NEWEST {
         format!(
-            "this member is held at level {own}: a level cannot be lowered, so start it without --hold-level"
+            "this member is held at level {own_level}: a level cannot be lowered, so start it \
+             without --hold-level"
         )
     } else {
-        format!("this program goes up to level {own}: {NEWER}")
+        format!("this program goes up to level {own_level}: {NEWER}")
     };
     Err(OpenError::Entry(format!("{subject} takes level {required}, and {remedy}")))
 }
 
 /// True if every member can apply the entry, which may itself raise the cluster's level.
-pub(crate) fn is_supported_by_all(entry: &Entry, cluster: &Cluster, own: Level) -> bool {
-    let common = cluster.lowest().map_or(own, |(_, lowest)| lowest.level);
+pub(crate) fn is_supported_by_all(entry: &Entry, cluster: &Cluster, own_level: Level) -> bool {
+    let common = cluster.lowest().map_or(own_level, |(_, lowest)| lowest.level);
     entry.level() <= cluster.level().max(common)
 }
 
 /// The level to which the cluster can be raised now, if all members support a higher one.
-pub(crate) fn next_level(cluster: &Cluster, own: Level) -> Option<Level> {
-    let common = cluster.lowest().map(|(_, lowest)| lowest.level.min(own));
+pub(crate) fn next_level(cluster: &Cluster, own_level: Level) -> Option<Level> {
+    let common = cluster.lowest().map(|(_, lowest)| lowest.level.min(own_level));
     common.filter(|common| *common > cluster.level())
 }

@@ -1,6 +1,20 @@
 //! Orders commands, appends them to the journal, applies them and publishes the result.
 //!
 //! [`Engine`] is the entry point. The crate has no network code: gRPC is an adapter above it.
+//!
+//! # Where to begin reading
+//!
+//! | question | module |
+//! |---|---|
+//! | How does a command become durable and get its response? | `commit`, `append` |
+//! | How do several members share a journal, and why is a read never stale? | `replication` |
+//! | What happens at a start? | `open`, `recover` |
+//! | How is it noticed that the database has lost entries? | `lost_entries` |
+//! | When does a lease end? | `leases` |
+//! | How does a watcher get its events? | `watch` |
+//! | Where do checkpoints and values go? | `checkpoint`, `values` |
+//! | What if a file is damaged, or the disk is full? | `damage`, `space` |
+//! | How is a store rolled back? | `timeline` |
 
 pub mod append;
 mod archive;
@@ -16,7 +30,9 @@ mod held_views;
 pub mod incarnation;
 mod leases;
 pub mod level;
+mod lost_entries;
 mod observer;
+mod open;
 mod options;
 mod progress;
 mod readers;
@@ -36,12 +52,13 @@ pub use checkpoint::CheckpointKeys;
 pub use clock::{Clock, SystemClock};
 pub use commit::Committed;
 pub use encryption::Encryption;
-pub use engine::{Engine, Parts, Tasks, run};
+pub use engine::Engine;
 pub use error::{EngineError, OpenError};
 pub use held_views::{HeldView, HeldViews};
 pub use incarnation::{Database, Incarnation};
 pub use leases::{LeaseKeys, LeaseStatus, Leases};
 pub use observer::{Applied, Checkpointed, CommitTimes, Observer};
+pub use open::{Parts, Tasks, run};
 pub use options::{AutoCompaction, Options};
 pub use readers::Readers;
 pub use refusal::WritesRefused;

@@ -46,8 +46,8 @@ pub struct Options {
     pub archive: Option<Arc<dyn Archive>>,
     /// The database below a shared journal, if it tells its incarnation.
     pub database: Option<Arc<dyn Database>>,
-    /// How often a member of a shared journal records its last applied entry. A killed member can
-    /// prove no later loss.
+    /// How often a member of a shared journal records its last applied entry. A member that is
+    /// killed cannot notice the loss of a later entry.
     pub record_applied_every: Duration,
     /// The limits of watches.
     pub watch: crate::watch::Options,

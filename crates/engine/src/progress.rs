@@ -19,7 +19,8 @@ impl ProgressLog {
 
     /// Reports how much of the total is `left`.
     pub(crate) fn update(&mut self, left: u64) {
-        let (elapsed, done) = (self.began.elapsed(), self.total.saturating_sub(left));
+        let elapsed = self.began.elapsed();
+        let done = self.total.saturating_sub(left);
         if elapsed >= self.next && done > 0 {
             self.next = elapsed + INTERVAL;
             let seconds = (elapsed.as_secs_f64() * left as f64 / done as f64).ceil() as u64;

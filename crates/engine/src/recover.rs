@@ -1,4 +1,18 @@
 //! Recovery: loads the newest checkpoint, applies the entries after it and claims an epoch.
+//!
+//! The state machine is deterministic, so a checkpoint and the entries after it give exactly the
+//! state that the member had. There is nothing to undo, because only committed entries were ever
+//! applied. The rest of this module deals with what can be in the way:
+//!
+//! * The journal's database has lost entries that this member had applied. The start fails
+//!   (`lost_entries.rs`).
+//! * The journal was trimmed past the member's checkpoint. The member fetches a shared one.
+//! * An entry begins a timeline with a base. That base becomes the member's checkpoint.
+//! * A local file is damaged. It is replaced by a copy, if there is one.
+//!
+//! In the last three cases the files are put right and the recovery begins again, so there is only
+//! one way from files to a state. [`recover`] is that way, and is used by the subcommands too;
+//! `recover_member` adds what only a server may do to its directory.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,7 +20,6 @@ use std::time::Instant;
 
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
-use journal::remote::Mark;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, Revision, State, Superseded};
 use tokio::sync::oneshot;
@@ -18,6 +31,7 @@ use crate::damage::{Copies, spare};
 use crate::entries::{check_origin, decode, read, tail};
 use crate::error::{OpenError, REPLACE, without_remedy};
 use crate::level::check_stored;
+use crate::lost_entries::check_after_restart;
 use crate::options::Options;
 use crate::progress::ProgressLog;
 use crate::spawner::Spawner;
@@ -30,8 +44,11 @@ const MAINTAIN_EVERY: u64 = 256;
 
 /// The result of a recovery.
 pub struct Recovered {
+    /// The state after the last entry that was replayed.
     pub state: State,
+    /// The value files of that state.
     pub(crate) values: ValueFolder,
+    /// The checkpoint with which the replay began.
     pub(crate) checkpoint: Written,
     /// Journal bytes after the checkpoint.
     pub(crate) tail_bytes: u64,
@@ -55,10 +72,15 @@ pub(crate) async fn recover_member(
         .with_reserve(&options.reserve);
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
+
+    // A repair is looked for first. This member's files may hold the history that it has ended, and
+    // would then fail the comparison with the journal for ever.
     let last_repair = match folder.zip(objects) {
         Some((folder, objects)) => repaired::obey(folder, objects).await?,
         None => None,
     };
+
+    // The previous run has left a note if it found damage.
     if let Some(marker) = folder.map(|folder| folder.join(DAMAGED))
         && let Ok(damage) = std::fs::read_to_string(&marker)
         && folder.is_some_and(has_room_for_copy)
@@ -66,6 +88,8 @@ pub(crate) async fn recover_member(
         discard(journal, folder, objects, damage.trim_end()).await?;
     }
 
+    // The cheapest remedy goes first: the replay may only lack a value of which there is a spare
+    // copy in the folder.
     let mut result = attempt().await;
     if let (Ok(found), Some(folder)) = (&result, folder)
         && state::undecided(&found.state).is_some()
@@ -75,10 +99,12 @@ pub(crate) async fn recover_member(
         result = attempt().await;
     }
 
+    // Otherwise the whole state is fetched: in a cluster from the shared checkpoint, and by a
+    // single server from its own copies.
     let has_copy = objects.is_some() || options.archive.is_some();
     let damage = damage_of(&result, || has_copy && folder.is_some_and(has_room_for_copy));
     if let (Some(damage), Some(copies)) = (damage, copies) {
-        // The memory may not hold two states.
+        // This drops the damaged state, because the memory may not hold two.
         let error = result.err();
         let is_replaced = match objects {
             Some(_) => discard(journal, folder, objects, &damage).await?,
@@ -112,6 +138,8 @@ async fn prepare_to_serve(
     options: &Options,
 ) -> Result<Recovered, OpenError> {
     if let Some(objects) = objects {
+        // A single server may serve what it has before a command that it cannot decide. A member of
+        // a cluster has to apply further entries in order to join.
         OpenError::check_decided(&recovered.state)?;
         if checkpoint::has_used_base(objects, recovered.state.revision()).await? {
             // A checkpoint is due at once, so that later members need not load the timeline before.
@@ -127,6 +155,8 @@ async fn prepare_to_serve(
         base::clear(folder);
         last_repair.inspect(|first| repaired::enter(folder, *first));
     }
+
+    // Only now is it known which checkpoint counts, and so which value files are not needed.
     recovered.values.remove_orphans()?;
     recovered.values.resume_checks();
     if let Some(path) = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten()) {
@@ -194,7 +224,10 @@ async fn discard(
     damage: &str,
 ) -> Result<bool, OpenError> {
     let (Some(folder), Some(objects)) = (folder, objects) else { return Ok(false) };
-    compare(journal, Some(folder), newest_position(Some(folder))).await?;
+
+    // The cluster has everything only if its journal has lost nothing that this member has applied.
+    check_after_restart(journal, Some(folder), newest_checkpoint_slot(Some(folder))).await?;
+
     let discarded = checkpoint::discard_local(folder, journal, objects).await?;
     if discarded {
         tracing::warn!(
@@ -210,7 +243,7 @@ pub async fn recover(
     journal: &dyn Journal,
     folder: Option<&Path>,
     objects: Option<&dyn Objects>,
-    own: Level,
+    own_level: Level,
     encryption: &Encryption,
     no_values: &ValueFolder,
 ) -> Result<Recovered, OpenError> {
@@ -218,11 +251,19 @@ pub async fn recover(
         let mut values = no_values.clone();
         let (state, checkpoint) = from_checkpoint(folder, encryption, &mut values, &mut |_, _| {})?;
         let begun = state.slot();
-        check_stored(state.cluster().level(), own, format!("the checkpoint at slot {begun}"))?;
+        let subject = format!("the checkpoint at slot {begun}");
+        check_stored(state.cluster().level(), own_level, subject)?;
+
+        // Only a shared journal has `objects`, and only its database can forget.
         if objects.is_some() {
-            compare(journal, folder, begun).await?;
+            check_after_restart(journal, folder, begun).await?;
         }
-        match replay_timeline(journal, state, values, checkpoint, own, &mut |_, _, _| {}).await {
+
+        // The arms that do not return have left a newer checkpoint in the folder, so each round
+        // gets further.
+        let replayed =
+            replay_timeline(journal, state, values, checkpoint, own_level, &mut |_, _, _| {}).await;
+        match replayed {
             Ok(found)
                 if let (Some(_), Some(folder)) = (state::superseded(&found.state), folder) =>
             {
@@ -231,7 +272,9 @@ pub async fn recover(
             }
             // A newer checkpoint was written meanwhile, and the journal trimmed behind that.
             Err(OpenError::Journal(JournalError::Trimmed { .. }))
-                if newest_position(folder) > begun => {}
+                if newest_checkpoint_slot(folder) > begun => {}
+            // The member is new, or was away for long. The leader has shared a checkpoint before it
+            // trimmed.
             Err(OpenError::Journal(JournalError::Trimmed { .. }))
                 if let (Some(objects), Some(folder)) = (objects, folder)
                     && checkpoint::fetch(objects, folder, begun, no_values.reserve()).await? => {}
@@ -254,24 +297,8 @@ pub async fn recover(
     }
 }
 
-/// Compares what this member has applied before with a journal that may have lost it.
-async fn compare(
-    journal: &dyn Journal,
-    folder: Option<&Path>,
-    checkpoint: Slot,
-) -> Result<(), OpenError> {
-    let applied = folder.and_then(checkpoint::read_applied);
-    let checkpoint = Mark { slot: checkpoint, nonce: None };
-    let mut marks: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
-    marks.sort_by_key(|mark| mark.slot);
-    for Mark { slot, nonce } in marks.into_iter().filter(|mark| mark.slot > Slot(0)) {
-        journal.remember(slot, nonce);
-        tail(journal).await?;
-    }
-    Ok(())
-}
-
-fn newest_position(folder: Option<&Path>) -> Slot {
+/// The slot of the newest checkpoint in `folder`; 0 if there is none.
+fn newest_checkpoint_slot(folder: Option<&Path>) -> Slot {
     let newest = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten());
     newest.and_then(|path| checkpoint::position_of(&path)).unwrap_or_default()
 }
@@ -284,10 +311,10 @@ pub async fn replay(
     state: State,
     values: ValueFolder,
     checkpoint: Written,
-    own: Level,
+    own_level: Level,
     applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
-    let found = replay_timeline(journal, state, values, checkpoint, own, applied).await?;
+    let found = replay_timeline(journal, state, values, checkpoint, own_level, applied).await?;
     match state::superseded(&found.state) {
         Some(_) => Err(OpenError::Superseded(found.state.slot())),
         None => Ok(found),
@@ -300,24 +327,28 @@ async fn replay_timeline(
     mut state: State,
     mut values: ValueFolder,
     checkpoint: Written,
-    own: Level,
+    own_level: Level,
     applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
     let started = Instant::now();
+
+    // The end is fixed now, or a busy leader could keep the replay going for ever. What is appended
+    // meanwhile is applied later, like any entry of another member.
     let tail = tail(journal).await?;
     let mut tail_bytes = 0;
     let mut next = state.slot().next();
     if tail < next {
         return Err(OpenError::Entry(format!(
-            "the checkpoint stands at slot {}, but the journal ends before slot {tail}: the journal's \
-             files are not those that belong to this checkpoint",
+            "the checkpoint stands at slot {}, but the journal ends before slot {tail}: the \
+             journal's files are not those that belong to this checkpoint",
             state.slot()
         )));
     }
+
     let mut progress = ProgressLog::new("replaying the journal", tail.0 - next.0);
     while next < tail {
         for record in read(journal, next, READ_BYTES).await? {
-            let entry = decode(record.slot, &record.body, own)?;
+            let entry = decode(record.slot, &record.body, own_level)?;
             check_origin(&state, &entry)?;
             tail_bytes += record.body.len() as u64;
             state.apply(record.slot, &entry);
@@ -325,6 +356,9 @@ async fn replay_timeline(
                 return Ok(Recovered { state, values, checkpoint, tail_bytes });
             }
             applied(&record, &entry, &state);
+
+            // The commit loop does not run yet, so the replay itself keeps within the memory limit:
+            // it moves values to disk and frees compacted history.
             values.make_room((&mut state).into())?;
             next = record.slot.next();
             if next.0.is_multiple_of(MAINTAIN_EVERY) {
@@ -333,6 +367,7 @@ async fn replay_timeline(
         }
         progress.update(tail.0.saturating_sub(next.0));
     }
+
     while state.maintain(usize::MAX) {}
     tracing::info!(
         checkpoint = %checkpoint.slot,
@@ -358,6 +393,7 @@ pub fn from_checkpoint(
     let Some(path) = checkpoint::newest(folder).map_err(failed)? else {
         return Ok((State::new(), Written::default()));
     };
+
     let file = path.metadata().map_err(failed)?;
     let at = file.modified().ok().map(timestamp);
     let mut progress = ProgressLog::new("loading the checkpoint", file.len());
@@ -380,17 +416,21 @@ pub fn from_checkpoint(
 }
 
 /// Appends claims for the next epoch until one is granted.
+///
+/// A member that led before its restart claims too. It has forgotten which forwarded commands it
+/// had accepted, so their senders must see that epoch end. And an append of its previous run may
+/// still arrive: the claim either applies it first, or takes its slot, or makes it void.
 pub(crate) async fn claim(
     state: &mut State,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
     member: MemberId,
-    own: Level,
+    own_level: Level,
 ) -> Result<(), OpenError> {
     // A learner's claim is never granted: it follows the voter that claims instead.
     while state.cluster().may_lead(member) {
         let claim = Command::Claim { epoch: Epoch(state.epoch().0 + 1), member };
-        if append_and_apply(state, journal, clock, vec![claim], own).await?.is_some() {
+        if append_and_apply(state, journal, clock, vec![claim], own_level).await?.is_some() {
             break;
         }
     }

@@ -28,8 +28,9 @@ pub enum Role {
 pub enum StopReason {
     /// The member was removed from the cluster.
     Removed,
-    /// The journal was trimmed past the applied entries, or the next entry needs a value that is
-    /// damaged here. A new start gets what is missing from a shared checkpoint or another copy.
+    /// The member must load its state again, and can then go on. For example, the journal was
+    /// trimmed past the applied entries, the next entry needs a value that is damaged here, or a
+    /// timeline with a base has begun.
     Overtaken,
     /// The journal has lost entries that were applied here. The operator must run `meridian
     /// repair`.
@@ -68,7 +69,7 @@ pub struct Status {
     pub in_use_bytes: u64,
     /// The shares of memory and disk.
     pub values: ValueStatus,
-    /// The damaged values, and the progress of the background check.
+    /// The damaged values, and the activity of the background check.
     pub damage: Arc<DamageReport>,
     /// What the member lacks to write more data.
     pub shortage: Option<Shortage>,
@@ -92,9 +93,9 @@ pub struct Status {
     pub committed: u64,
     /// Bytes appended since the start.
     pub appended_bytes: u64,
-    /// Position of the newest durable checkpoint.
+    /// The slot of the newest durable checkpoint.
     pub checkpoint: Slot,
-    /// When it was written; none, if there is none.
+    /// When it was written; `None` if there is no checkpoint.
     pub checkpoint_at: Option<Timestamp>,
     /// Its size.
     pub checkpoint_bytes: u64,
@@ -108,27 +109,32 @@ pub struct Status {
 
 /// The part of the status that the state machine does not know.
 #[derive(Clone, Copy)]
-pub(crate) struct Progress {
+pub(crate) struct Activity {
     pub(crate) role: Role,
     pub(crate) leader_lost: bool,
     pub(crate) pending: usize,
 }
 
 impl Status {
-    pub(crate) fn update(&mut self, state: &State, progress: Progress) {
-        self.role = match progress.role {
+    /// Copies the figures of the state and of the commit loop.
+    pub(crate) fn update(&mut self, state: &State, activity: Activity) {
+        self.role = match activity.role {
             // Another member may well lead by now.
-            Role::Leader if progress.leader_lost => Role::Candidate,
+            Role::Leader if activity.leader_lost => Role::Candidate,
             role => role,
         };
-        self.pending = progress.pending;
+        self.pending = activity.pending;
         self.leases = state.leases().count();
+
+        // The id 0 tells clients that there is no leader.
         let standalone = state.cluster().members().is_empty();
         let leader = if standalone { Some(self.member) } else { state.cluster().leader() };
-        let leader = leader.filter(|_| !progress.leader_lost).unwrap_or_default();
+        let leader =
+            if activity.leader_lost { MemberId::default() } else { leader.unwrap_or_default() };
         if std::mem::replace(&mut self.leader, leader) != leader && leader.0 != 0 {
             self.leader_changes += 1;
         }
+
         self.applied = state.slot();
         self.epoch = state.epoch();
         self.revision = state.revision();
@@ -136,6 +142,8 @@ impl Status {
         self.allocated_bytes = sizes.allocated;
         self.in_use_bytes = sizes.in_use;
         self.compaction_left = state.compaction_left();
+
+        // This runs for every entry, so what allocates is copied only when it has changed.
         if !state.alarms().eq(self.alarms.iter().copied()) {
             self.alarms = state.alarms().collect();
         }

@@ -75,6 +75,8 @@ impl StoreId {
     pub async fn assign(self, objects: &dyn Objects) -> Result<Self, JournalError> {
         patiently(|| async {
             let text = Bytes::from(format!("{self}\n"));
+            // An object is written once, so of several members that found a store together, one
+            // wins and the others read its identity.
             match objects.put(OBJECT, stream::iter([Ok(text)]).boxed()).await {
                 Ok(()) => Ok(self),
                 Err(JournalError::Occupied(why)) => {
@@ -107,8 +109,8 @@ async fn read(objects: &dyn Objects) -> Result<Option<StoreId>, JournalError> {
     match StoreId::parse(String::from_utf8_lossy(&pieces.concat()).trim_end()) {
         Some(id) => Ok(Some(id)),
         None => Err(JournalError::Damaged(format!(
-            "the object {OBJECT:?} beside the journal holds no identity: delete it, and start a member that has its \
-             data directory first"
+            "the object {OBJECT:?} beside the journal holds no identity: delete it, and start a \
+             member that has its data directory first"
         ))),
     }
 }

@@ -212,8 +212,13 @@ impl Salvage {
             origins: Vec::new(),
         };
         self.journal.start_segment();
-        let place = (slot, random_nonce());
-        let append = append_until_known(self.journal.clone(), place, entry.encode(), Level::NEWEST);
+        let append = append_until_known(
+            self.journal.clone(),
+            slot,
+            random_nonce(),
+            entry.encode(),
+            Level::NEWEST,
+        );
         if !matches!(append.await, AppendOutcome::Committed) {
             return Err(StoreError("the journal takes no entry; check the disk".to_owned()));
         }

@@ -9,7 +9,9 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use engine::replication::{FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers};
+use engine::replication::{
+    ConnectError, FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers,
+};
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, header};
 use http_body::{Body, Frame};
@@ -87,7 +89,7 @@ impl Peers for PeerClient {
         member: MemberId,
         peer_urls: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<PeerConnection, String>> {
+    ) -> BoxFuture<'static, Result<PeerConnection, ConnectError>> {
         let Self { cluster, store, dialer, counts, timing, runtime } = self.clone();
         let peer = counts.of(member.0);
         let first = message::encode_hello(Opening {
@@ -103,7 +105,7 @@ impl Peers for PeerClient {
             let opened = opened.unwrap_or_else(|error| Err(error.to_string()));
             opened.map_err(|why| {
                 peer.failed();
-                format!("member {:x}: {why}", member.0)
+                ConnectError(format!("member {:x}: {why}", member.0))
             })
         })
     }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
 use encryption::{Encryption, unblock};
-use engine::timeline::{self, Bases};
+use engine::timeline::Bases;
 use engine::{Options, SystemClock, Threads};
 use futures::FutureExt;
 use offline::restore::EmptyJournal;
@@ -325,7 +325,7 @@ impl Storage {
         if let Some(archive) = &archive
             && let Some(revision) = archive.lost_revision().await
         {
-            timeline::stay_above(&engine, revision);
+            engine.stay_above(revision);
         }
 
         let archiver =

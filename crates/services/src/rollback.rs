@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backup::{Archiver, Doubt, Restored, Selection, Store, Target, TimelineId};
-use engine::timeline::{self, Bases, Changes, Difference, RollbackError};
+use engine::timeline::{Bases, Changes, Difference, RollbackError};
 use engine::{Clock, Engine, SystemClock};
 use futures::stream;
 use state::{Revision, Timestamp};
@@ -54,7 +54,7 @@ pub(super) async fn rollback(
     let turn = Arc::clone(&rollbacks.turn).try_acquire_owned();
     let turn =
         turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
-    timeline::check_rollback(&server.engine).map_err(status_of)?;
+    server.engine.check_rollback().map_err(status_of)?;
     let archived = server.engine.linearizable_view().await?.revision();
     wait_for_archive(&archiver, archived).await?;
 
@@ -146,7 +146,7 @@ impl Job {
             }
         };
 
-        let values = timeline::scratch(&self.engine, &self.bases);
+        let values = self.engine.rollback_scratch(&self.bases);
         let restored = self.runtime.block_on(async {
             tokio::select! {
                 restored = backup::restore_into(&self.store, selection, &values, &mut progress) => {
@@ -179,7 +179,7 @@ impl Job {
 
     fn carry_out(&self, earlier: &Restored) -> Result<Step, Status> {
         let is_wanted = || !self.steps.is_closed();
-        let done = timeline::roll_back(&self.engine, &self.bases, &earlier.state, is_wanted);
+        let done = self.engine.roll_back(&self.bases, &earlier.state, is_wanted);
         let done = done.map_err(status_of)?;
         tracing::warn!(
             to_revision = %earlier.state.revision(),

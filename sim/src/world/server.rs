@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, Joining, LocalMember};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember};
 use engine::{Clock, Engine, Options, Parts};
 use grpc::Settings;
 use observe::metrics::Settings as MetricsSettings;
@@ -227,9 +227,10 @@ impl Spec {
             client_urls: vec![client_url(*node)],
             version: VERSION,
         };
-        let initial_members = self.initial_members.iter();
-        let initial_members =
-            initial_members.map(|node| (MemberId(u64::from(node.0)), vec![peer_url(*node)]));
+        let initial_members = self.initial_members.iter().map(|node| FoundingMember {
+            id: MemberId(u64::from(node.0)),
+            peer_urls: vec![peer_url(*node)],
+        });
         let objects = SimObjects { node: *node, net: net.clone(), database: Arc::clone(database) };
         let limits = self.config.limits;
         let watch = engine::watch::Options {

@@ -133,7 +133,7 @@ async fn roll_back(world: &World, member: &Member, to: Revision) {
 
     world.fail(Fault::Outage);
     member.write("unarchived", 2).await;
-    let work = move || engine::timeline::roll_back(&engine, &bases, &earlier, || true).map(drop);
+    let work = move || engine.roll_back(&bases, &earlier, || true).map(drop);
     tokio::task::spawn_blocking(work).await.unwrap().unwrap();
 }
 

@@ -244,7 +244,7 @@ impl Archiver {
             // The store may have passed that revision since, with other contents. Its clients must
             // list again all the same.
             let ahead = Revision(self.applied_revision().0 + WRITES_UNTIL_TIMELINE);
-            engine::timeline::stay_above(&self.context.engine, lost.max(ahead));
+            self.context.engine.stay_above(lost.max(ahead));
         }
         Ok(())
     }

@@ -1,4 +1,9 @@
 //! Applies durable entries to the state machine and publishes the result.
+//!
+//! Other tasks never see the state machine itself, only what is published here. They run at the
+//! same time, so the order matters: the view goes last, and whoever finds an entry in it also finds
+//! the lease deadlines, the status and the permissions of that entry. Responses follow after that,
+//! so a client always reads its own write.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +19,7 @@ use crate::damage::Scrubber;
 use crate::entries::Stored;
 use crate::held_views::Tolerance;
 use crate::observer::{Applied, Checkpointed, Observer};
-use crate::status::Progress;
+use crate::status::Activity;
 use crate::values::{MoveResult, Mover};
 use crate::watch::Hub;
 
@@ -35,7 +40,8 @@ pub(crate) struct Applier {
     scrubber: Scrubber,
     /// When the running compaction was committed.
     compacting_since: Option<Duration>,
-    /// The newest entry applied since the start.
+    /// The newest entry applied since the start. It is recorded in the data directory, so that the
+    /// next start notices if the journal has lost it (`lost_entries.rs`).
     last: Mark,
 }
 
@@ -77,20 +83,28 @@ impl Applier {
         stored: Stored<'_>,
         entry: &Entry,
         times: EntryTimes,
-        progress: Progress,
+        activity: Activity,
     ) -> Vec<Outcome> {
         let slot = stored.slot;
         let bytes = stored.body.len() as u64;
         self.checkpointer.appended(bytes);
+
+        // Watchers get their events from published views, a little later. The hub keeps the view
+        // from before a compaction, or watchers that were up to date could be cancelled as
+        // compacted.
         if entry.commands.iter().any(is_compaction) {
             self.hub.before_compaction(self.shared.view());
             self.compacting_since = Some(times.durable);
         }
+
         let started = self.shared.clock.monotonic();
         let outcomes = self.state.apply(slot, entry);
         if state::undecided(&self.state).is_some() {
+            // A command needs a value that is damaged, so the entry was applied only in part. None
+            // of it is published.
             return outcomes;
         }
+
         self.last = Mark { slot: stored.slot, nonce: stored.nonce };
         self.update_leases(&entry.commands, &outcomes);
         if let [command] = &entry.commands[..]
@@ -98,6 +112,7 @@ impl Applier {
         {
             self.timeline_applied(&outcomes[0], times);
         }
+
         self.mover.free_memory(&mut self.state, started);
         let values = self.mover.report(self.state.sizes(), started);
         {
@@ -107,14 +122,16 @@ impl Applier {
             status.batches += 1;
             status.committed += outcomes.len() as u64;
             status.appended_bytes += bytes;
-            status.update(&self.state, progress);
+            status.update(&self.state, activity);
             assert!(status.applied <= status.durable, "applied never runs ahead of durable");
         }
+
         // Permissions go first, so that no reader of this view is checked against older ones.
         if !Arc::ptr_eq(self.state.auth(), &self.shared.auth.borrow()) {
             self.shared.auth.send_replace(Arc::clone(self.state.auth()));
         }
         self.hub.publish(&self.shared.published, self.state.view());
+
         let ended = self.shared.clock.monotonic();
         self.observer.applied(&Applied {
             commands: &entry.commands,
@@ -127,25 +144,35 @@ impl Applier {
         outcomes
     }
 
-    /// Runs before anything of the entry is published.
+    /// Acts on the entry of a timeline. Runs before anything of it is published.
     fn timeline_applied(&self, outcome: &Outcome, times: EntryTimes) {
         if state::superseded(&self.state).is_some() {
+            // The content of the new timeline is in its base, which only a start loads. Until then
+            // a linearizable read would find the old content.
             self.shared.superseded.store(true, Ordering::Release);
             return;
         }
         if let Ok(Reply::Timeline { last }) = outcome.result {
-            tracing::info!(last_revision = %last, revision = %outcome.revision, "a new timeline has begun");
+            tracing::info!(
+                last_revision = %last,
+                revision = %outcome.revision,
+                "a new timeline has begun"
+            );
             self.checkpointer.enter_timeline(outcome.revision);
         }
 
-        // Another member's entry may be from before the event that is in doubt.
+        // Only this member's own entry ends its doubt. Another member's may be from before the
+        // event that is in doubt.
         if times.append.is_some() && outcome.result != Ok(Reply::Void) {
             self.shared.continuity.lock().settle();
         }
     }
 
+    /// Keeps the lease clock in step with the leases of the state. Followers do this too, so that
+    /// they have a deadline for every lease when they come to lead.
     fn update_leases(&self, commands: &[Command], outcomes: &[Outcome]) {
-        let (leases, now) = (&self.shared.leases, || self.shared.clock.monotonic());
+        let leases = &self.shared.leases;
+        let now = || self.shared.clock.monotonic();
         let mut revoked = false;
         for (command, outcome) in commands.iter().zip(outcomes) {
             match (command.bare(), &outcome.result) {
@@ -154,6 +181,7 @@ impl Applier {
                     leases.remove(*id);
                     revoked = true;
                 }
+                // The revocation was void or refused, so another may be proposed.
                 (Command::LeaseRevoke { id }, _) => leases.postpone(*id, now()),
                 (Command::LeaseRenew { ids }, Ok(Reply::LeaseRenew(_))) => {
                     ids.iter().for_each(|id| leases.renewed(*id, now()));
@@ -188,8 +216,11 @@ impl Applier {
         self.mover.free_memory(&mut self.state, now);
         self.mover.rewrite_files(&mut self.state, now);
         self.limit_held_views(now);
-        let (sizes, mut status) = (self.state.sizes(), self.shared.status.lock());
-        (status.values, status.allocated_bytes) = (self.mover.report(sizes, now), sizes.allocated);
+
+        let sizes = self.state.sizes();
+        let mut status = self.shared.status.lock();
+        status.values = self.mover.report(sizes, now);
+        status.allocated_bytes = sizes.allocated;
     }
 
     /// Runs at each tick, and whenever a move or a compaction has replaced segments.
@@ -213,6 +244,8 @@ impl Applier {
     }
 
     pub(super) fn checkpoint_if_due(&mut self, is_leader: bool) {
+        // Such a state stands at a slot whose entry it has not fully obeyed. A start from its
+        // checkpoint would skip the rest.
         if state::undecided(&self.state).is_some() || state::superseded(&self.state).is_some() {
             return;
         }
@@ -249,6 +282,7 @@ impl Applier {
 
     /// Saves what the next start or `meridian repair` needs, and waits for running jobs.
     pub(super) async fn close(&mut self) {
+        // This goes first. After a loss, the record is what keeps the next start from serving.
         self.checkpointer.remember(self.last);
         self.checkpointer.abandon().await;
         if self.mover.is_running() {

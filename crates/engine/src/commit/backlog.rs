@@ -1,4 +1,8 @@
 //! Commands that the commit loop has taken from the inbox and not yet appended.
+//!
+//! A local client's command counts against the inbox's limits until it is done with, wherever it is
+//! meanwhile: queued here, in flight, or forwarded. Every way out must therefore *release* its load
+//! exactly once, or the inbox would fill up for good.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,7 +18,9 @@ pub(crate) struct Batch {
     pub(crate) commands: Vec<Command>,
     /// One for each command; `None` if no local client waits for it.
     pub(crate) waiters: Vec<Option<Waiter>>,
+    /// Which commands came from which follower. This goes into the entry.
     pub(super) origins: Vec<Origin>,
+    /// What the commands of local clients count against the inbox's limits.
     pub(super) load: Load,
 }
 
@@ -45,9 +51,9 @@ impl Batch {
         let at = self.commands.len();
         let ForwardedId { member, session, number } = id;
         if let Some(last) = self.origins.last_mut() {
-            let next =
-                (last.at as u64 + last.count, last.member, last.session, last.first + last.count);
-            if next == (at as u64, member, session, number) {
+            let is_adjacent = last.at as u64 + last.count == at as u64;
+            let is_same_sender = last.member == member && last.session == session;
+            if is_adjacent && is_same_sender && last.first + last.count == number {
                 last.count += 1;
                 return;
             }
@@ -66,10 +72,17 @@ pub(crate) struct Backlog {
     /// The size of both queues.
     bytes: usize,
     /// The clients of forwarded commands, by the command's number.
-    forwarded: BTreeMap<u64, (Waiter, Load)>,
+    forwarded: BTreeMap<u64, ForwardedClient>,
+    /// The newest number. None is used twice, not even for a retry.
     last_forwarded: u64,
     /// Released since the last [`Backlog::take_from`].
     released: Load,
+}
+
+/// A local client whose command has gone to the leader.
+struct ForwardedClient {
+    waiter: Waiter,
+    load: Load,
 }
 
 impl Backlog {
@@ -96,7 +109,8 @@ impl Backlog {
 
     /// Adds a command of a follower, or without `from` one of this member itself.
     pub(crate) fn push(&mut self, command: Command, from: Option<ForwardedId>) {
-        let (size, source) = (command.size(), from.map_or(Source::Internal, Source::Follower));
+        let size = command.size();
+        let source = from.map_or(Source::Internal, Source::Follower);
         self.bytes += size;
         self.fresh.push_back(Pending { command, size, source });
     }
@@ -114,10 +128,13 @@ impl Backlog {
         let expected = (self.retries.len() + self.fresh.len()).min(1024);
         batch.commands.reserve(expected);
         batch.waiters.reserve(expected);
+
         let mut bytes = 0;
         loop {
             let queue = if self.retries.is_empty() { &mut self.fresh } else { &mut self.retries };
-            // A compaction has its own entry, so that the view before it has been published.
+
+            // A compaction has an entry of its own. The changes before it are then published first,
+            // so watchers and responses can still read what it removes.
             let fits = |next: &mut Pending| {
                 batch.commands.last().is_none_or(|last| {
                     bytes + next.size <= max_bytes
@@ -126,6 +143,7 @@ impl Backlog {
                 })
             };
             let Some(pending) = queue.pop_front_if(fits) else { return batch };
+
             self.bytes -= pending.size;
             if matches!(&pending.source, Source::Client(waiter) if waiter.is_cancelled()) {
                 self.released.add(Load::one(pending.size));
@@ -139,7 +157,10 @@ impl Backlog {
     /// Queues a batch again that had no effect. The commands of followers stay only with
     /// `keep_forwarded`. Returns the commands without a sender.
     pub(super) fn retry(&mut self, batch: Batch, keep_forwarded: bool) -> Vec<Command> {
+        // The whole load is released, and that of each client that still waits is taken again. What
+        // remains released belongs to those that have timed out.
         self.released.add(batch.load);
+
         let mut origins = batch.origins.into_iter().flat_map(forwarded_ids).peekable();
         let mut internal = Vec::new();
         for (index, (command, waiter)) in batch.commands.into_iter().zip(batch.waiters).enumerate()
@@ -170,7 +191,8 @@ impl Backlog {
     /// Keeps the client of a command that goes to the leader. Returns the command's number.
     pub(crate) fn forward(&mut self, command: &Command, waiter: Waiter) -> u64 {
         self.last_forwarded += 1;
-        self.forwarded.insert(self.last_forwarded, (waiter, Load::one(command.size())));
+        let load = Load::one(command.size());
+        self.forwarded.insert(self.last_forwarded, ForwardedClient { waiter, load });
         self.last_forwarded
     }
 
@@ -180,7 +202,7 @@ impl Backlog {
         number: u64,
         result: Result<Committed, EngineError>,
     ) {
-        if let Some((waiter, load)) = self.forwarded.remove(&number) {
+        if let Some(ForwardedClient { waiter, load }) = self.forwarded.remove(&number) {
             self.released.add(load);
             waiter.respond(result);
         }
@@ -188,11 +210,12 @@ impl Backlog {
 
     /// Queues a forwarded command again, unless its client has timed out.
     pub(crate) fn retry_forwarded(&mut self, number: u64, command: Command) {
-        if let Some((waiter, _)) = self.forwarded.remove(&number) {
+        if let Some(ForwardedClient { waiter, .. }) = self.forwarded.remove(&number) {
             self.push_retry(command, Source::Client(waiter));
         }
     }
 
+    /// Gives `load` back to the inbox at the next [`Backlog::take_from`].
     pub(super) fn release(&mut self, load: Load) {
         self.released.add(load);
     }
@@ -203,7 +226,9 @@ impl Backlog {
         let removed =
             self.remove_if(|source| matches!(source, Source::Client(waiter) if select(waiter)));
         self.fail_removed(removed, error);
-        for (_, (waiter, load)) in self.forwarded.extract_if(.., |_, (waiter, _)| select(waiter)) {
+
+        let forwarded = self.forwarded.extract_if(.., |_, client| select(&client.waiter));
+        for (_, ForwardedClient { waiter, load }) in forwarded {
             self.released.add(load);
             waiter.respond(Err(error.clone()));
         }
@@ -256,7 +281,7 @@ fn forwarded_ids(origin: Origin) -> impl Iterator<Item = (usize, ForwardedId)> {
     (at..).zip((first..first + count).map(move |number| ForwardedId { member, session, number }))
 }
 
-/// A new timeline compacts too.
+/// True if the command compacts the history, which a new timeline does too.
 pub(super) fn is_compaction(command: &Command) -> bool {
     matches!(command.bare(), Command::Compact { .. } | Command::Timeline(_))
 }

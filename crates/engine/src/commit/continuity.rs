@@ -1,4 +1,14 @@
-//! What one member knows about gaps in the store's history. No I/O.
+//! What one member knows about gaps in the store's history. No I/O: `gate` acts on it.
+//!
+//! When the database shows a new incarnation, that goes through up to four steps on each member,
+//! and [`Continuity`] has a field for each:
+//!
+//! * *compared*: the database was found to have this member's last entry;
+//! * *settled*: nothing is in doubt, because the leader could vouch for the change or has begun a
+//!   timeline;
+//! * *admitted*: appends may reach it;
+//! * *recorded*: the record beside the journal names it, so other members and later starts need not
+//!   judge it again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,15 +32,18 @@ pub(crate) struct Continuity {
     pub(super) admitted: Option<Incarnation>,
     /// The newest incarnation that is known to have the member's last entry.
     pub(super) compared: Option<Incarnation>,
+    /// What this member can say about the history, apart from having led.
     witness: Witness,
     /// The epoch in which this member has led the settled incarnation.
     led: Option<Epoch>,
-    /// A store below this revision has gone back.
+    /// The archive has a history up to this revision. A store below it has gone back.
     pub(crate) archived: Revision,
+    /// When this member last appended a timeline.
     attempted_at: Option<Duration>,
 }
 
 impl Continuity {
+    /// Starts with the incarnation that is `recorded` beside the journal.
     pub(crate) fn new(
         database: Option<Arc<dyn Database>>,
         recorded: Option<Incarnation>,
@@ -47,6 +60,9 @@ impl Continuity {
             archived: Revision::default(),
             attempted_at: None,
         };
+
+        // If the database is the recorded one, this member witnesses all further changes while it
+        // runs.
         if let Some(present) = continuity.present()
             && continuity.has_settled(present)
         {
@@ -67,8 +83,11 @@ impl Continuity {
             return Some(format!("the archive has revision {}, beyond the store's", self.archived));
         }
 
+        // A database that tells no incarnation gives no reason for doubt.
         let present = self.present()?;
         if let Some(settled) = self.settled.filter(|settled| !settled.is_same(present)) {
+            // A leader has seen every acknowledged entry only if nobody else has appended: it has
+            // led this epoch since before the change, and no member is detached.
             let has_led = self.led == Some(epoch) && is_followed_by_all();
             let witness = if has_led { Witness::Complete } else { self.witness };
             if let Some(event) = settled.doubt(present, witness) {
@@ -77,15 +96,19 @@ impl Continuity {
                 return Some(format!("the journal's database {event}"));
             }
         }
+
         self.accept(present);
         self.led = Some(epoch);
         None
     }
 
+    /// True if there is nothing to judge. Unlike [`Continuity::doubt`], this never vouches for a
+    /// change, which only the leader can do.
     pub(super) fn is_free_of_doubt(&self, revision: Revision) -> bool {
         revision >= self.archived && self.present().is_none_or(|present| self.has_settled(present))
     }
 
+    /// True if a timeline may be appended now, which then counts as an attempt.
     pub(super) fn may_attempt(&mut self, now: Duration) -> bool {
         let is_due = self.attempted_at.is_none_or(|at| now >= at + ATTEMPT_INTERVAL);
         if is_due {
@@ -102,6 +125,8 @@ impl Continuity {
         }
     }
 
+    /// True if `present` is not in doubt. A store without any record has nothing to compare it
+    /// with.
     pub(super) fn has_settled(&self, present: Incarnation) -> bool {
         self.settled.is_none_or(|settled| settled.is_same(present))
     }
@@ -111,11 +136,13 @@ impl Continuity {
         self.present().filter(|present| self.recorded != Some(*present))
     }
 
+    /// The record names `present`, so a leader has accounted for it.
     pub(super) fn found_record(&mut self, present: Incarnation) {
         self.recorded = Some(present);
         self.accept(present);
     }
 
+    /// Settles `present`. This member is running, so it is a recent witness of the next change.
     pub(super) fn accept(&mut self, present: Incarnation) {
         self.settled = Some(present);
         self.witness = Witness::Recent;

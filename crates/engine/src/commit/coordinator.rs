@@ -8,7 +8,6 @@ use state::{Command, Entry, Epoch, Outcome};
 
 use super::applier::EntryTimes;
 use super::backlog::Batch;
-use super::gate::may_order;
 use super::node::Node;
 use super::pipeline::InFlight;
 use crate::entries::Stored;
@@ -27,8 +26,10 @@ pub(crate) trait Coordinator: Send {
     /// Waits for the next input. Must be cancel safe.
     fn next_input(&mut self) -> impl Future<Output = Self::Input> + Send;
 
+    /// Acts on an input that [`Coordinator::next_input`] has returned.
     fn handle(&mut self, node: &mut Node, input: Self::Input);
 
+    /// Checks the coordinator's time-outs.
     fn tick(&mut self, _: &mut Node) {}
 
     /// Appends or forwards as much of the backlog as possible.
@@ -61,6 +62,8 @@ impl Standalone {
         let epoch = node.state().epoch();
         let outcomes = node.apply(stored, entry, times);
         if node.state().epoch() != epoch {
+            // The epoch is this member's if it has appended the claim. As after any change of
+            // leader, leases get their full time.
             node.role = if times.append.is_some() { Role::Leader } else { Role::Candidate };
             node.shared.leases.restart(node.shared.clock.monotonic());
         }
@@ -82,11 +85,16 @@ impl Coordinator for Standalone {
     fn dispatch(&mut self, node: &mut Node) {
         if node.role != Role::Leader {
             if node.pipeline.is_empty() && !node.backlog.is_empty() {
-                let (epoch, member) =
-                    (Epoch(node.state().epoch().0 + 1), node.shared.status.lock().member);
+                let epoch = Epoch(node.state().epoch().0 + 1);
+                let member = node.shared.status.lock().member;
                 node.append(Batch::internal(vec![Command::Claim { epoch, member }]));
             }
-        } else if may_order(node, || true) && node.revoke_expired_leases() {
+            return;
+        }
+
+        // There is no other member, so all of them follow.
+        let is_followed_by_all = || true;
+        if node.may_order(is_followed_by_all) && node.revoke_expired_leases() {
             while let Some(batch) = node.next_batch(node.shared.options.max_in_flight) {
                 node.append(batch);
             }

@@ -1,8 +1,19 @@
 //! Keeps a leader from giving out revisions that a forgotten part of the history may have had.
 //!
-//! The leader passes [`may_order`] before it orders any command. If the database's incarnation or
-//! the archive leaves a doubt, it first begins a timeline, which costs clients one list and is safe
-//! whether or not anything was lost.
+//! `continuity` decides whether there is a doubt, and this module acts on it (`lost_entries.rs` has
+//! the whole argument). A doubt must be caught at three places:
+//!
+//! * Before commands are ordered. The leader passes [`Node::may_order`], and in doubt first begins
+//!   a timeline, which costs clients one list and is safe whether or not anything was lost. A
+//!   detached member just waits.
+//! * Between ordering and storing. The database may change while an entry is on its way, and a
+//!   retry would deliver it to the new one. So appends reach only the incarnation that
+//!   [`Node::admit_incarnation`] has admitted.
+//! * At the next start. [`keep_incarnation_record`] notes beside the journal what has been
+//!   accounted for, and only after it has been, so that a crash in between leaves the doubt to the
+//!   next leader.
+//!
+//! Reads do not pass the gate, because they give out no revision.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,87 +34,105 @@ const RECORD_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause after the database has failed to answer.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// True if the leader may order commands. Otherwise it begins a timeline as soon as its pipeline
-/// has drained.
-///
-/// `is_followed_by_all` tells whether every other member is connected to this one.
-pub(crate) fn may_order(node: &mut Node, is_followed_by_all: impl FnOnce() -> bool) -> bool {
-    let (epoch, revision) = (node.state().epoch(), node.state().revision());
-    let doubt = node.shared.continuity.lock().doubt(epoch, revision, is_followed_by_all);
-    let Some(doubt) = doubt else { return true };
+/// The steps of the commit loop that guard against a gap in the history. `is_followed_by_all` tells
+/// whether every other member is connected to this one.
+impl Node {
+    /// True if the leader may order commands. Otherwise it begins a timeline as soon as its
+    /// pipeline has drained.
+    pub(crate) fn may_order(&mut self, is_followed_by_all: impl FnOnce() -> bool) -> bool {
+        let epoch = self.state().epoch();
+        let revision = self.state().revision();
+        let doubt = self.shared.continuity.lock().doubt(epoch, revision, is_followed_by_all);
+        let Some(doubt) = doubt else { return true };
 
-    let shared = Arc::clone(&node.shared);
-    let highest = revision.max(shared.continuity.lock().archived);
-    let first = state::first_revision(shared.clock.wall(), highest);
-    let command = Command::Timeline(Timeline { first: first.revision, base: None });
-    if let Err(held_back) = check_command(&command, node.state().cluster(), shared.options.level) {
-        if next_level(node.state().cluster(), shared.options.level).is_some() {
-            // The leader raises the level at its next tick.
-            return false;
+        // Nobody knows how far the lost history went, so the first revision comes from the clock.
+        // The timeline has no base: it keeps the keys that the database has.
+        let shared = Arc::clone(&self.shared);
+        let highest = revision.max(shared.continuity.lock().archived);
+        let first = state::first_revision(shared.clock.wall(), highest);
+        let command = Command::Timeline(Timeline { first: first.revision, base: None });
+
+        let cluster = self.state().cluster();
+        if let Err(held_back) = check_command(&command, cluster, shared.options.level) {
+            if next_level(cluster, shared.options.level).is_some() {
+                // The leader raises the level at its next tick.
+                return false;
+            }
+
+            // A member could not apply the entry. Waiting for its upgrade would stop all writes
+            // for a mere doubt, so the operator is told and the store goes on.
+            tracing::error!(
+                doubt,
+                %held_back,
+                "acknowledged writes may have been lost, and no new timeline can begin: run \
+                 `meridian repair --keep=database`, or restart the API servers and every other \
+                 client that keeps a cache"
+            );
+            shared.continuity.lock().settle();
+            return true;
         }
-        tracing::error!(
-            doubt,
-            %held_back,
-            "acknowledged writes may have been lost, and no new timeline can begin: run `meridian repair \
-             --keep=database`, or restart the API servers and every other client that keeps a cache"
-        );
-        shared.continuity.lock().settle();
-        return true;
+
+        // The doubt ends only when this entry is applied. Until then the member is not at the
+        // tail, so it appends no second one; if the entry loses its slot, it gets here again.
+        if self.is_at_tail() && shared.continuity.lock().may_attempt(shared.clock.monotonic()) {
+            tracing::warn!(
+                doubt,
+                last_revision = %revision,
+                first_revision = %first.revision,
+                clock_is_wrong = first.is_clock_wrong,
+                "acknowledged writes may have been lost: beginning a new timeline, so that clients \
+                 list again"
+            );
+            self.append(Batch::internal(vec![shared.internal(command)]));
+        }
+        false
     }
 
-    if node.is_at_tail() && shared.continuity.lock().may_attempt(shared.clock.monotonic()) {
-        tracing::warn!(
-            doubt,
-            last_revision = %revision,
-            first_revision = %first.revision,
-            clock_is_wrong = first.is_clock_wrong,
-            "acknowledged writes may have been lost: beginning a new timeline, so that clients list again"
-        );
-        node.append(Batch::internal(vec![shared.internal(command)]));
-    }
-    false
-}
-
-/// True if a member that is not the leader may append. It leaves a doubt to the leader.
-pub(crate) fn may_append_detached(node: &Node) -> bool {
-    node.shared.continuity.lock().is_free_of_doubt(node.state().revision())
-}
-
-/// Lets appends reach the database's present incarnation, unless one in flight could give out a
-/// revision that is in doubt. Such an append cannot be taken back, so the member then stops, and
-/// begins a timeline after its next start.
-pub(crate) fn admit_incarnation(node: &mut Node, is_followed_by_all: impl FnOnce() -> bool) {
-    let shared = Arc::clone(&node.shared);
-    let Some(database) = &shared.options.database else { return };
-    let Some(present) = database.incarnation() else { return };
-    let is_present = |known: Option<Incarnation>| known.is_some_and(|it| it.is_same(present));
-    let mut continuity = shared.continuity.lock();
-    if is_present(continuity.admitted) {
-        return;
+    /// True if a member that is not the leader may append. It leaves a doubt to the leader.
+    pub(crate) fn may_append_detached(&self) -> bool {
+        self.shared.continuity.lock().is_free_of_doubt(self.state().revision())
     }
 
-    let (epoch, revision) = (node.state().epoch(), node.state().revision());
-    let is_harmless = !node.pipeline.may_change_keys()
-        || continuity.has_settled(present)
-        || (node.role == Role::Leader
-            && continuity.doubt(epoch, revision, is_followed_by_all).is_none());
-    if is_harmless {
-        continuity.admitted = Some(present);
-        return database.append_only_to(present);
-    }
+    /// Lets appends reach the database's present incarnation, unless one in flight could give out a
+    /// revision that is in doubt. Such an append cannot be taken back, so the member then stops,
+    /// and begins a timeline after its next start.
+    pub(crate) fn admit_incarnation(&mut self, is_followed_by_all: impl FnOnce() -> bool) {
+        let shared = Arc::clone(&self.shared);
+        let Some(database) = &shared.options.database else { return };
+        let Some(present) = database.incarnation() else { return };
+        let is_present = |known: Option<Incarnation>| known.is_some_and(|it| it.is_same(present));
+        let mut continuity = shared.continuity.lock();
+        if is_present(continuity.admitted) {
+            return;
+        }
 
-    // A member that finds its own entries lost must end for that reason instead, because it then
-    // saves its state.
-    if is_present(continuity.compared) {
-        drop(continuity);
-        let why = "the journal's database has changed while an entry was on its way, and may have lost others";
-        let error = node.stop(StopReason::Overtaken, why.to_owned());
-        node.abort(&error);
+        // Only the entries in flight matter here, because later ones pass the checks above. Claims
+        // and timelines must get through in spite of a doubt, or nobody could ever end it.
+        let epoch = self.state().epoch();
+        let revision = self.state().revision();
+        let is_harmless = !self.pipeline.may_change_keys()
+            || continuity.has_settled(present)
+            || (self.role == Role::Leader
+                && continuity.doubt(epoch, revision, is_followed_by_all).is_none());
+        if is_harmless {
+            continuity.admitted = Some(present);
+            return database.append_only_to(present);
+        }
+
+        // The member stops only when the new incarnation is known to have its last entry. If that
+        // entry is lost, the member must end as diverged instead, because it then saves its state.
+        if is_present(continuity.compared) {
+            drop(continuity);
+            let why = "the journal's database has changed while an entry was on its way, and may \
+                       have lost others";
+            let error = self.stop(StopReason::Overtaken, why.to_owned());
+            self.abort(&error);
+        }
     }
 }
 
 /// Keeps the record of the incarnation current, and lets a follower learn from it. Never ends.
-pub(crate) async fn keep_record(
+pub(crate) async fn keep_incarnation_record(
     shared: Arc<Shared>,
     journal: Arc<dyn Journal>,
     objects: Arc<dyn Objects>,
@@ -120,6 +149,7 @@ pub(crate) async fn keep_record(
     }
 }
 
+/// Does nothing while the record is known to name the present incarnation.
 async fn update_record(
     shared: &Shared,
     journal: &dyn Journal,
@@ -130,7 +160,8 @@ async fn update_record(
     let is_settled = shared.continuity.lock().has_settled(present);
 
     if is_leader && is_settled {
-        // This fails if the journal lacks the member's last entry, which its account relies on.
+        // The leader has vouched on the assumption that the journal has its last entry. This
+        // request fails if it does not, so a false account is never recorded.
         journal.tail().await?;
         incarnation::record(objects, present).await?;
         tracing::info!(?present, "recorded the database's incarnation");
@@ -140,6 +171,8 @@ async fn update_record(
         // may not exist.
         shared.continuity.lock().accept(present);
     } else {
+        // This member has a doubt, or has not judged the change because it does not lead. It checks
+        // its own last entry, and then looks whether a leader has accounted for the change.
         journal.tail().await?;
         shared.continuity.lock().compared = Some(present);
         if incarnation::recorded(objects, present).await?.is_some_and(|it| it.is_same(present)) {

@@ -101,6 +101,7 @@ impl Load {
     }
 }
 
+/// What the inbox's lock protects.
 #[derive(Default)]
 struct Queues {
     commands: VecDeque<Pending>,
@@ -165,16 +166,21 @@ impl Inbox {
         let size = command.size();
         let (reply, outcome) = oneshot::channel();
         let source = Source::Client(Waiter { reply, since: now, times });
+
+        // The inbox closes under this lock too. So a command is either refused, or in the queue
+        // before the loop takes from it for the last time.
         let mut queues = self.queues.lock();
         if self.is_closed() {
             return Err(EngineError::Stopped);
         }
-        // A single command may exceed the limit of bytes.
+
+        // A command that is alone may exceed the limit of bytes, or it could never be accepted.
         let used = queues.accepted;
         let too_large = used.commands > 0 && used.bytes.saturating_add(size) > self.limit.bytes;
         if used.commands >= self.limit.commands || too_large {
             return Err(EngineError::TooManyRequests);
         }
+
         queues.accepted.add(Load::one(size));
         assert!(queues.accepted.commands <= self.limit.commands, "the inbox is bounded");
         queues.bytes += size;
@@ -213,9 +219,13 @@ impl Inbox {
         } else {
             commands.append(&mut queues.commands);
         }
+
+        // Queries stay here until the loop has run the earlier ones, because only here are they
+        // limited.
         if queries.is_empty() {
             std::mem::swap(queries, &mut queues.queries);
         }
+
         queues.urgent = !queues.queries.is_empty();
         queues.receiver = None;
         Taken { bytes: std::mem::take(&mut queues.bytes), closed: self.is_closed() }

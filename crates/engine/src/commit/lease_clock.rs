@@ -2,7 +2,13 @@
 //!
 //! Renewals are not journalled: a renewal moves a deadline in memory. After a restart every lease
 //! has its full time again, as in etcd. The time of an outage is [given
-//! back](LeaseClock::make_up_for).
+//! back](LeaseClock::make_up_for). Every doubt is thus resolved by letting a lease live longer,
+//! because its holder may be using it as a lock, and relies on the time that it was promised.
+//!
+//! A lease ends in two steps. [`LeaseClock::take_due`] marks it as expired, and the commit loop
+//! appends its revocation; [`LeaseClock::remove`] forgets it when that is applied. In between, a
+//! renewal can be neither granted, because the revocation may be committed, nor answered with "no
+//! such lease", because it may not be. It has to wait ([`Renewal::Expiring`]).
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -24,6 +30,7 @@ const RETRY: Duration = Duration::from_secs(3);
 const GRACE_MARGIN: Duration = Duration::from_secs(1);
 const MAX_GRACE: Duration = Duration::from_secs(10);
 
+/// The time of one lease.
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     at: Duration,
@@ -49,6 +56,7 @@ impl Deadline {
         let full = now.saturating_add(self.ttl);
         self.at = self.at.saturating_add(outage).min(full);
 
+        // A lease that is about to end also gets a grace, in which its client can come back.
         let max_grace = self.ttl.min(MAX_GRACE);
         let wanted = now.saturating_add((outage + GRACE_MARGIN).min(max_grace));
         let grace = wanted.saturating_sub(self.at).min(max_grace - self.grace_used);
@@ -57,11 +65,19 @@ impl Deadline {
     }
 }
 
+/// A moment at which to look whether a lease has expired. Ordered by that moment.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Reminder {
+    at: Duration,
+    id: LeaseId,
+}
+
 #[derive(Default)]
 struct Deadlines {
     leases: HashMap<LeaseId, Deadline>,
-    /// Lazy: an entry earlier than the lease's deadline is put back when it comes up.
-    queue: BinaryHeap<Reverse<(Duration, LeaseId)>>,
+    /// The earliest reminder is on top. A renewal does not touch the queue: a reminder that comes
+    /// up before its lease's deadline is put back then.
+    queue: BinaryHeap<Reverse<Reminder>>,
     /// The number of revocations in flight.
     proposed: usize,
     /// The member shuts down, and no lease is due any more.
@@ -69,32 +85,35 @@ struct Deadlines {
 }
 
 impl Deadlines {
-    /// The expired lease with the earliest deadline. Drops or requeues outdated entries until it
+    /// The expired lease with the earliest deadline. Drops or requeues outdated reminders until it
     /// heads the queue.
     fn first_due(&mut self, now: Duration) -> Option<LeaseId> {
-        while let Some(&Reverse((at, id))) = self.queue.peek() {
+        while let Some(&Reverse(Reminder { at, id })) = self.queue.peek() {
             if at > now || self.stopped {
                 return None;
             }
+
             let lease = self.leases.get(&id).filter(|lease| !lease.proposed);
             if lease.is_some_and(|lease| lease.at <= now) {
                 return Some(id);
             }
+
             let again = lease.map(|lease| lease.at);
             self.queue.pop();
             if let Some(again) = again {
-                self.queue.push(Reverse((again, id)));
+                self.queue.push(Reverse(Reminder { at: again, id }));
             }
         }
         None
     }
 
-    /// Leases revoked long before they were due leave an entry in the queue: drop these when they
-    /// outnumber the leases.
+    /// A lease that is revoked long before it is due leaves its reminder in the queue. Drops these
+    /// when they outnumber the leases.
     fn shrink_queue(&mut self) {
         if self.queue.len() > 2 * self.leases.len() + 1024 {
             let waiting = self.leases.iter().filter(|(_, due)| !due.proposed);
-            self.queue = waiting.map(|(id, due)| Reverse((due.at, *id))).collect();
+            self.queue =
+                waiting.map(|(id, due)| Reverse(Reminder { at: due.at, id: *id })).collect();
         }
     }
 }
@@ -126,7 +145,7 @@ impl LeaseClock {
         let mut deadlines = self.deadlines.lock();
         let due = Deadline { at, ttl, grace_used: Duration::ZERO, expired: false, proposed: false };
         deadlines.leases.insert(id, due);
-        deadlines.queue.push(Reverse((at, id)));
+        deadlines.queue.push(Reverse(Reminder { at, id }));
         deadlines.shrink_queue();
     }
 
@@ -174,7 +193,7 @@ impl LeaseClock {
         let Some(due) = deadlines.leases.get_mut(&id).filter(|due| due.proposed) else { return };
         due.proposed = false;
         deadlines.proposed -= 1;
-        deadlines.queue.push(Reverse((now.saturating_add(RETRY), id)));
+        deadlines.queue.push(Reverse(Reminder { at: now.saturating_add(RETRY), id }));
         deadlines.shrink_queue();
     }
 

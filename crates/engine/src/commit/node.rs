@@ -20,7 +20,7 @@ use crate::entries::{Stored, is_void};
 use crate::error::EngineError;
 use crate::level;
 use crate::observer::CommitTimes;
-use crate::status::{Progress, Role, StopReason};
+use crate::status::{Activity, Role, StopReason};
 
 /// The local half of a member: its backlog, appends and state machine. The commit loop owns it. It
 /// knows no other member; the coordinator sets its role and tells it when to append.
@@ -29,6 +29,7 @@ pub(crate) struct Node {
     pub(crate) backlog: Backlog,
     pub(crate) pipeline: Pipeline,
     pub(super) applier: Applier,
+    /// The queries that wait for a moment between two entries.
     pub(super) queries: VecDeque<Query>,
     quota: Quota,
     kept_deletions: KeptDeletions,
@@ -50,6 +51,8 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(shared: Arc<Shared>, journal: Arc<dyn Journal>, applier: Applier) -> Self {
         let next_slot = applier.state.slot().next();
+        // A replay that has stopped at a damaged value leaves a state to which nothing more can be
+        // applied.
         let is_halted = state::undecided(&applier.state).is_some();
         Self {
             backlog: Backlog::default(),
@@ -80,6 +83,9 @@ impl Node {
 
     /// True if the next append directly follows the applied state, so that a decision made on this
     /// state still holds if that append is committed.
+    ///
+    /// An empty pipeline is not enough: a committed entry leaves the pipeline a moment before it is
+    /// applied.
     pub(crate) fn is_at_tail(&self) -> bool {
         self.pipeline.is_empty() && self.pipeline.next_slot == self.state().slot().next()
     }
@@ -96,11 +102,13 @@ impl Node {
         }
 
         while !self.backlog.is_empty() {
+            // Every append has a fixed cost. A second one in flight pays only if enough is waiting.
             let eager =
                 self.pipeline.len() < max_in_flight && self.backlog.bytes() >= options.eager_bytes;
             if !self.pipeline.is_empty() && !eager {
                 break;
             }
+
             let batch = self.backlog.next_batch(max_bytes);
             if !batch.commands.is_empty() {
                 return Some(batch);
@@ -121,6 +129,9 @@ impl Node {
     /// Appends a batch to the next slot, in the current epoch.
     pub(crate) fn append(&mut self, batch: Batch) {
         let append = self.pipeline.prepare(self.pipeline.next_slot, self.state().epoch(), batch);
+
+        // An entry cannot be taken back, and a member that cannot apply it could never get past it.
+        // Commands were checked when they were accepted; this is the last line of defence.
         let supported = level::is_supported_by_all(
             &append.entry,
             self.state().cluster(),
@@ -133,8 +144,10 @@ impl Node {
     /// Revokes expired leases. Returns false if that has to wait for the pipeline to drain; nothing
     /// else may be appended meanwhile.
     ///
-    /// A detached member renews a lease by an entry. At the tail such an entry is either applied
-    /// already, or it takes the very slot of the revocation.
+    /// A detached member renews a lease by an entry, and tells its client as soon as that is
+    /// committed. A revocation in a later slot would break that promise. At the tail there is no
+    /// such slot: the renewal is either applied already, or it takes the very slot of the
+    /// revocation, which is then dropped, or it comes too late and finds no lease.
     pub(crate) fn revoke_expired_leases(&mut self) -> bool {
         if !self.leases_due {
             return true;
@@ -142,8 +155,10 @@ impl Node {
         if !self.is_at_tail() {
             return false;
         }
+
         self.leases_due = false;
-        // Not the present time: the pipeline may have taken a whole outage to drain.
+        // The present time would be wrong here: the pipeline may have taken a whole outage to
+        // drain.
         let due = self.shared.leases.take_due(self.expired_by);
         if !due.is_empty() {
             self.shared.status.lock().leases_expired += due.len() as u64;
@@ -161,8 +176,10 @@ impl Node {
         entry: &Entry,
         times: EntryTimes,
     ) -> Vec<Outcome> {
+        // Another member's entry moves the next free slot too.
         self.pipeline.next_slot = self.pipeline.next_slot.max(stored.slot.next());
-        let outcomes = self.applier.apply(stored, entry, times, self.progress());
+        let outcomes = self.applier.apply(stored, entry, times, self.activity());
+
         if let Some(undecided) = state::undecided(self.state()) {
             // The entry is committed, so it must be applied. Recovery can wait for a good copy;
             // this loop cannot.
@@ -171,7 +188,9 @@ impl Node {
             self.queries.clear();
             return outcomes;
         }
-        // The commit loop stops the member after the entry's own client has its response.
+
+        // A timeline with a base replaces this state, so nothing more may be applied to it. The
+        // commit loop ends the member only after the entry's own client has its response.
         self.stopped |= state::superseded(self.state()).is_some();
         self.quota.applied(&self.shared.raising_alarm, &entry.commands, &outcomes);
         outcomes
@@ -185,8 +204,11 @@ impl Node {
             return self.fail(append, &EngineError::outcome_unknown());
         }
         if is_void(&outcomes) {
+            // The entry has landed behind another member's claim. It is void on every member, so
+            // its commands can go into another one.
             return self.retry(append.entry.epoch, append.into_batch());
         }
+
         // The inbox gets its room back first: a client may send its next request at once.
         self.backlog.release(append.load);
         self.take_requests();
@@ -205,9 +227,12 @@ impl Node {
         }
     }
 
-    /// Queues a batch of `epoch` again that had no effect. If the epoch is over, followers send
-    /// their commands to the new leader themselves. Internal commands may be out of date and are
-    /// dropped.
+    /// Queues a batch of `epoch` again that had no effect.
+    ///
+    /// If the epoch is over, the commands of followers are dropped, because they send them to the
+    /// new leader themselves. Internal commands are always dropped: they were decided on a state
+    /// that another entry has changed since. For example, that entry may have renewed the lease
+    /// that they revoke.
     pub(crate) fn retry(&mut self, epoch: Epoch, batch: Batch) {
         let still_leading = self.role == Role::Leader && epoch == self.state().epoch();
         let internal = self.backlog.retry(batch, still_leading);
@@ -257,15 +282,21 @@ impl Node {
         if state::undecided(self.state()).is_some() {
             return;
         }
+
+        // The time of an outage is given back before any deadline is looked at. During an outage
+        // `expired_by` stands still.
         let answers = self.journal_answers.unwrap_or_else(|| self.standalone_answers(now));
         if let Some(moment) = self.outages.tick(&self.shared.leases, answers, now) {
             self.expired_by = moment;
         }
 
         let is_leader = self.role == Role::Leader;
+        // Only the leader's deadlines know of renewals. By a follower's, every lease would expire.
         self.leases_due = is_leader && self.shared.leases.is_due(self.expired_by);
+
         self.pipeline.expire(self.shared.options.request_timeout, now);
         self.backlog.expire(self.shared.options.request_timeout, now);
+
         self.maintain();
         if is_leader
             && let Some(command) =
@@ -273,6 +304,7 @@ impl Node {
         {
             self.backlog.push(self.shared.internal(command), None);
         }
+
         self.applier.check_values_if_due(now);
         self.applier.move_values_if_due();
         self.applier.checkpoint_if_due(is_leader);
@@ -288,13 +320,13 @@ impl Node {
         JournalAnswers { last: now, wait }
     }
 
-    fn progress(&self) -> Progress {
+    fn activity(&self) -> Activity {
         let pending = self.backlog.pending() + self.pipeline.commands();
-        Progress { role: self.role, leader_lost: self.leader_lost, pending }
+        Activity { role: self.role, leader_lost: self.leader_lost, pending }
     }
 
     pub(crate) fn publish_status(&self) {
-        self.shared.status.lock().update(self.state(), self.progress());
+        self.shared.status.lock().update(self.state(), self.activity());
     }
 
     /// Stops the member and fails all queued requests with the error that it returns. Appends in
@@ -303,18 +335,24 @@ impl Node {
         if reason == StopReason::Diverged {
             let (slot, revision) = (self.state().slot(), self.state().revision());
             why = format!(
-                "the journal's database has lost entries: {why}. This member has applied all up to slot {slot} \
-                 (revision {revision})"
+                "the journal's database has lost entries: {why}. This member has applied all up \
+                 to slot {slot} (revision {revision})"
             );
+            // From here on no read is served, and the applier saves the state when it closes.
             self.shared.diverged.get_or_init(|| why.clone());
         }
+
         if reason != StopReason::Removed && state::superseded(self.state()).is_none() {
             tracing::error!(error = %why, "this member stops");
         }
+
+        // The inbox is closed before it is emptied, so that no request is left in it without a
+        // response.
         self.stopped = true;
         self.shared.status.lock().stop_reason.get_or_insert(reason);
         self.shared.inbox.close();
         self.take_requests();
+
         let error = EngineError::Unavailable(why);
         self.backlog.fail(&error, |_| true);
         if reason == StopReason::Diverged {

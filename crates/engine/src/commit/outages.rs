@@ -1,5 +1,9 @@
 //! Measures the times in which a member could take no renewals, so that they do not count against
 //! leases.
+//!
+//! In a cluster a renewal is acknowledged only after an answer of the journal. If time simply ran
+//! on during an outage of the database, every short lease would be overdue at its end, and the
+//! leader would delete the keys of clients that had done nothing wrong.
 
 use std::time::Duration;
 
@@ -46,6 +50,7 @@ impl Outages {
         journal: JournalAnswers,
         now: Duration,
     ) -> Option<Duration> {
+        // This tick is left out, and so becomes a part of the gap that the next one finds.
         if journal.wait > MAX_JOURNAL_WAIT {
             return None;
         }

@@ -1,4 +1,13 @@
 //! The appends in flight, in the order of their slots.
+//!
+//! Several entries may be on their way at once, each to its own slot. The journal commits none
+//! before all earlier slots are durable, and the pipeline yields the outcomes in the same order, so
+//! the state machine gets its entries without a gap.
+//!
+//! An entry does not depend on the one before it. If slot n is lost to another member, the entry in
+//! slot n+1 stays in flight: either it takes effect, or the winner has ended the epoch and it is
+//! void. The commands of slot n then come after it, which is allowed because none of their clients
+//! has a response yet.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,6 +36,7 @@ pub(crate) struct InFlight {
     pub(crate) record: Record,
     /// One for each command.
     pub(super) waiters: Vec<Option<Waiter>>,
+    /// What its commands count against the inbox's limits.
     pub(super) load: Load,
     pub(crate) sent_at: Duration,
 }
@@ -46,6 +56,7 @@ pub(crate) struct Pipeline {
     /// One for each future of `outcomes`.
     appends: VecDeque<InFlight>,
     outcomes: FuturesOrdered<BoxFuture<'static, AppendOutcome>>,
+    /// The slot of the next append: the one after all that are applied or in flight.
     pub(super) next_slot: Slot,
 }
 
@@ -107,9 +118,12 @@ impl Pipeline {
             self.journal.start_segment();
         }
 
+        // A linearizable read relies on `next_append` to tell the appends that started after it, so
+        // it must move before this one is sent.
         self.next_slot = append.record.slot.next();
         self.shared.next_append.store(self.next_slot.0, Ordering::Release);
         let mut outcome = self.outcome_of(&append.record);
+
         // The first poll sends the request; it must not wait for the loop's next turn.
         if let Some(known) = (&mut outcome).now_or_never() {
             outcome = future::ready(known).boxed();
@@ -119,8 +133,9 @@ impl Pipeline {
     }
 
     fn outcome_of(&self, record: &Record) -> BoxFuture<'static, AppendOutcome> {
-        let (journal, level) = (Arc::clone(&self.journal), self.shared.options.level);
-        append_until_known(journal, (record.slot, record.nonce), record.body.clone(), level)
+        let journal = Arc::clone(&self.journal);
+        let level = self.shared.options.level;
+        append_until_known(journal, record.slot, record.nonce, record.body.clone(), level)
     }
 
     /// Waits for the outcome of the oldest append; `None` if there is none. Cancel safe.
@@ -133,8 +148,7 @@ impl Pipeline {
     }
 
     /// Returns `first`, which the journal refused, and the appends behind it that it refused too.
-    /// Their slots are free again. If later appends wait behind those slots, empty entries fill the
-    /// gap.
+    /// Their slots are free again.
     pub(super) fn take_refused(&mut self, first: InFlight, epoch: Epoch) -> Vec<InFlight> {
         let mut refused = vec![first];
         while let Some(Some(next)) = self.outcomes.next().now_or_never() {
@@ -144,10 +158,15 @@ impl Pipeline {
             }
             refused.extend(self.appends.pop_front());
         }
+
+        // Nothing is left in flight, so the next append simply takes the first of these slots.
         if self.appends.is_empty() {
             self.next_slot = refused[0].record.slot;
             return refused;
         }
+
+        // Later appends cannot be taken back, and the journal lets them wait for their predecessors
+        // without a limit. Empty entries fill the gap, so that they get an outcome.
         for append in refused.iter().rev() {
             let filler = self.prepare(append.record.slot, epoch, Batch::default());
             let outcome = self.outcome_of(&filler.record);
@@ -157,8 +176,8 @@ impl Pipeline {
         refused
     }
 
-    /// Fails the clients that have waited longer than `timeout`. Their commands may still take
-    /// effect.
+    /// Fails the clients that have waited longer than `timeout`. Their appends go on, because the
+    /// slots need an outcome, so their commands may still take effect.
     pub(super) fn expire(&mut self, timeout: Duration, now: Duration) {
         for waiter in self.appends.iter_mut().flat_map(|append| &mut append.waiters) {
             if let Some(late) = waiter.take_if(|waiter| waiter.has_waited(timeout, now)) {

@@ -32,6 +32,7 @@ pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, Eng
     {
         Box::pin(wait_for_memory(shared)).await?;
     }
+
     if let Some(fits) = fits(shared, bytes) {
         return Ok(fits);
     }
@@ -52,14 +53,21 @@ pub(super) fn check_shortage(shared: &Shared) -> Result<(), EngineError> {
     }
 }
 
+/// Commits the NOSPACE alarm, unless there is room or an alarm by now.
 async fn raise_alarm(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {
+    // Many requests hit the quota at once. The first raises the alarm, and the others find it
+    // raised when they get the lock.
     let _gate = shared.alarm_gate.lock().await;
     if let Some(fits) = fits(shared, bytes) {
         return Ok(fits);
     }
+
     tracing::warn!(bytes, "quota exceeded, raising NOSPACE");
     let member = shared.status.lock().member;
     let alarm = Command::Alarm { action: AlarmAction::Activate, member, alarm: AlarmType::NoSpace };
+
+    // The command looks just like a client's. This flag tells `Quota` that it may clear the alarm
+    // by itself.
     shared.raising_alarm.store(true, Ordering::Release);
     let raised = shared.commit_internal(alarm).await;
     if !matches!(&raised, Ok(Outcome { result: Ok(_), .. })) {
@@ -82,7 +90,7 @@ async fn wait_for_memory(shared: &Shared) -> Result<(), EngineError> {
     Err(EngineError::TooManyRequests)
 }
 
-/// `None` if the bytes do not fit and the alarm is still off.
+/// Whether `bytes` more may be written; `None` if they do not fit and the alarm is still off.
 fn fits(shared: &Shared, bytes: u64) -> Option<bool> {
     if bytes == 0 {
         return Some(true);
@@ -134,11 +142,15 @@ impl Quota {
                 (Command::Alarm { action: AlarmAction::Activate, alarm, .. }, Ok(_))
                     if *alarm == AlarmType::NoSpace =>
                 {
-                    (self.recheck, self.deleted) = (false, false);
+                    self.recheck = false;
+                    self.deleted = false;
                     self.manual = !raised_here.swap(false, Ordering::AcqRel);
                 }
                 (Command::Compact { .. }, Ok(_)) => self.recheck = true,
-                (_, Ok(reply)) if deletes(reply) => (self.recheck, self.deleted) = (true, true),
+                (_, Ok(reply)) if deletes(reply) => {
+                    self.recheck = true;
+                    self.deleted = true;
+                }
                 _ => {}
             }
         }
@@ -157,6 +169,7 @@ impl Quota {
             return None;
         }
         let member = alarmed(state)?;
+
         let fits = |bytes: u64| self.limit.is_none_or(|limit| bytes < limit);
         let sizes = state.sizes();
         let command = if fits(sizes.in_use) {
@@ -177,6 +190,7 @@ impl Quota {
     }
 }
 
+/// The member in whose name the NOSPACE alarm is raised, if it is.
 fn alarmed(state: &State) -> Option<MemberId> {
     state
         .alarms()
@@ -184,6 +198,7 @@ fn alarmed(state: &State) -> Option<MemberId> {
         .map(|alarm| alarm.member)
 }
 
+/// True if the command with this reply may have deleted keys.
 fn deletes(reply: &Reply) -> bool {
     match reply {
         Reply::DeleteRange { deleted, .. } => *deleted > 0,

@@ -1,7 +1,13 @@
 //! The commit loop: the one task that changes a member's state.
 //!
-//! While an entry becomes durable the next batch fills. It is appended before the first is applied,
-//! so that the journal and the state machine work at the same time.
+//! Each turn takes the new requests, lets the coordinator append or forward them, and then waits
+//! for one event. No timer forms the batches: a batch is whatever has arrived while the entry
+//! before became durable. So a lone request is appended at once, and under load hundreds share an
+//! append.
+//!
+//! The next batch is appended before the entry that has just become durable is applied, so that the
+//! journal and the state machine work at the same time. That is possible because an entry holds
+//! requests and not their effects, and so does not depend on the state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,36 +64,51 @@ struct CommitLoop<C> {
     node: Node,
     coordinator: C,
     refusals: LogLimit,
+    /// The first tick that found the inbox closed.
     closed_at: Option<Duration>,
 }
 
 impl<C: Coordinator> CommitLoop<C> {
     async fn run(&mut self) {
-        let (mut tick, mut coordinator_tick) = (interval(TICK), interval(C::TICK.unwrap_or(TICK)));
+        let mut tick = interval(TICK);
+        let mut coordinator_tick = interval(C::TICK.unwrap_or(TICK));
         let shared = Arc::clone(&self.node.shared);
         loop {
             if let Some(timeline) = state::superseded(self.node.state()) {
                 self.make_way_for(timeline);
                 break;
             }
+
             let closed = self.node.take_requests();
             self.run_queries();
             self.dispatch();
             if closed && self.is_drained() {
                 break;
             }
+
             let Self { node, coordinator, .. } = &mut *self;
             let has_work = node.state().needs_maintenance() || !node.queries.is_empty();
             let missing_bytes = node.missing_bytes();
-            // Rare events go first, or a busy inbox would starve them.
+
+            // Rare events go first, or a busy inbox would starve them. Freeing compacted history
+            // goes last, so it fills the time in which nothing else is ready. The branches that
+            // lose are dropped, so each must be cancel safe.
             tokio::select! {
                 biased;
                 _ = tick.tick() => self.tick(),
-                _ = coordinator_tick.tick(), if C::TICK.is_some() && !node.stopped => coordinator.tick(node),
-                result = node.applier.checkpointer.finished() => node.applier.checkpoint_finished(result),
+                _ = coordinator_tick.tick(), if C::TICK.is_some() && !node.stopped => {
+                    coordinator.tick(node);
+                }
+                result = node.applier.checkpointer.finished() => {
+                    node.applier.checkpoint_finished(result);
+                }
                 result = node.applier.mover.finished() => node.applier.move_finished(result),
-                Some((append, outcome)) = node.pipeline.next() => self.complete(append, outcome).await,
-                input = coordinator.next_input(), if !node.stopped => coordinator.handle(node, input),
+                Some((append, outcome)) = node.pipeline.next() => {
+                    self.complete(append, outcome).await;
+                }
+                input = coordinator.next_input(), if !node.stopped => {
+                    coordinator.handle(node, input);
+                }
                 () = shared.inbox.changed(missing_bytes) => {}
                 () = tokio::task::yield_now(), if has_work => node.maintain(),
             }
@@ -105,8 +126,11 @@ impl<C: Coordinator> CommitLoop<C> {
     /// Stops the member, whose next start loads the timeline's base. The entries in flight are void
     /// in that timeline.
     fn make_way_for(&mut self, timeline: Timeline) {
-        let (last, first) = (self.node.state().revision(), timeline.first);
-        tracing::warn!(last_revision = %last, revision = %first, "a new timeline replaces the store");
+        tracing::warn!(
+            last_revision = %self.node.state().revision(),
+            revision = %timeline.first,
+            "a new timeline replaces the store"
+        );
 
         let why = "the member is loading a new timeline".to_owned();
         let error = self.node.stop(StopReason::Overtaken, why);
@@ -127,6 +151,7 @@ impl<C: Coordinator> CommitLoop<C> {
         }
     }
 
+    /// True if no request is left that this loop could still answer.
     fn is_drained(&self) -> bool {
         let node = &self.node;
         node.pipeline.is_empty()
@@ -139,6 +164,8 @@ impl<C: Coordinator> CommitLoop<C> {
         match outcome {
             AppendOutcome::Committed => self.committed(append).await,
             AppendOutcome::Lost(entry, record) => {
+                // The winner is applied first. It may end the epoch, and that decides which of the
+                // batch's commands are this member's to retry.
                 self.coordinator.apply_foreign(&mut self.node, (&record).into(), &entry);
                 self.node.retry(append.entry.epoch, append.into_batch());
             }
@@ -149,8 +176,13 @@ impl<C: Coordinator> CommitLoop<C> {
         }
     }
 
+    /// Applies an entry of this member that has become durable, and responds to its clients.
     async fn committed(&mut self, append: InFlight) {
         let durable = self.node.shared.clock.monotonic();
+
+        // The journal is given its next entry before this one is applied. Only a leader can do
+        // that: what another member appends next depends on the outcome of this entry, which may be
+        // its claim.
         if self.node.role == Role::Leader {
             self.node.take_requests();
             self.dispatch();
@@ -159,17 +191,26 @@ impl<C: Coordinator> CommitLoop<C> {
             // The journal's connection may run on this thread: let it send the next entry.
             tokio::task::yield_now().await;
         }
+
         let times = EntryTimes { append: Some(durable.saturating_sub(append.sent_at)), durable };
         self.coordinator.commit(&mut self.node, append, times);
         self.node.maintain();
         self.node.applier.checkpoint_if_due(self.node.role == Role::Leader);
     }
 
+    /// Fails the clients of an entry that the journal has certainly not stored. The member goes on
+    /// if the journal may take a later one.
     fn refused(&mut self, append: InFlight, why: &JournalError) {
         if let Some(suppressed) = self.refusals.allow(self.node.shared.clock.monotonic()) {
             let slot = append.record.slot;
-            tracing::error!(%slot, error = %why, "left-out" = suppressed, "the journal refused a batch");
+            tracing::error!(
+                %slot,
+                error = %why,
+                "left-out" = suppressed,
+                "the journal refused a batch"
+            );
         }
+
         let Some(error) = transient(why) else {
             return self.give_up(append, StopReason::Failed, why.to_string());
         };
@@ -189,6 +230,9 @@ impl<C: Coordinator> CommitLoop<C> {
     fn tick(&mut self) {
         let now = self.node.shared.clock.monotonic();
         self.node.tick(now);
+
+        // An append is repeated for as long as the journal is away, so a shutdown needs a limit of
+        // its own.
         if self.node.shared.inbox.is_closed()
             && now.saturating_sub(*self.closed_at.get_or_insert(now)) >= SHUTDOWN_GRACE
         {

@@ -64,10 +64,12 @@ impl Shared {
         clock: Arc<dyn Clock>,
         options: Options,
     ) -> Self {
-        let (leases, now) = (LeaseClock::default(), clock.monotonic());
+        let leases = LeaseClock::default();
+        let now = clock.monotonic();
         for (id, ttl) in state.leases().iter() {
             leases.start(id, ttl, now);
         }
+
         let readers = Readers::new(options.values.memory_limit);
         let max_waiting_bytes = options.max_waiting_bytes.min(readers.shares.waiting_commands());
         Self {
@@ -149,6 +151,8 @@ impl Shared {
         command: Command,
         times: Option<Arc<OnceLock<CommitTimes>>>,
     ) -> Result<Committed, EngineError> {
+        // What could not be applied is refused now. Once it is in the journal, every member has to
+        // get past it, at every replay.
         if command.level() > Level::FIRST {
             level::check_command(&command, &self.status.lock().cluster, self.options.level)?;
         }
@@ -157,6 +161,8 @@ impl Shared {
         if !needed.is_empty() {
             Box::pin(self.check_values(needed)).await?;
         }
+
+        // If the commit loop drops the request without a response, its entry may be in the journal.
         let outcome = self.inbox.push(command, self.clock.monotonic(), times)?;
         let result = outcome.await.unwrap_or_else(|_| Err(EngineError::outcome_unknown()));
         if matches!(result, Err(EngineError::NoSpace)) {

@@ -1,4 +1,9 @@
 //! Decides whether the caller of a peer connection belongs to the cluster.
+//!
+//! Whoever is admitted receives every entry and can have commands ordered. A listed member is
+//! admitted by its id. A process that wants to join is not listed yet, so it names the nonce of an
+//! entry instead. Nonces are random and known only to the journal and the members, so that caller
+//! could as well read and append by itself, and gains nothing but speed.
 
 use journal::{Journal, Nonce, Slot};
 use state::MemberId;
@@ -23,6 +28,8 @@ pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
         return true;
     }
 
+    // The caller is not listed, so only a proof can admit it. This member has caught up, so a
+    // caller that is still ahead names an entry that does not exist.
     let Some(proof) = hello.proof else { return false };
     if is_ahead() || is_removed(driver, hello.member) {
         return false;

@@ -7,10 +7,10 @@ use state::{Command, Epoch};
 use super::options::ClusterOptions;
 use super::protocol::Event;
 use super::silence::Silence;
-use super::tenure::Tenure;
+use super::tenure::{Ending, Tenure};
 use crate::commit::Node;
 use crate::entries::is_void;
-use crate::status::{Role, StopReason};
+use crate::status::Role;
 
 /// Keeps the list of members true while a member runs: for its own process, and as the leader for
 /// the others.
@@ -35,6 +35,8 @@ impl Attendance {
         if node.stopped {
             return;
         }
+        // Followers connect only to the leader, so what this member has heard in one epoch says
+        // nothing about the next.
         if self.epoch != node.state().epoch() {
             self.epoch = node.state().epoch();
             self.silence = Silence::default();
@@ -49,6 +51,7 @@ impl Attendance {
                 self.silence.connected(*connection, *member)
             }
             Event::FollowerDisconnected { connection } => self.silence.disconnected(*connection),
+            // A void entry has changed nothing, so it is neither a call nor a registration.
             Event::Applied { outcomes, .. } if is_void(outcomes) => {}
             Event::Applied { entry, outcomes, append } => {
                 match append {
@@ -57,7 +60,8 @@ impl Attendance {
                     None => {}
                 }
 
-                let end = self.tenure.applied(node.state().cluster(), outcomes, append.is_none());
+                let is_foreign = append.is_none();
+                let end = self.tenure.applied(node.state().cluster(), outcomes, is_foreign);
                 if !stops(node, end) {
                     commit(node, self.tenure.answer(entry));
                 }
@@ -77,10 +81,11 @@ impl Attendance {
         commit(node, self.tenure.registration_due(node.state().cluster(), now));
 
         if node.role == Role::Leader {
-            let own = node.shared.options.level;
+            let own_level = node.shared.options.level;
             // The backlog drops these if the epoch ends first, and with it the knowledge that they
             // rest on.
-            for command in self.silence.check(node.state().cluster(), &self.options, own, now) {
+            let cluster = node.state().cluster();
+            for command in self.silence.check(cluster, &self.options, own_level, now) {
                 node.backlog.push(node.shared.internal(command), None);
             }
         }
@@ -88,8 +93,10 @@ impl Attendance {
 }
 
 /// Stops the member if there is a reason, and returns true then.
-fn stops(node: &mut Node, end: Option<(StopReason, String)>) -> bool {
-    end.map(|(reason, why)| node.stop(reason, why)).is_some()
+fn stops(node: &mut Node, end: Option<Ending>) -> bool {
+    let Some(Ending { reason, why }) = end else { return false };
+    node.stop(reason, why);
+    true
 }
 
 /// Commits a command by the way that a client's takes, which works in every role. Its sender

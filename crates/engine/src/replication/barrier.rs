@@ -1,4 +1,14 @@
 //! The read barrier, which makes a read linearizable on any member.
+//!
+//! A linearizable read must see every write that was acknowledged before it arrived. Each such
+//! write is in the journal by then, so it is enough to ask for the end of the journal *after* the
+//! read has arrived, and to apply up to there.
+//!
+//! One request can serve many reads, but only those that arrived before it was sent. The database
+//! may have answered already when a later read arrives, and a write may be acknowledged in between.
+//! So reads draw tickets, and each request notes the last ticket that it covers. Requests go one at
+//! a time; a read waits for the one in flight and then for its own, which it shares with all that
+//! have arrived meanwhile.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,21 +19,30 @@ use journal::{Journal, JournalError, Slot};
 /// Lets all waiting reads share one request for the end of the journal, as Raft's read index does.
 #[derive(Default)]
 pub(crate) struct Barrier {
-    /// The number of reads that have arrived.
+    /// The number of reads that have arrived, which is the newest ticket.
     arrived: AtomicU64,
+    /// The read that holds the lock drives the request. The others queue for it.
     latest: tokio::sync::Mutex<Round>,
 }
 
+/// The newest answer of the journal, and the request for the next.
 #[derive(Default)]
 struct Round {
-    /// The reads that had arrived when the request was sent.
+    /// The last ticket that `end` is good for.
     arrived: u64,
     /// The last entry of the journal.
     end: Slot,
-    /// The request in flight, with its `arrived`. It outlives a read that times out. Otherwise,
+    /// The request in flight. It is kept here so that it outlives a read that times out. Otherwise,
     /// once reads have queued up to their time-out, each would cancel its own request and none
     /// would ever finish.
-    next: Option<(u64, BoxFuture<'static, Result<Slot, JournalError>>)>,
+    next: Option<Request>,
+}
+
+/// A request for the first free slot of the journal.
+struct Request {
+    /// The reads that had arrived before it was sent.
+    arrived: u64,
+    tail: BoxFuture<'static, Result<Slot, JournalError>>,
 }
 
 impl Barrier {
@@ -36,17 +55,21 @@ impl Barrier {
             if round.arrived >= ticket {
                 return Ok(round.end);
             }
-            let (arrived, request) = round.next.get_or_insert_with(|| {
+
+            // The count is taken before the request is sent. Taken when the answer comes, it would
+            // include reads that arrived after the database had looked.
+            let request = round.next.get_or_insert_with(|| {
                 let journal = Arc::clone(journal);
-                (
-                    self.arrived.load(Ordering::Acquire),
-                    Box::pin(async move { journal.tail().await }),
-                )
+                let arrived = self.arrived.load(Ordering::Acquire);
+                Request { arrived, tail: Box::pin(async move { journal.tail().await }) }
             });
-            let (arrived, result) = (*arrived, request.await);
+            let arrived = request.arrived;
+            let result = (&mut request.tail).await;
             round.next = None;
+
             let Slot(tail) = result?;
-            (round.arrived, round.end) = (arrived, Slot(tail.saturating_sub(1)));
+            round.arrived = arrived;
+            round.end = Slot(tail.saturating_sub(1));
         }
     }
 }
@@ -80,7 +103,8 @@ mod tests {
         let (journal, barrier): (Arc<dyn Journal>, _) =
             (Arc::new(MemoryJournal::default()), Barrier::default());
         let (respond, response) = tokio::sync::oneshot::channel();
-        barrier.latest.try_lock().unwrap().next = Some((2, response.map(Result::unwrap).boxed()));
+        let request = Request { arrived: 2, tail: response.map(Result::unwrap).boxed() };
+        barrier.latest.try_lock().unwrap().next = Some(request);
         assert_eq!(barrier.pass(&journal).now_or_never(), None);
         respond.send(Ok(Slot(8))).unwrap();
         assert_eq!(barrier.pass(&journal).now_or_never(), Some(Ok(Slot(7))));

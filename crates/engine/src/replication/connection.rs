@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::Backoff;
 use state::MemberId;
 use tokio::sync::mpsc;
 
 use super::handle::{DriverHandle, Input};
 use super::message::{FollowerMessage, Hello};
-use super::options::{PeerConnection, Peers};
+use super::options::{ConnectError, PeerConnection, Peers};
 
 /// One attempt tries several times, because a new leader may not have applied its claim yet. The
-/// pause doubles from the minimum until it reaches the maximum.
-const MIN_BACKOFF: Duration = Duration::from_millis(2);
-const MAX_BACKOFF: Duration = Duration::from_millis(50);
+/// attempt has failed when the pause between its tries would reach the limit.
+const FIRST_PAUSE: Duration = Duration::from_millis(2);
+const PAUSE_LIMIT: Duration = Duration::from_millis(50);
 
 /// The driver's one connection to the leader. Its tasks tag their inputs with a generation, so that
 /// inputs of an earlier connection can be dropped.
@@ -21,7 +22,9 @@ pub(super) struct LeaderConnection {
     driver: Arc<DriverHandle>,
     peers: Arc<dyn Peers>,
     timeout: Duration,
+    /// Grows whenever a connection is closed.
     generation: u64,
+    /// Present while a connection is open.
     sender: Option<mpsc::Sender<FollowerMessage>>,
 }
 
@@ -37,22 +40,26 @@ impl LeaderConnection {
     /// Replaces the connection. The result arrives as [`Input::Connected`].
     pub(super) fn connect(&mut self, leader: MemberId, urls: Vec<String>, hello: Hello) {
         self.close();
-        let (peers, timeout, generation) = (Arc::clone(&self.peers), self.timeout, self.generation);
+        let peers = Arc::clone(&self.peers);
+        let timeout = self.timeout;
+        let generation = self.generation;
+
         let attempt = async move {
-            let mut backoff = MIN_BACKOFF;
+            let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_LIMIT);
             loop {
                 match peers.connect(leader, urls.clone(), hello).await {
-                    Err(_) if backoff < MAX_BACKOFF => tokio::time::sleep(backoff).await,
+                    Err(_) if backoff.peek() < PAUSE_LIMIT => {
+                        tokio::time::sleep(backoff.next_pause()).await;
+                    }
                     result => return result,
                 }
-                backoff *= 2;
             }
         };
         self.driver.spawn(async move {
             let result = tokio::time::timeout(timeout, attempt).await;
             Input::Connected {
                 generation,
-                result: result.unwrap_or_else(|_| Err("timed out".to_owned())),
+                result: result.unwrap_or_else(|_| Err(ConnectError::from("timed out"))),
             }
         });
     }
@@ -61,7 +68,9 @@ impl LeaderConnection {
     pub(super) fn attach(&mut self, connection: PeerConnection) {
         let PeerConnection { to_leader, mut from_leader } = connection;
         self.sender = Some(to_leader);
-        let (inputs, generation) = (self.driver.inputs.clone(), self.generation);
+
+        let inputs = self.driver.inputs.clone();
+        let generation = self.generation;
         self.driver.spawn(async move {
             while let message @ Some(_) = from_leader.recv().await {
                 if inputs.send(Input::Received { generation, message }).await.is_err() {
@@ -72,11 +81,13 @@ impl LeaderConnection {
         });
     }
 
-    /// Queues a message. False if the connection is congested or closed.
+    /// Queues a message without waiting, because the commit loop calls this. False if the
+    /// connection is congested or closed.
     pub(super) fn send(&self, message: FollowerMessage) -> bool {
         self.sender.as_ref().is_some_and(|sender| sender.try_send(message).is_ok())
     }
 
+    /// Closes the connection, or disowns the attempt to open one.
     pub(super) fn close(&mut self) {
         self.generation += 1;
         self.sender = None;

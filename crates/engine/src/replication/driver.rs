@@ -1,5 +1,10 @@
 //! Runs the replication protocol in the commit loop: turns inputs into events and carries out the
 //! actions.
+//!
+//! The driver never waits. Whatever takes time, such as a read of the journal, a connection or a
+//! digest, runs as a task or thread and comes back as an [`Input`]. So nothing changes the node
+//! between an event and its actions, except those actions themselves: some cause a further event,
+//! which is handled at once, before the next action.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +20,7 @@ use super::handle::{DriverHandle, Input, Outgoing};
 use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
 use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
-use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal, gate};
+use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal};
 use crate::entries::{Stored, decode};
 use crate::error::EngineError;
 use crate::spawner::Spawner;
@@ -35,10 +40,18 @@ pub(crate) struct Driver {
     inputs: mpsc::Receiver<Input>,
     leader: LeaderConnection,
     spawner: Arc<dyn Spawner>,
-    /// The reply channel and the deadline of each lease request.
-    lease_requests: BTreeMap<u64, (oneshot::Sender<LeaseResponse>, Duration)>,
+    /// The clients of lease requests, by the id under which the protocol knows the request.
+    lease_requests: BTreeMap<u64, LeaseClient>,
     last_lease_request: u64,
+    /// The client of the leadership transfer in progress.
     transfer: Option<oneshot::Sender<Result<MemberId, EngineError>>>,
+}
+
+/// A client that waits for the leader's lease clock.
+struct LeaseClient {
+    reply: oneshot::Sender<LeaseResponse>,
+    /// The protocol repeats a request for ever, so the driver cancels it at this time.
+    deadline: Duration,
 }
 
 impl Driver {
@@ -76,9 +89,11 @@ impl Driver {
             last_lease_request: 0,
             transfer: None,
         };
+
         node.role = driver.protocol.role();
         driver.begin_epoch(node);
-        gate::admit_incarnation(node, || false);
+        // No follower has connected yet.
+        node.admit_incarnation(|| false);
         (driver, handle)
     }
 
@@ -96,12 +111,15 @@ impl Driver {
         };
         let actions = self.protocol.step(now, event, local);
 
-        let (old_role, was_lost) = (node.role, node.leader_lost);
+        // The node gets its new role before the actions run, because they depend on it.
+        let old_role = node.role;
+        let was_lost = node.leader_lost;
         node.role = self.protocol.role();
         node.leader_lost = self.protocol.leadership() != Leadership::Present;
         node.journal_answers = Some(self.protocol.journal_answers(now));
         if was_lost && !node.leader_lost {
-            // Before the status admits new streams, which would otherwise end at once.
+            // This must precede the status, which admits new streams that require a leader. They
+            // would otherwise end at once.
             self.handle.leader_gone.send_replace(false);
         }
 
@@ -118,7 +136,7 @@ impl Driver {
             Action::BeginEpoch => self.begin_epoch(node),
             Action::Append(commands) => node.append(Batch::internal(commands)),
             Action::AppendBacklog => self.append_backlog(node),
-            Action::AppendOneBatch if !gate::may_append_detached(node) => {}
+            Action::AppendOneBatch if !node.may_append_detached() => {}
             Action::AppendOneBatch => {
                 node.next_batch(1).into_iter().for_each(|batch| node.append(batch))
             }
@@ -130,6 +148,7 @@ impl Driver {
                 node.backlog.complete_forwarded(number, result);
             }
             Action::Retry { number, command } => node.backlog.retry_forwarded(number, command),
+            // One step may ask for several entries, and an earlier one may have stopped the member.
             Action::Apply { .. } if node.stopped => {}
             Action::Apply { slot, nonce, body } => {
                 self.decode_and_apply(node, Stored { slot, nonce, body: &body })
@@ -157,8 +176,8 @@ impl Driver {
                 self.step(node, Event::LeaseResponse { id, response });
             }
             Action::CompleteLease { id, response } => {
-                if let Some((reply, _)) = self.lease_requests.remove(&id) {
-                    drop(reply.send(response));
+                if let Some(client) = self.lease_requests.remove(&id) {
+                    drop(client.reply.send(response));
                 }
             }
             Action::CompleteTransfer(result) => {
@@ -170,12 +189,15 @@ impl Driver {
         }
     }
 
+    /// Closes the connections of the epoch before, and prepares the node for its new role.
     fn begin_epoch(&mut self, node: &mut Node) {
         let leads = node.role == Role::Leader;
         self.leader.close();
         *self.handle.followers.lock() = leads.then(|| broadcast::Sender::new(FOLLOWER_BUFFER));
+
         if leads {
-            // Renewals at the previous leader are unknown here.
+            // Renewals are not in the journal, so this member's deadlines know nothing of those
+            // that the previous leader has granted. Only the full time is sure to be long enough.
             node.shared.leases.restart(node.shared.clock.monotonic());
         } else {
             node.step_down();
@@ -183,12 +205,18 @@ impl Driver {
         node.publish_status();
     }
 
+    /// Fills the leader's pipeline.
     fn append_backlog(&mut self, node: &mut Node) {
-        let is_followed_by_all = is_followed_by_all(&self.handle, node);
-        if !gate::may_order(node, is_followed_by_all) || !node.revoke_expired_leases() {
+        // A timeline goes before anything that takes a revision, and a revocation may take one.
+        // They in turn go before the backlog, because they need an empty pipeline, which a busy
+        // leader may never have by itself.
+        let is_followed_by_all = self.is_followed_by_all(node);
+        if !node.may_order(is_followed_by_all) || !node.revoke_expired_leases() {
             return;
         }
+
         while let Some(batch) = node.next_batch(node.shared.options.max_in_flight) {
+            // A batch that removes this member starts a transfer, and is left to the successor.
             self.step(node, Event::BatchClosed(&batch.commands));
             if self.protocol.is_transferring() {
                 return node.retry(node.state().epoch(), batch);
@@ -197,13 +225,24 @@ impl Driver {
         }
     }
 
+    /// Returns a function that tells whether every other member is connected to this one. The gate
+    /// rarely needs the answer, so the lock is taken only then.
+    fn is_followed_by_all<'a>(&'a self, node: &Node) -> impl FnOnce() -> bool + use<'a> {
+        let others = node.state().cluster().members().len().saturating_sub(1);
+        let handle = &self.handle;
+        move || handle.has_followers(others)
+    }
+
+    /// Numbers about `limit` commands of the backlog, and hands them to the protocol.
     fn forward_backlog(&mut self, node: &mut Node, limit: usize) {
         let mut commands = Vec::new();
         while commands.len() < limit && !node.backlog.is_empty() {
             let batch = node.backlog.next_batch(node.shared.options.max_batch_bytes);
             for (command, waiter) in batch.commands.into_iter().zip(batch.waiters) {
+                // A command without a local client is a leftover of this member's time as leader.
                 let Some(waiter) = waiter else { continue };
-                let (since, number) = (waiter.since, node.backlog.forward(&command, waiter));
+                let since = waiter.since;
+                let number = node.backlog.forward(&command, waiter);
                 commands.push(Numbered { number, command, since });
             }
         }
@@ -211,6 +250,9 @@ impl Driver {
     }
 
     fn send_to_leader(&mut self, node: &mut Node, message: FollowerMessage) {
+        // Commands must not be dropped from a connection that stays open. Later ones would get
+        // through, and the leader would then skip the lower numbers for good. A new connection
+        // sends them all again, in order.
         let on_failure = match message {
             FollowerMessage::Commands { .. } => Some(Event::Disconnected),
             FollowerMessage::Lease { id, .. } => {
@@ -230,6 +272,7 @@ impl Driver {
         self.handle.spawn(async move { Input::Records(journal.read(from, READ_BYTES).await) });
     }
 
+    /// Shows the protocol each entry of a read, and then the end of the read.
     fn journal_read(&mut self, node: &mut Node, result: Result<Vec<Record>, JournalError>) {
         let before = node.state().slot();
         for record in result.iter().flatten() {
@@ -238,6 +281,7 @@ impl Driver {
                 return;
             }
         }
+
         let advanced = node.state().slot() > before;
         self.step(node, Event::JournalRead(result.map(|_| advanced)));
     }
@@ -248,10 +292,12 @@ impl Driver {
                 self.apply_foreign(node, stored, &entry);
                 node.maintain();
             }
+            // An entry cannot be skipped: this member's state would differ from the others'.
             Err(error) => drop(node.stop(StopReason::Failed, error.to_string())),
         }
     }
 
+    /// Applies an entry of any member, wakes the reads that wait for it, and tells the protocol.
     fn apply(
         &mut self,
         node: &mut Node,
@@ -260,19 +306,29 @@ impl Driver {
         times: EntryTimes,
     ) -> Vec<Outcome> {
         let outcomes = node.apply(stored, entry, times);
+        // The entry was applied only in part, and the member has stopped. No read may take the slot
+        // for reached.
         if state::undecided(node.state()).is_some() {
             return outcomes;
         }
+
+        // The view is published by now, so a read that wakes up finds the entry in it.
         self.handle.applied.send_replace(node.state().slot());
         if times.append.is_some() {
             self.handle.applied_own.send_replace(node.state().slot());
         }
+
         self.step(node, Event::Applied { entry, outcomes: &outcomes, append: times.append });
         outcomes
     }
 
-    /// Returns a function that sends an entry to the present followers, even if that entry ends the
-    /// epoch.
+    /// Returns a function that sends a committed entry to the present followers.
+    ///
+    /// Call this before the entry is applied. If the entry ends the epoch, applying it closes the
+    /// followers' connections, and the function keeps them open until they have it.
+    ///
+    /// An entry that is still in flight must never be announced: followers apply what they get, and
+    /// their clients would see a write that can still lose its slot.
     fn announcement(&self, stored: Stored<'_>) -> impl FnOnce() + use<> {
         let followers = self.handle.followers.lock().clone();
         let entry = LeaderMessage::Entry {
@@ -283,8 +339,10 @@ impl Driver {
         move || drop(followers.map(|followers| followers.send(Outgoing::All(entry))))
     }
 
+    /// Pins the present state and computes its digest on another thread.
     fn compute_digest(&self, node: &Node) {
-        let (state, inputs) = (node.state().checkpoint(), self.handle.inputs.clone());
+        let state = node.state().checkpoint();
+        let inputs = self.handle.inputs.clone();
         let work = move || {
             // Without a digest this member sits the comparison out. A damaged file is no sign of a
             // different state.
@@ -301,8 +359,10 @@ impl Driver {
         }
     }
 
+    /// Commits the CORRUPT alarm, and only then stops: a stopped member commits nothing.
     fn raise_corrupt(&self, node: &Node, why: String) {
-        let (shared, member) = (Arc::clone(&node.shared), node.shared.status.lock().member);
+        let shared = Arc::clone(&node.shared);
+        let member = node.shared.status.lock().member;
         let alarm =
             Command::Alarm { action: AlarmAction::Activate, member, alarm: AlarmType::Corrupt };
         self.handle.spawn(async move {
@@ -313,18 +373,10 @@ impl Driver {
     }
 }
 
-/// Returns a function that tells whether every other member is connected to this one.
-fn is_followed_by_all<'a>(
-    handle: &'a DriverHandle,
-    node: &Node,
-) -> impl FnOnce() -> bool + use<'a> {
-    let others = node.state().cluster().members().len().saturating_sub(1);
-    move || handle.followers.lock().as_ref().map_or(0, broadcast::Sender::receiver_count) >= others
-}
-
 /// The local lease clock's response. It is unknown while the lease's revocation is in flight.
 fn serve_lease(node: &Node, request: LeaseRequest) -> LeaseResponse {
-    let (leases, now) = (&node.shared.leases, node.shared.clock.monotonic());
+    let leases = &node.shared.leases;
+    let now = node.shared.clock.monotonic();
     match request {
         LeaseRequest::Renew(id) => match leases.renew(id, now) {
             Renewal::Renewed(ttl) => LeaseResponse::Seconds(Some(ttl)),
@@ -350,6 +402,8 @@ impl Coordinator for Driver {
             Input::Event(event) => event,
             Input::Records(result) => return self.journal_read(node, result),
             Input::Stop(reason, why) => return drop(node.stop(reason, why)),
+            // The tasks of a connection outlive it. What they still deliver would be taken for news
+            // of the present one.
             Input::Connected { generation, .. } | Input::Received { generation, .. }
                 if !self.leader.is_current(generation) =>
             {
@@ -360,11 +414,14 @@ impl Coordinator for Driver {
                 Event::Connected
             }
             Input::Connected { result: Err(error), .. } => {
-                tracing::debug!(error, "cannot connect to the leader");
+                tracing::debug!(error = error.0, "cannot connect to the leader");
                 Event::ConnectFailed
             }
             Input::Received { message: None, .. } => Event::Disconnected,
             Input::Received { message: Some(message), .. } => {
+                // This entry bypasses the journal's client, which would therefore not notice if the
+                // database lost it. The client is told before the entry is applied and anybody sees
+                // it (`lost_entries.rs`).
                 if let LeaderMessage::Entry { slot, nonce, .. } = message {
                     self.handle.journal.remember(slot, nonce);
                 }
@@ -372,12 +429,10 @@ impl Coordinator for Driver {
             }
             Input::Lease(request, reply) => {
                 self.last_lease_request += 1;
-                let deadline = node
-                    .shared
-                    .clock
-                    .monotonic()
-                    .saturating_add(node.shared.options.request_timeout);
-                self.lease_requests.insert(self.last_lease_request, (reply, deadline));
+                let now = node.shared.clock.monotonic();
+                let deadline = now.saturating_add(node.shared.options.request_timeout);
+                let client = LeaseClient { reply, deadline };
+                self.lease_requests.insert(self.last_lease_request, client);
                 Event::LeaseRequest { id: self.last_lease_request, request }
             }
             Input::Transfer(_, reply) if self.protocol.is_transferring() => {
@@ -394,7 +449,8 @@ impl Coordinator for Driver {
     }
 
     fn tick(&mut self, node: &mut Node) {
-        gate::admit_incarnation(node, is_followed_by_all(&self.handle, node));
+        // Appends that wait for a changed database have no outcome, so only a tick can help them.
+        node.admit_incarnation(self.is_followed_by_all(node));
         if node.stopped {
             return;
         }
@@ -402,7 +458,7 @@ impl Coordinator for Driver {
         let now = node.shared.clock.monotonic();
         let over = self
             .lease_requests
-            .extract_if(.., |_, (reply, deadline)| reply.is_closed() || *deadline <= now);
+            .extract_if(.., |_, client| client.reply.is_closed() || client.deadline <= now);
         for id in over.map(|(id, _)| id).collect::<Vec<_>>() {
             self.step(node, Event::LeaseCancelled(id));
         }
@@ -411,7 +467,10 @@ impl Coordinator for Driver {
         }
         self.step(node, Event::Tick);
 
-        let (leases, answered) = (&node.shared.leases, self.protocol.journal_answers(now).last);
+        // A lease expires only once the journal has answered after its deadline (`outages.rs`). An
+        // idle leader asks at once, or the lease would last until the next regular read.
+        let leases = &node.shared.leases;
+        let answered = self.protocol.journal_answers(now).last;
         if node.role == Role::Leader && !leases.is_due(answered) && leases.is_due(now) {
             self.step(node, Event::LeaseOverdue);
         }
@@ -428,10 +487,14 @@ impl Coordinator for Driver {
     fn commit(&mut self, node: &mut Node, append: InFlight, times: EntryTimes) {
         let stored = Stored::from(&append.record);
         let mut announce = Some(self.announcement(stored));
-        // Followers go before local clients only if clients of theirs wait for the entry.
-        if let Some(announce) = announce.take_if(|_| !append.entry.origins.is_empty()) {
+
+        // The entry is durable, so either order is safe. Followers go before local clients only if
+        // clients of theirs wait for it.
+        let has_forwarded_commands = !append.entry.origins.is_empty();
+        if has_forwarded_commands && let Some(announce) = announce.take() {
             announce();
         }
+
         let outcomes = self.apply(node, stored, &append.entry, times);
         node.respond(append, outcomes, times.durable);
         if let Some(announce) = announce {
@@ -440,6 +503,8 @@ impl Coordinator for Driver {
     }
 
     fn apply_foreign(&mut self, node: &mut Node, stored: Stored<'_>, entry: &Entry) {
+        // A leader passes on the entries of detached members too, or each would leave a gap that
+        // its followers have to read.
         self.announcement(stored)();
         let times = EntryTimes { append: None, durable: node.shared.clock.monotonic() };
         self.apply(node, stored, entry, times);
@@ -450,14 +515,16 @@ impl Coordinator for Driver {
     }
 
     fn shut_down(&mut self, node: &mut Node) {
-        // A reader may just have found lost entries. Only a member that knows of them keeps its
-        // state for the repair.
+        // A read may just have found that the journal has lost entries. Its input must not be
+        // dropped with the rest, because only a member that stops for that reason saves its state
+        // for `meridian repair`.
         self.inputs.close();
         while let Ok(input) = self.inputs.try_recv() {
             if matches!(input, Input::Stop(..)) && !node.stopped {
                 self.handle(node, input);
             }
         }
+
         self.step(node, Event::Shutdown);
     }
 }

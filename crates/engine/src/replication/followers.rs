@@ -1,4 +1,8 @@
 //! The leader's end of a peer connection.
+//!
+//! Each connection runs in a task of its own. The commit loop only puts entries into a broadcast
+//! channel, which drops the oldest for a receiver that lags. So a slow follower never delays a
+//! write, and what it has missed it reads from the journal.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,10 +29,12 @@ pub(super) async fn serve(
     from_follower: mpsc::Receiver<FollowerMessage>,
     to_follower: mpsc::Sender<LeaderMessage>,
 ) -> Result<(), EngineError> {
+    // The channel exists only while this member leads and reaches the journal.
     let outgoing = driver.followers.lock().as_ref().map(broadcast::Sender::subscribe);
     let outgoing = outgoing.ok_or_else(EngineError::not_leader)?;
-    let (member, connection) =
-        (hello.member, driver.next_connection.fetch_add(1, Ordering::Relaxed));
+
+    let member = hello.member;
+    let connection = driver.next_connection.fetch_add(1, Ordering::Relaxed);
     tracing::info!(%member, applied = %hello.applied, "a follower has connected");
     driver.send(Input::Event(Event::FollowerConnected { connection, member })).await?;
     tokio::select! {
@@ -39,6 +45,7 @@ pub(super) async fn serve(
     Ok(())
 }
 
+/// Passes the follower's messages to the driver, in their order.
 async fn receive(
     driver: &Arc<DriverHandle>,
     hello: Hello,
@@ -48,9 +55,11 @@ async fn receive(
     let Hello { member, session, .. } = hello;
     let lease_requests = Arc::new(Semaphore::new(MAX_LEASE_REQUESTS));
     while let Some(message) = from_follower.recv().await {
+        // Admission is checked only when a connection opens.
         if is_removed(driver, member) {
             return;
         }
+
         let event = match message {
             FollowerMessage::Commands { epoch, first, body } => match Entry::decode(&body) {
                 Ok(Entry { commands, .. }) => {
@@ -62,8 +71,11 @@ async fn receive(
             },
             FollowerMessage::Leaving => Event::FollowerLeaving(member),
             FollowerMessage::Lease { id, request } => {
+                // A lease request may wait for a revocation. It gets a task of its own, so that the
+                // commands behind it go on.
                 let permit = Arc::clone(&lease_requests).acquire_owned().await;
-                let (driver, to_follower) = (Arc::clone(driver), to_follower.clone());
+                let driver = Arc::clone(driver);
+                let to_follower = to_follower.clone();
                 tokio::spawn(async move {
                     let response =
                         driver.lease_request(request).await.unwrap_or(LeaseResponse::Unknown);
@@ -79,6 +91,9 @@ async fn receive(
     }
 }
 
+/// Sends the follower the messages that are meant for it, and heartbeats in between.
+///
+/// Heartbeats do not pass through the commit loop, so a long apply is not taken for silence.
 async fn send(
     driver: &DriverHandle,
     hello: Hello,
@@ -114,8 +129,12 @@ async fn send(
     }
 }
 
+/// True if the message is an entry with the removal of `follower`.
 fn removes(message: &LeaderMessage, follower: MemberId) -> bool {
     let LeaderMessage::Entry { body, .. } = message else { return false };
-    let is_removal = |command: &Command| matches!(command.bare(), Command::MemberRemove { member } if *member == follower);
+    let is_removal = |command: &Command| match command.bare() {
+        Command::MemberRemove { member } => *member == follower,
+        _ => false,
+    };
     Entry::decode(body).is_ok_and(|entry| entry.commands.iter().any(is_removal))
 }

@@ -1,9 +1,14 @@
 //! The way to the replication driver from other tasks.
+//!
+//! The driver lives inside the commit loop. Request handlers, peer connections and the driver's own
+//! background requests reach it through one bounded channel of [`Input`], and see its progress
+//! through `watch` channels. [`DriverHandle::catch_up`] builds the linearizable read from these.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use basics::Backoff;
 use journal::{Journal, JournalError, Record};
 use parking_lot::Mutex;
 use state::{MemberId, Slot};
@@ -11,7 +16,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::barrier::Barrier;
 use super::message::{LeaderMessage, LeaseRequest, LeaseResponse};
-use super::options::PeerConnection;
+use super::options::{ConnectError, PeerConnection};
 use super::protocol::Event;
 use crate::commit::Shared;
 use crate::error::EngineError;
@@ -19,9 +24,8 @@ use crate::status::StopReason;
 
 /// The inputs that may wait for the driver. Further senders wait.
 const MAX_INPUTS: usize = 1_024;
-/// The pause before a failed read barrier is repeated; it doubles up to the maximum.
-const MIN_BACKOFF: Duration = Duration::from_millis(5);
-const MAX_BACKOFF: Duration = Duration::from_millis(200);
+/// The pauses before a failed read barrier is repeated.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
 
 /// A message to the driver.
 pub(crate) enum Input {
@@ -30,17 +34,14 @@ pub(crate) enum Input {
     /// The result of a read of the journal.
     Records(Result<Vec<Record>, JournalError>),
     /// An attempt to connect to the leader has ended.
-    Connected {
-        generation: u64,
-        result: Result<PeerConnection, String>,
-    },
+    Connected { generation: u64, result: Result<PeerConnection, ConnectError> },
     /// A message from the leader, or `None` when the connection has closed.
-    Received {
-        generation: u64,
-        message: Option<LeaderMessage>,
-    },
+    Received { generation: u64, message: Option<LeaderMessage> },
+    /// A request to the leader's lease clock, and where its response goes.
     Lease(LeaseRequest, oneshot::Sender<LeaseResponse>),
+    /// A request to hand the leadership to this follower, or to any.
     Transfer(Option<MemberId>, oneshot::Sender<Result<MemberId, EngineError>>),
+    /// Another task has found a reason why the member must stop.
     Stop(StopReason, String),
 }
 
@@ -95,6 +96,7 @@ impl DriverHandle {
         (Arc::new(handle), receiver)
     }
 
+    /// Queues an input, and waits while the queue is full. Fails once the driver has ended.
     pub(super) async fn send(&self, input: Input) -> Result<(), EngineError> {
         self.inputs.send(input).await.map_err(|_| EngineError::Stopped)
     }
@@ -122,6 +124,11 @@ impl DriverHandle {
         });
     }
 
+    /// True if there are connections of at least `count` followers.
+    pub(super) fn has_followers(&self, count: usize) -> bool {
+        self.followers.lock().as_ref().map_or(0, broadcast::Sender::receiver_count) >= count
+    }
+
     /// Sends a request to the lease clock of the leader, which may be this member.
     pub(crate) async fn lease_request(
         &self,
@@ -133,14 +140,22 @@ impl DriverHandle {
     }
 
     /// Waits until every entry is published that any member may have acknowledged before this call.
+    ///
+    /// The leader is no exception. It may have been suspended and replaced without knowing it, and
+    /// only the journal can tell.
     pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
+        // Two things can prove where the journal ended when this call began, and whichever comes
+        // first is used. On a busy leader that is often one of its own appends.
         let next_append = Slot(self.shared.next_append.load(Ordering::Acquire));
         let caught_up = async {
             tokio::select! {
                 biased;
-                // An append that started after this call and was committed has proved the end of
-                // the journal.
+                // An append that started after this call has found its slot free, so all that was
+                // acknowledged before is in lower slots, and was applied first. An append that was
+                // in flight already proves nothing: it may have been committed long ago, with its
+                // answer still on the way.
                 result = wait_for(&self.applied_own, next_append) => result.map(|()| next_append),
+                // Otherwise the journal is asked, and the driver fetches what is missing.
                 end = self.end_of_journal() => {
                     let end = end?;
                     let behind = *self.applied.borrow() < end;
@@ -151,32 +166,38 @@ impl DriverHandle {
                 }
             }
         };
+
         let timeout = self.shared.options.request_timeout;
         let end =
             tokio::time::timeout(timeout, caught_up).await.map_err(|_| EngineError::Timeout)??;
 
         let applied = self.shared.status.lock().applied;
         assert!(applied >= end, "a linearizable read sees the journal up to its end");
+
+        // Another task may have found meanwhile that the journal has lost applied entries.
         self.shared.check_not_diverged()
     }
 
+    /// Passes the read barrier. Repeats until it succeeds; the caller sets the time-out.
     async fn end_of_journal(&self) -> Result<Slot, EngineError> {
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = BACKOFF;
         loop {
             match self.barrier.pass(&self.journal).await {
                 Ok(end) => return Ok(end),
+                // This member's state has entries that the journal no longer has. The read fails,
+                // and the member stops.
                 Err(JournalError::Diverged(why)) => {
                     drop(self.send(Input::Stop(StopReason::Diverged, why.clone())).await);
                     return Err(EngineError::Unavailable(why));
                 }
                 Err(error) => tracing::debug!(%error, "cannot read the end of the journal"),
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 }
 
+/// Waits until `slots` has reached `slot`.
 async fn wait_for(slots: &watch::Sender<Slot>, slot: Slot) -> Result<(), EngineError> {
     slots.subscribe().wait_for(|now| *now >= slot).await.map(drop).map_err(|_| EngineError::Stopped)
 }

@@ -1,5 +1,14 @@
 //! Makes a starting process a member of the cluster that the journal describes, or creates that
 //! cluster.
+//!
+//! The list of members is part of the state, so joining means getting a few commands into the
+//! journal. Nothing locks that list: other processes may be joining, and the cluster goes on
+//! working. So joining is a loop. `seat` plans the commands that the present state lacks, this
+//! module makes one attempt to commit them, and then the plan is made again from the state that
+//! results. The process has joined when the plan is empty.
+//!
+//! An attempt may be missed, or arrive late, or twice. That is why the loop trusts only the state,
+//! and never the belief that an attempt has worked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -81,6 +90,7 @@ pub(crate) async fn join(
     }
 }
 
+/// True if the cluster's level knows registrations, and it does not list this one.
 fn is_unregistered(cluster: &Cluster, registration: Registration) -> bool {
     let listed = cluster.members().get(&registration.member);
     cluster.level() >= Presence::LEVEL
@@ -93,13 +103,15 @@ fn warn_of_other_cluster(options: &ClusterOptions, cluster: &Cluster) {
     {
         tracing::warn!(
             members = cluster.members().len(),
-            "--initial-cluster lists only this member, but it joins the existing cluster that the token names"
+            "--initial-cluster lists only this member, but it joins the existing cluster that the \
+             token names"
         );
     }
 }
 
 /// The result of one attempt to get commands into the journal.
 enum Attempt {
+    /// They have taken effect, and the state shows it.
     Applied,
     /// They are not in the entries so far. The cluster may have changed.
     Missed,
@@ -131,7 +143,9 @@ impl Joiner<'_> {
             commands = commands.into_iter().map(|command| command.by(Identity::Server)).collect();
         }
 
-        // A busy leader is always one round trip ahead, so a direct append is the last resort.
+        // A busy leader is always one round trip ahead, so a direct append would hardly ever win a
+        // slot, and is the last resort. If the cluster has changed while the leader was tried, the
+        // commands may be out of date, and the caller plans again instead.
         let planned_for = self.state.cluster().clone();
         match self.forward(member, &commands).await? {
             Attempt::Missed if *self.state.cluster() == planned_for => {}
@@ -140,7 +154,9 @@ impl Joiner<'_> {
 
         match append_and_apply(self.state, self.journal, self.clock, commands, self.level).await {
             Ok(Some(outcomes)) => check_outcomes(&outcomes).map(|()| Attempt::Applied),
+            // Another member took the slot. The next attempt has a chance only at the end.
             Ok(None) => self.read(|_, _| Ok(false)).await.map(|_| Attempt::Missed),
+            // The caller may start in spite of a refusal. It must not if entries are lost.
             Err(error @ OpenError::Journal(JournalError::Diverged(_))) => Err(error),
             Err(error @ OpenError::Journal(_)) => Ok(Attempt::Refused(error)),
             Err(error) => Err(error),
@@ -153,7 +169,10 @@ impl Joiner<'_> {
         member: MemberId,
         commands: &[Command],
     ) -> Result<Attempt, OpenError> {
-        let (session, epoch) = (rand::random(), self.state.epoch());
+        // Each attempt is a session of its own, so that its commands are numbered from 1 and are
+        // not confused with those of an earlier attempt that arrive late.
+        let session = rand::random();
+        let epoch = self.state.epoch();
         let applied = self.state.slot();
         let is_listed = self.state.cluster().members().contains_key(&member);
         let proof = if is_listed { None } else { nonce_at(&**self.journal, applied).await };
@@ -180,6 +199,8 @@ impl Joiner<'_> {
             Ok(missing == 0)
         };
 
+        // The outcome is read from the journal. The leader's messages only say when to look. Once
+        // the epoch has ended, nobody orders the commands any more.
         let deadline = Instant::now() + self.options.election_timeout * FORWARD_TIMEOUTS;
         let mut is_connected = true;
         while Instant::now() < deadline && self.state.epoch() == epoch {
@@ -203,22 +224,30 @@ impl Joiner<'_> {
         Ok(Attempt::Missed)
     }
 
+    /// Connects to the leader; `None` if there is none, or it cannot be reached.
     async fn connect(&self, hello: Hello) -> Option<PeerConnection> {
         let cluster = self.state.cluster();
         let leader = cluster.leader()?;
         let urls = cluster.peer_urls(leader)?;
-        // This process has bound that address, and does not serve it yet.
+        // The leader's address is this process's own, which it has bound and does not serve yet. A
+        // connection would only wait for its time-out.
         if shares_url(&self.options.local, urls) {
             return None;
         }
 
         let connect = self.options.peers.connect(leader, urls.to_vec(), hello);
         let result = timeout(self.options.election_timeout, connect).await.ok()?;
-        result.inspect_err(|error| tracing::info!(%error, "cannot connect to the leader, joining through the journal")).ok()
+        if let Err(error) = &result {
+            tracing::info!(%error, "cannot connect to the leader, joining through the journal");
+        }
+        result.ok()
     }
 
     /// Calls `members` through the journal, and waits for their processes to register again.
     /// `caller` is an id that no member has.
+    ///
+    /// The journal is asked and not the network, because a member that this process cannot reach
+    /// may well be serving clients. Returns no answers if the call itself was missed.
     async fn call(
         &mut self,
         caller: MemberId,
@@ -228,10 +257,14 @@ impl Joiner<'_> {
             members = members.len(),
             "asking whether the members that are in the way still run"
         );
+
+        // The starts are noted before the call. A retirement names the start that was silent, and
+        // so spares a member that starts again meanwhile.
         let listed = self.state.cluster().members();
         let starts: Vec<_> = members.iter().map(|id| (*id, listed[id].start)).collect();
 
-        // An answer may come in the same read as the call itself.
+        // This is cleared before the call and not after it, because an answer may come in the same
+        // read as the call itself.
         self.heard.clear();
         let calls = members.iter().map(|id| Command::Presence(Presence::Call { member: *id }));
         match self.commit(caller, calls.collect()).await? {
@@ -289,8 +322,11 @@ impl Joiner<'_> {
 /// Why [`Joiner::read`] has stopped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Read {
+    /// The wanted entry is applied.
     Found,
+    /// The journal has no further entry.
     Ended,
+    /// The journal did not answer.
     Unavailable,
 }
 
@@ -301,12 +337,14 @@ fn registered_member(command: &Command) -> Option<MemberId> {
     }
 }
 
+/// Refuses a program that is older than the cluster, by its level or by etcd's version.
 fn check_version(cluster: &Cluster, local: &LocalMember, level: Level) -> Result<(), OpenError> {
     check_stored(cluster.level(), level, "this member cannot join: the cluster")?;
     match cluster.version() {
         Some(version) if version > local.version => Err(cannot_join(format!(
-            "the cluster's version is {version}, and this program speaks {own} at most: start the version of Meridian \
-             that the other members run, or downgrade the cluster first (`etcdctl downgrade enable {own}`)",
+            "the cluster's version is {version}, and this program speaks {own} at most: start the \
+             version of Meridian that the other members run, or downgrade the cluster first \
+             (`etcdctl downgrade enable {own}`)",
             own = local.version
         ))),
         _ => Ok(()),
@@ -321,12 +359,13 @@ fn check_outcomes<'a>(outcomes: impl IntoIterator<Item = &'a Outcome>) -> Result
     };
     Err(cannot_join(match refusal {
         Refusal::TooManyMembers => format!(
-            "the cluster has {} members, which is the limit: remove one that is gone (`etcdctl member remove`), or \
-             start under its name",
+            "the cluster has {} members, which is the limit: remove one that is gone (`etcdctl \
+             member remove`), or start under its name",
             Cluster::MAX_MEMBERS
         ),
         Refusal::MemberTooLarge => format!(
-            "its --name, or one of its URLs, is longer than {} bytes, or it has more than {} URLs of a kind",
+            "its --name, or one of its URLs, is longer than {} bytes, or it has more than {} URLs \
+             of a kind",
             Member::MAX_TEXT,
             Member::MAX_URLS
         ),

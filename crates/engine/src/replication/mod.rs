@@ -1,14 +1,39 @@
 //! Replication between the members that share a journal (`docs/replication.md`).
 //!
-//! `protocol` makes all decisions and does no I/O. `driver` feeds it events inside the commit loop
-//! and carries out its actions. `handle` is the way to the driver from other tasks, `connection`
-//! and `followers` are the two ends of a peer connection, and `join` runs once before all of them.
-//! `admission` decides whom the leader serves. The server provides the network by implementing
-//! [`Peers`].
+//! There is no consensus protocol here, because the journal decides already: a slot is written
+//! once, and every member applies the same entries in the same order. What is left is to make that
+//! fast. Members that all appended would keep losing slots to one another, so one of them *leads*.
+//! The others forward their commands to it, and it sends them each entry as soon as that is
+//! durable.
 //!
-//! `seat` decides for `join` which member a `process` is. Afterwards `attendance` keeps the list of
-//! members true: `tenure` ends a process that a newer one has replaced, and `silence` retires
-//! members that are gone.
+//! # Why a second leader does no harm
+//!
+//! A member becomes the leader with an entry that claims the next *epoch*, and every entry names
+//! the epoch in which it was made. A leader that was replaced without noticing can go on appending,
+//! but one of two things happens:
+//!
+//! * Its slot is taken. It reads and applies the entry that is there, and so reaches the claim.
+//! * Its entry lands behind the claim. The state machine then finds that the entry's epoch is over,
+//!   and makes all its commands *void*, on every member alike.
+//!
+//! Nor can it serve a stale read, because the leader too asks the journal for every linearizable
+//! read (`handle`). No step of this argument has a clock in it. Time-outs only decide *when* a
+//! member claims, so a wrong one costs an election and never data.
+//!
+//! All this takes for granted that the journal keeps what it has acknowledged. `lost_entries.rs`
+//! explains what happens if it does not.
+//!
+//! # The modules
+//!
+//! * `protocol` makes all decisions and does no I/O. `driver` feeds it events inside the commit
+//!   loop and carries out its actions, and `handle` is the way to the driver from other tasks.
+//! * `barrier` lets linearizable reads share their requests to the journal.
+//! * `connection` and `followers` are the two ends of a peer connection, over which the types of
+//!   `message` travel, and `admission` decides whom the leader serves. The server provides the
+//!   network by implementing [`Peers`].
+//! * `join` runs once, before all of these. It asks `seat` which member the starting `process` is.
+//! * `attendance` then keeps the list of members true: `tenure` ends a process that a newer one has
+//!   replaced, and `silence` retires members that are gone.
 
 mod admission;
 mod attendance;
@@ -32,7 +57,10 @@ pub(crate) use handle::DriverHandle;
 pub(crate) use join::join;
 pub use membership::Membership;
 pub use message::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
-pub use options::{ClusterOptions, Joining, Listing, LocalMember, PeerConnection, Peers};
+pub use options::{
+    ClusterOptions, ConnectError, FoundingMember, Joining, Listing, LocalMember, PeerConnection,
+    Peers,
+};
 pub use process::Process;
 
 pub use crate::level::held_back;

@@ -1,5 +1,6 @@
 //! The settings of a cluster's member, and the network that it needs.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,14 +21,23 @@ pub struct ClusterOptions {
     pub objects: Arc<dyn Objects>,
     /// This member.
     pub local: LocalMember,
-    /// The members that an empty journal starts with, this one included, and their peer URLs.
-    pub initial_members: Vec<(MemberId, Vec<String>)>,
+    /// The members that an empty journal starts with, this one included.
+    pub initial_members: Vec<FoundingMember>,
     /// How this member finds its place in the cluster, and when others lose theirs.
     pub joining: Joining,
     /// How often members compare digests of their states.
     pub digest_every: Duration,
     /// A follower claims the next epoch if the leader is silent for this long.
     pub election_timeout: Duration,
+}
+
+/// One of the members that `--initial-cluster` lists.
+#[derive(Clone, Debug)]
+pub struct FoundingMember {
+    /// The id that it gets in a new cluster.
+    pub id: MemberId,
+    /// Where other members reach it.
+    pub peer_urls: Vec<String>,
 }
 
 /// The settings for joining a cluster and for keeping its list of members.
@@ -84,14 +94,33 @@ pub trait Peers: Send + Sync + 'static {
     /// [`Membership::serve_follower`](super::Membership::serve_follower).
     ///
     /// # Errors
-    /// The cause, for the log.
+    /// If no URL leads to a leader that admits this member.
     fn connect(
         &self,
         member: MemberId,
         peer_urls: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<PeerConnection, String>>;
+    ) -> BoxFuture<'static, Result<PeerConnection, ConnectError>>;
 }
+
+/// Why a peer connection could not be opened. The text is for the log: the engine reacts to every
+/// cause in the same way.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConnectError(pub String);
+
+impl From<&str> for ConnectError {
+    fn from(cause: &str) -> Self {
+        Self(cause.to_owned())
+    }
+}
+
+impl fmt::Display for ConnectError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for ConnectError {}
 
 /// A follower's end of a peer connection. Each direction keeps its order; dropping either closes
 /// the connection.

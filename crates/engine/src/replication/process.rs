@@ -8,8 +8,9 @@ use state::{Command, Member, MemberId, Presence, Start};
 /// The message with which a process ends that a newer one has replaced.
 pub(super) fn displaced(id: MemberId, member: &Member) -> String {
     format!(
-        "a newer process has started as member {:x} ({}, at {}), and a member has only one. If both are meant to \
-         run, give each its own --name, peer URL and --data-dir, and empty the directory of the one that you change",
+        "a newer process has started as member {:x} ({}, at {}), and a member has only one. If \
+         both are meant to run, give each its own --name, peer URL and --data-dir, and empty the \
+         directory of the one that you change",
         id.0,
         member.name,
         member.client_urls.join(",")
@@ -29,6 +30,7 @@ pub struct Process {
 pub(super) struct Registration {
     pub(super) member: MemberId,
     pub(super) start: Start,
+    /// True if an operator has listed the member, so that it is never retired for its silence.
     pub(super) permanent: bool,
 }
 
@@ -60,7 +62,8 @@ impl Registration {
         Command::Presence(Presence::Register { member, start, permanent })
     }
 
-    /// True if another process has registered that this one cannot displace.
+    /// True if another process has registered that this one cannot displace. Equal numbers count
+    /// too: two processes that start together choose the same, and the first in the journal has it.
     pub(super) fn is_displaced(self, listed: &Member) -> bool {
         listed.start.process != self.start.process && listed.start.number >= self.start.number
     }

@@ -1,11 +1,27 @@
 //! Decides which member a starting process is, and what the journal lacks for that. No I/O: `join`
 //! carries it out.
+//!
+//! A process knows up to three things about itself, and none can be trusted alone. Its data
+//! directory has an id, but may be empty, or a copy. Its peer URLs may have belonged to a pod that
+//! is gone. Its name may be the default. [`Seat::identify`] tries them in this order, and a process
+//! that matches no member becomes a new one.
+//!
+//! Other members can then be *in the way*:
+//!
+//! * a *holder* is listed with one of this process's peer URLs;
+//! * the *original* is the member from which this process's data directory may have been copied;
+//! * the *crowd* fills the list of members, so that there is no room for another.
+//!
+//! Whether such a member still runs cannot be seen from the state, so it is first *called* through
+//! the journal. A holder or original that answers makes this process fail with an explanation.
+//! Holders and members of the crowd that stay silent are retired, and the place of a silent
+//! original is taken over.
 
 use std::collections::BTreeMap;
 
 use state::{Cluster, Command, Level, Member, MemberId, Presence, Start};
 
-use super::options::{ClusterOptions, Listing, LocalMember};
+use super::options::{ClusterOptions, FoundingMember, Listing, LocalMember};
 use super::process::{Registration, displaced};
 use crate::error::OpenError;
 
@@ -57,10 +73,14 @@ impl<'a> Seat<'a> {
 
         let id = self.identify(cluster)?;
         let listed = cluster.members().get(&id);
+
+        // A member that is listed and has never started was added by an operator, unless it has the
+        // id with which this process adds itself.
         self.permanent |=
             id != self.new_id && listed.is_some_and(|member| member.version.is_none());
         let registration = self.registration(id, listed)?;
 
+        // Find the members that are in the way, and call those that were not called yet.
         let moves = listed.is_none_or(|member| self.has_moved(member));
         let mut holders = if moves { self.holders_of_urls(cluster, id)? } else { Vec::new() };
         let original = self.possible_original(cluster, id)?;
@@ -73,6 +93,9 @@ impl<'a> Seat<'a> {
             return Ok(Plan::Call(uncalled));
         }
 
+        // All have been called. The state machine checks each command by itself, so the order
+        // matters: the crowd makes room, this member is added, the holders give up their URLs, and
+        // this member takes them.
         if is_full {
             // The last voter cannot be retired, so one of the crowd stays until this member is
             // listed.
@@ -98,16 +121,19 @@ impl<'a> Seat<'a> {
     /// Lists the first members of a store.
     fn found(&mut self, cluster: &Cluster) -> Result<Plan, OpenError> {
         let ClusterOptions { initial_members: initial, local, .. } = self.options;
-        let Some((id, _)) = initial.iter().find(|(_, urls)| shares_url(local, urls)) else {
+        let own = initial.iter().find(|member| shares_url(local, &member.peer_urls));
+        let Some(FoundingMember { id, .. }) = own else {
             let urls = local.peer_urls.join(",");
             let why = format!("--initial-cluster names no member with the peer URL {urls}");
             return Err(OpenError::Entry(why));
         };
         self.permanent |= initial.len() > 1;
 
-        let add = |(member, urls): &(MemberId, Vec<String>)| Command::MemberAdd {
-            member: *member,
-            peer_urls: urls.clone(),
+        // All founders may get here at once. One entry lists them all, so the others lose that
+        // slot, and find themselves listed when they plan again.
+        let add = |member: &FoundingMember| Command::MemberAdd {
+            member: member.id,
+            peer_urls: member.peer_urls.clone(),
             learner: false,
         };
         let commands = initial.iter().map(add).chain(self.publication(*id, None)).collect();
@@ -120,12 +146,13 @@ impl<'a> Seat<'a> {
         match local.member {
             Some(id) if cluster.is_removed(id) => {
                 return Err(OpenError::Entry(format!(
-                    "member {:016x} ({}) was removed from the cluster and cannot come back: to add this machine \
-                     again, empty its --data-dir and start it",
+                    "member {:016x} ({}) was removed from the cluster and cannot come back: to \
+                     add this machine again, empty its --data-dir and start it",
                     id.0, local.name
                 )));
             }
             Some(id) if cluster.members().contains_key(&id) => return Ok(id),
+            // Neither listed nor removed: the member was retired, and may come back.
             Some(_) => {}
             None if self.options.joining.listing == Listing::Binding
                 && is_other_cluster(self.options, cluster) =>
@@ -150,10 +177,12 @@ impl<'a> Seat<'a> {
     ) -> Result<Registration, OpenError> {
         let process = &self.options.joining.process;
         let newest = listed.map(|member| member.start).unwrap_or_default();
-        let earlier = process.registration().filter(|_| self.options.local.member.is_some());
+        let has_earlier_id = self.options.local.member.is_some();
+        let earlier = if has_earlier_id { process.registration() } else { None };
 
-        // An engine that opens again may have missed the start of a newer process, which is then in
-        // a checkpoint.
+        // An engine that opens again in the same process may have missed the start of a newer
+        // process, which is then in a checkpoint. It must not register with the next number, or the
+        // two would displace each other in turns.
         if let (Some(earlier), Some(member)) = (earlier, listed) {
             let is_taken = newest != Start::default() && newest.process != process.id();
             if is_taken && (earlier.member != id || earlier.is_displaced(member)) {
@@ -193,13 +222,15 @@ impl<'a> Seat<'a> {
                 continue;
             }
 
+            // A member that has never started cannot answer, and it and a learner were listed by an
+            // operator. Their silence is no reason to retire them.
             let can_be_called =
                 cluster.level() >= Presence::LEVEL && member.version.is_some() && !member.learner;
             if !can_be_called || self.is_running(*holder) {
                 return Err(OpenError::Entry(format!(
-                    "--initial-advertise-peer-urls {} belongs to member {} of this cluster, and this one is called \
-                     {}: give each member its own --name and peer URL, or, if that member is gone, run `etcdctl \
-                     member remove {:x}`",
+                    "--initial-advertise-peer-urls {} belongs to member {} of this cluster, and \
+                     this one is called {}: give each member its own --name and peer URL, or, if \
+                     that member is gone, run `etcdctl member remove {:x}`",
                     local.peer_urls.join(","),
                     member.name,
                     local.name,
@@ -227,8 +258,8 @@ impl<'a> Seat<'a> {
 
         if self.is_running(id) {
             return Err(OpenError::Entry(format!(
-                "--data-dir belongs to member {:x} ({}), which is running, and this one is called {}: if the \
-                 directory is a copy, empty it and start again",
+                "--data-dir belongs to member {:x} ({}), which is running, and this one is called \
+                 {}: if the directory is a copy, empty it and start again",
                 id.0, member.name, local.name
             )));
         }
@@ -250,6 +281,7 @@ impl<'a> Seat<'a> {
         self.answers.get(&id) == Some(&Answer::Running)
     }
 
+    /// The commands that retire those of `members` that were called and stayed silent.
     fn retirements(&self, members: &[MemberId]) -> Vec<Command> {
         let retire = |member: &MemberId| match self.answers.get(member)? {
             Answer::Silent(start) => {
@@ -281,7 +313,7 @@ impl<'a> Seat<'a> {
 /// were listed by an operator: with `etcdctl member add`, or together in `--initial-cluster`.
 pub(super) fn may_retire(options: &ClusterOptions, member: &Member) -> bool {
     let initial = &options.initial_members;
-    let mut initial_urls = initial.iter().flat_map(|(_, urls)| urls);
+    let mut initial_urls = initial.iter().flat_map(|member| &member.peer_urls);
     let is_initial = initial.len() > 1 && initial_urls.any(|url| member.peer_urls.contains(url));
     member.version.is_some() && !member.learner && !member.permanent && !is_initial
 }
@@ -289,7 +321,7 @@ pub(super) fn may_retire(options: &ClusterOptions, member: &Member) -> bool {
 /// True if the cluster has members, and `--initial-cluster` names none of them.
 pub(super) fn is_other_cluster(options: &ClusterOptions, cluster: &Cluster) -> bool {
     let local = &options.local;
-    let others = options.initial_members.iter().flat_map(|(_, urls)| urls);
+    let others = options.initial_members.iter().flat_map(|member| &member.peer_urls);
     let others: Vec<_> = others.filter(|url| !local.peer_urls.contains(url)).collect();
     let is_named = |member: &Member| {
         is_at_own_url(local, member) || member.peer_urls.iter().any(|url| others.contains(&url))
@@ -301,9 +333,10 @@ fn other_cluster(cluster: &Cluster) -> OpenError {
     let describe = |member: &Member| format!("{}={}", member.name, member.peer_urls.join(","));
     let some: Vec<_> = cluster.members().values().take(3).map(describe).collect();
     OpenError::Entry(format!(
-        "--journal and --initial-cluster-token select a cluster with the members {}, and --initial-cluster names none \
-         of its members. For a cluster of its own, choose another token (in a bucket, another prefix too). To join \
-         another cluster, give its token. To join this one, leave out --initial-cluster",
+        "--journal and --initial-cluster-token select a cluster with the members {}, and \
+         --initial-cluster names none of its members. For a cluster of its own, choose another \
+         token (in a bucket, another prefix too). To join another cluster, give its token. To join \
+         this one, leave out --initial-cluster",
         some.join(", ")
     ))
 }
@@ -313,6 +346,7 @@ fn is_at_own_url(local: &LocalMember, member: &Member) -> bool {
     shares_url(local, &member.peer_urls) && (member.name.is_empty() || member.name == local.name)
 }
 
+/// True if one of `urls` is a peer URL of this process.
 pub(super) fn shares_url(local: &LocalMember, urls: &[String]) -> bool {
     urls.iter().any(|url| local.peer_urls.contains(url))
 }

@@ -44,6 +44,7 @@ impl Silence {
         self.connections.remove(&connection);
     }
 
+    /// Notes an answer of the journal. After an outage all silences count from zero.
     pub(super) fn journal_answered(&mut self, now: Duration) {
         if now.saturating_sub(self.last_contact) > OUTAGE {
             self.since.clear();
@@ -60,8 +61,9 @@ impl Silence {
                 | Command::Presence(Presence::Register { member, .. }) => {
                     self.since.remove(member);
                 }
-                Command::MemberAdd { .. } | Command::MemberUpdate { .. } | Command::Presence(_) => {
-                }
+                // A joining process appends these. They are no sign of the listed members.
+                Command::MemberAdd { .. } | Command::MemberUpdate { .. } => {}
+                Command::Presence(_) => {}
                 _ => is_anonymous = true,
             }
         }
@@ -72,13 +74,13 @@ impl Silence {
         }
     }
 
-    /// The commands that deal with the members that have been silent for too long. `own` is this
-    /// member's level.
+    /// The commands that deal with the members that have been silent for too long. `own_level` is
+    /// this member's level.
     pub(super) fn check(
         &mut self,
         cluster: &Cluster,
         options: &ClusterOptions,
-        own: Level,
+        own_level: Level,
         now: Duration,
     ) -> Vec<Command> {
         let Some(mut limit) = options.joining.retire_after else { return Vec::new() };
@@ -101,6 +103,7 @@ impl Silence {
         if cluster.members().len() > CROWDED {
             limit = limit.min(options.election_timeout * CROWDED_TIMEOUTS);
         }
+
         // The silence must have lasted until the journal last answered: an outage may have begun
         // since.
         let overdue = self
@@ -109,13 +112,13 @@ impl Silence {
             .filter(|(_, since)| self.last_contact.saturating_sub(**since) >= limit);
         let mut overdue: Vec<_> = overdue.map(|(id, _)| *id).collect();
         overdue.sort_by_key(|id| self.since[id]);
-        dismiss(cluster, &overdue, own)
+        dismiss(cluster, &overdue, own_level)
     }
 }
 
 /// The commands that take the `overdue` members off the list, or lead to that. The longest silence
 /// comes first.
-fn dismiss(cluster: &Cluster, overdue: &[MemberId], own: Level) -> Vec<Command> {
+fn dismiss(cluster: &Cluster, overdue: &[MemberId], own_level: Level) -> Vec<Command> {
     let members = overdue.iter().map(|id| (*id, &cluster.members()[id]));
     if cluster.level() >= Presence::LEVEL {
         return members.map(|(id, member)| retire(id, member)).collect();
@@ -127,7 +130,7 @@ fn dismiss(cluster: &Cluster, overdue: &[MemberId], own: Level) -> Vec<Command> 
     let mut others = cluster.members().iter().filter(|(id, _)| !overdue.contains(id));
     if others.all(|(_, member)| member.level >= Presence::LEVEL) {
         let holders = members.filter(|(_, member)| member.level < Presence::LEVEL);
-        return holders.filter_map(|(id, member)| release_level(id, member, own)).collect();
+        return holders.filter_map(|(id, member)| release_level(id, member, own_level)).collect();
     }
 
     // Otherwise there is only the removal for good, which is used when nothing else keeps the list
@@ -138,19 +141,32 @@ fn dismiss(cluster: &Cluster, overdue: &[MemberId], own: Level) -> Vec<Command> 
 
 fn retire(id: MemberId, member: &Member) -> Command {
     let hex = format_args!("{:x}", id.0);
-    tracing::warn!(member = %hex, name = member.name, "retiring a silent member; it joins again if it starts");
+    tracing::warn!(
+        member = %hex,
+        name = member.name,
+        "retiring a silent member; it joins again if it starts"
+    );
+    // The command names the start that was silent, so it misses a member that has restarted since.
     Command::Presence(Presence::Retire { member: id, start: member.start })
 }
 
 fn release_level(id: MemberId, member: &Member, level: Level) -> Option<Command> {
     let hex = format_args!("{:x}", id.0);
-    tracing::warn!(member = %hex, name = member.name, "a silent member no longer holds the level back");
+    tracing::warn!(
+        member = %hex,
+        name = member.name,
+        "a silent member no longer holds the level back"
+    );
     let Member { name, client_urls, version, .. } = member.clone();
     Some(Command::MemberPublish { member: id, name, client_urls, version: version?, level })
 }
 
 fn remove(id: MemberId, member: &Member) -> Command {
     let hex = format_args!("{:x}", id.0);
-    tracing::warn!(member = %hex, name = member.name, "removing a silent member, because the list is nearly full");
+    tracing::warn!(
+        member = %hex,
+        name = member.name,
+        "removing a silent member, because the list is nearly full"
+    );
     Command::MemberRemove { member: id }
 }

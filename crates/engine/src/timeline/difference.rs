@@ -43,9 +43,13 @@ impl Difference {
     #[must_use]
     pub fn between(source: &View, target: &View) -> Self {
         let mut difference = Self::default();
-        let (mut in_source, mut in_target) = (0, 0);
+
+        // Both views are sorted by key, so one pass over them finds all differences.
+        let mut in_source = 0;
+        let mut in_target = 0;
         loop {
-            let (old, new) = (source.nth(in_source), target.nth(in_target));
+            let old = source.nth(in_source);
+            let new = target.nth(in_target);
             let order = match (&old, &new) {
                 (None, None) => return difference,
                 (Some(old), Some(new)) => old.key.cmp(new.key),

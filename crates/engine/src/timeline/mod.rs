@@ -9,18 +9,6 @@
 mod difference;
 mod rollback;
 
-use state::Revision;
-
 pub use self::difference::{Changes, Difference};
-pub use self::rollback::{RollbackError, RolledBack, check_rollback, roll_back, scratch};
+pub use self::rollback::{RollbackError, RolledBack};
 pub use crate::checkpoint::base::Bases;
-use crate::engine::Engine;
-
-/// Tells an engine that its archive has a history up to `revision` which its journal does not
-/// continue. If the store is below that, it has gone back, and its leader begins a timeline before
-/// it orders anything.
-///
-/// Call it before the commit loop runs.
-pub fn stay_above(engine: &Engine, revision: Revision) {
-    engine.shared.continuity.lock().archived = revision;
-}

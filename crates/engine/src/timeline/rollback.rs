@@ -47,8 +47,8 @@ impl fmt::Display for RollbackError {
             Self::Refused(why) => write!(f, "nothing was rolled back by this command: {why}"),
             Self::Unknown { first, cause } => write!(
                 f,
-                "it is not known whether the rollback took effect: {cause}. It did if `etcdctl endpoint \
-                 status` shows revision {first} or more; otherwise run it again"
+                "it is not known whether the rollback took effect: {cause}. It did if `etcdctl \
+                 endpoint status` shows revision {first} or more; otherwise run it again"
             ),
         }
     }
@@ -56,82 +56,89 @@ impl fmt::Display for RollbackError {
 
 impl std::error::Error for RollbackError {}
 
-/// Checks that every member would obey a rollback, before its state is fetched.
-///
-/// # Errors
-/// If a member's level is too low.
-pub fn check_rollback(engine: &Engine) -> Result<(), RollbackError> {
-    let command = Command::Timeline(Timeline { first: Revision::default(), base: None });
-    check_command(&command, &engine.status().cluster, engine.cluster().level()).map_err(|why| {
-        RollbackError::Refused(format!("{why}; upgrade all members, and remove --hold-level"))
-    })
-}
-
-/// The place for the values of the earlier state while it is rebuilt. Only a second set of keys
-/// stays in memory.
-#[must_use]
-pub fn scratch(engine: &Engine, bases: &Bases) -> ValueFolder {
-    let sizes = engine.view().sizes();
-    bases.scratch(ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.in_use / 32)
-}
-
-/// Replaces the store's keys and leases by those of `earlier`. Blocks, so the engine must run on
-/// other threads.
-///
-/// Clients are served until the entry is committed. Then every member's engine stops with
-/// [`Overtaken`](crate::StopReason::Overtaken), and has the new timeline when it is opened again.
-/// `is_wanted` is asked just before the entry is appended.
-///
-/// # Errors
-/// [`RollbackError`] tells whether the rollback may have taken effect.
-pub fn roll_back(
-    engine: &Engine,
-    bases: &Bases,
-    earlier: &State,
-    is_wanted: impl FnOnce() -> bool,
-) -> Result<RolledBack, RollbackError> {
-    let needed = earlier.sizes().in_use * COPIES_ON_DISK;
-    if let Some(available) = bases.available_bytes().filter(|available| *available < needed) {
-        return Err(RollbackError::Refused(format!(
-            "the data directory has {available} bytes free, and needs {needed}: make room on every member"
-        )));
+impl Engine {
+    /// Checks that every member would obey a rollback, before its state is fetched.
+    ///
+    /// # Errors
+    /// If a member's level is too low.
+    pub fn check_rollback(&self) -> Result<(), RollbackError> {
+        let command = Command::Timeline(Timeline { first: Revision::default(), base: None });
+        check_command(&command, &self.status().cluster, self.cluster().level()).map_err(|why| {
+            RollbackError::Refused(format!("{why}; upgrade all members, and remove --hold-level"))
+        })
     }
 
-    let highest = engine.view().revision().max(earlier.revision());
-    let chosen = state::first_revision(engine.shared.clock.wall(), highest);
-    let first = chosen.revision;
-    let refuse = |why: String| {
-        block_on(bases.discard(first));
-        Err(RollbackError::Refused(why))
-    };
-
-    if let Err(error) = bases.store(first, &earlier.checkpoint()) {
-        // A base of this name may belong to a rollback that another member has begun in the same
-        // millisecond.
-        return Err(RollbackError::Refused(format!("the earlier state cannot be stored: {error}")));
-    }
-    if !is_wanted() {
-        return refuse("the command was interrupted".to_owned());
+    /// The place for the values of the earlier state while it is rebuilt. Only a second set of keys
+    /// stays in memory.
+    #[must_use]
+    pub fn rollback_scratch(&self, bases: &Bases) -> ValueFolder {
+        let sizes = self.view().sizes();
+        bases.scratch(ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.in_use / 32)
     }
 
-    let command = Command::Timeline(Timeline { first, base: Some(Base::Keys) });
-    match block_on(engine.commit_internal(command)).map(|outcome| outcome.result) {
-        Ok(Ok(Reply::Timeline { last })) => {
-            Ok(RolledBack { last, first, is_clock_wrong: chosen.is_clock_wrong })
+    /// Replaces the store's keys and leases by those of `earlier`. Blocks, so the engine must run
+    /// on other threads.
+    ///
+    /// Clients are served until the entry is committed. Then every member's engine stops with
+    /// [`Overtaken`](crate::StopReason::Overtaken), and has the new timeline when it is opened
+    /// again. `is_wanted` is asked just before the entry is appended.
+    ///
+    /// # Errors
+    /// [`RollbackError`] tells whether the rollback may have taken effect.
+    pub fn roll_back(
+        &self,
+        bases: &Bases,
+        earlier: &State,
+        is_wanted: impl FnOnce() -> bool,
+    ) -> Result<RolledBack, RollbackError> {
+        let needed = earlier.sizes().in_use * COPIES_ON_DISK;
+        if let Some(available) = bases.available_bytes().filter(|available| *available < needed) {
+            return Err(RollbackError::Refused(format!(
+                "the data directory has {available} bytes free, and needs {needed}: make room on \
+                 every member"
+            )));
         }
-        Ok(Err(Refusal::Compacted)) => {
-            refuse("another timeline has begun meanwhile; look at the store again".to_owned())
+
+        let highest = self.view().revision().max(earlier.revision());
+        let chosen = state::first_revision(self.shared.clock.wall(), highest);
+        let first = chosen.revision;
+        let refuse = |why: String| {
+            block_on(bases.discard(first));
+            Err(RollbackError::Refused(why))
+        };
+
+        // The base must be stored before the entry is appended. Once that is committed, every
+        // member needs the base in order to go on.
+        if let Err(error) = bases.store(first, &earlier.checkpoint()) {
+            // Nothing is discarded here. A base of this name may belong to a rollback that another
+            // member has begun in the same millisecond.
+            return Err(RollbackError::Refused(format!(
+                "the earlier state cannot be stored: {error}"
+            )));
         }
-        Ok(_) => refuse(format!("revision {first} is beyond the limit of 2^53")),
-        // The base stays, because the entry may still arrive.
-        Err(cause @ (EngineError::Timeout | EngineError::Unavailable(_))) => {
-            Err(RollbackError::Unknown { first, cause })
+        if !is_wanted() {
+            return refuse("the command was interrupted".to_owned());
         }
-        Err(EngineError::Stopped) => refuse(
-            "the member is stopping, perhaps because another rollback has come first; look at the store \
-             again with --dry-run"
-                .to_owned(),
-        ),
-        Err(error) => refuse(error.to_string()),
+
+        let command = Command::Timeline(Timeline { first, base: Some(Base::Keys) });
+        match block_on(self.commit_internal(command)).map(|outcome| outcome.result) {
+            Ok(Ok(Reply::Timeline { last })) => {
+                Ok(RolledBack { last, first, is_clock_wrong: chosen.is_clock_wrong })
+            }
+            Ok(Err(Refusal::Compacted)) => {
+                refuse("another timeline has begun meanwhile; look at the store again".to_owned())
+            }
+            Ok(_) => refuse(format!("revision {first} is beyond the limit of 2^53")),
+            // The base stays, because the entry may still arrive.
+            Err(cause @ (EngineError::Timeout | EngineError::Unavailable(_))) => {
+                Err(RollbackError::Unknown { first, cause })
+            }
+            Err(EngineError::Stopped) => refuse(
+                "the member is stopping, perhaps because another rollback has come first; look at \
+                 the store again with --dry-run"
+                    .to_owned(),
+            ),
+            Err(error) => refuse(error.to_string()),
+        }
     }
 }

@@ -35,7 +35,9 @@ fn client(cluster: u64, heartbeat: Duration) -> PeerClient {
 
 async fn call(to: &TestMember, cluster: u64, hello: Hello) -> Result<PeerConnection, String> {
     let client = client(cluster, Timing::default().heartbeat);
-    soon(client.connect(MemberId(to.id), vec![to.peer_url.clone()], hello)).await
+    soon(client.connect(MemberId(to.id), vec![to.peer_url.clone()], hello))
+        .await
+        .map_err(|error| error.0)
 }
 
 async fn commit(leader: &TestMember, command: Command) {

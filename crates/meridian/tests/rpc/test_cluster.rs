@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, Joining, LocalMember};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember};
 use engine::{Engine, Options, Parts, SystemClock, Threads};
 use futures::FutureExt;
 use grpc::Settings;
@@ -123,7 +123,10 @@ pub(crate) async fn start_with<J: Journal>(
             peers,
             objects: Arc::<MemoryObjects>::default(),
             local,
-            initial_members,
+            initial_members: initial_members
+                .into_iter()
+                .map(|(id, peer_urls)| FoundingMember { id, peer_urls })
+                .collect(),
             joining: Joining::default(),
             digest_every: Duration::from_secs(1),
             election_timeout: ELECTION_TIMEOUT,

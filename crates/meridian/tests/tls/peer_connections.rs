@@ -102,7 +102,7 @@ fn client(tls: Option<&Tls>) -> PeerClient {
 }
 
 async fn connect(client: &PeerClient, urls: &[String]) -> Result<PeerConnection, String> {
-    within(client.connect(MemberId(1), urls.to_vec(), HELLO)).await
+    within(client.connect(MemberId(1), urls.to_vec(), HELLO)).await.map_err(|error| error.0)
 }
 
 /// Peer TLS settings, with `client` as the certificate for outgoing connections.

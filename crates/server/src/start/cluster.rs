@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use engine::replication::{ClusterOptions, Joining, LocalMember, Process};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Process};
 use parking_lot::Mutex;
 use state::MemberId;
 use tokio::runtime::Handle;
@@ -49,9 +49,10 @@ pub(super) fn options(
         client_urls: texts(&config.advertise_client_urls),
         version: VERSION,
     };
-    let initial_members = config.initial_members.iter();
-    let initial_members =
-        initial_members.map(|member| (MemberId(member.member_id), texts(&member.peer_urls)));
+    let initial_members = config.initial_members.iter().map(|member| FoundingMember {
+        id: MemberId(member.member_id),
+        peer_urls: texts(&member.peer_urls),
+    });
     ClusterOptions {
         peers: Arc::new(client.counting(metrics.clone()).timed(timing(config))),
         objects: Arc::clone(&store.objects),

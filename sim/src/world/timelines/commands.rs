@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use backup::owner::Owner;
 use backup::{Restored, Selection, Store, Target};
 use engine::Clock;
-use engine::timeline::{RolledBack, check_rollback, roll_back};
+use engine::timeline::RolledBack;
 use journal::FailureSignal;
 use object_journal::{BucketJournal, service};
 use offline::repair::{Keep, MemberSide, Repair};
@@ -168,13 +168,13 @@ impl Terminal {
         through: &Arc<Endpoint>,
         earlier: State,
     ) -> Result<RolledBack, String> {
-        check_rollback(&through.engine).map_err(text)?;
+        through.engine.check_rollback().map_err(text)?;
         let (revision, content) = (earlier.revision(), ledger::content(&earlier.view()));
         self.context.say(format_args!("roll back to {revision} through {}", through.label));
 
         let (engine, bases, line) =
             (through.engine.clone(), through.bases.clone(), self.line.clone());
-        let work = move || roll_back(&engine, &bases, &earlier, || line.is_up());
+        let work = move || engine.roll_back(&bases, &earlier, || line.is_up());
         let done = encryption::unblock(work).await?.map_err(text)?;
 
         self.context.say(format_args!("{done:?}"));

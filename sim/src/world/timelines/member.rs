@@ -14,8 +14,8 @@ use config::Config;
 use config::Parsed;
 use encryption::Encryption;
 use encryption::rotation::{Rotation, Storage};
-use engine::replication::{ClusterOptions, Joining, LocalMember, Process};
-use engine::timeline::{Bases, stay_above};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Process};
+use engine::timeline::Bases;
 use engine::{CheckpointKeys, Engine, Options, Parts, StopReason, Tasks, Threads, ValueOptions};
 use journal::{FailureSignal, Journal, Objects};
 use object_journal::service;
@@ -236,7 +236,7 @@ impl Start<'_> {
             Dialer { context: Arc::clone(&spec.context), site: spec.site, line: self.line.clone() };
         let initial_members = config.initial_members.iter().map(|member| {
             let urls = member.peer_urls.iter().map(|url| url.as_str().to_owned());
-            (MemberId(member.member_id), urls.collect())
+            FoundingMember { id: MemberId(member.member_id), peer_urls: urls.collect() }
         });
         let cluster = ClusterOptions {
             peers: Arc::new(dialer),
@@ -302,7 +302,7 @@ impl Start<'_> {
             async { backup::lost_revision(&owner.catalog(&store).await?, &*journal).await };
         let lookup = timeout(ARCHIVE_TIMEOUT, lookup).await;
         if was_bound && let Ok(Ok(Some(revision))) = lookup {
-            stay_above(engine, revision);
+            engine.stay_above(revision);
         }
 
         let options = backup::Options {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use backup::Archiver;
 use engine::Engine;
-use engine::replication::{Hello, PeerConnection, Peers, Role};
+use engine::replication::{ConnectError, Hello, PeerConnection, Peers, Role};
 use engine::timeline::Bases;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -108,7 +108,7 @@ pub(super) struct Dialer {
 }
 
 impl Dialer {
-    async fn dial(self, urls: Vec<String>, hello: Hello) -> Result<PeerConnection, String> {
+    async fn dial(self, urls: Vec<String>, hello: Hello) -> Result<PeerConnection, ConnectError> {
         sleep(self.context.millis(1, 3)).await;
         // Of two processes with one address, the newer one has it.
         let endpoints = self.context.network.of_site(self.site);
@@ -117,10 +117,10 @@ impl Dialer {
         let leader = leader.ok_or("connection refused")?;
 
         if !leader.engine.cluster().admits(hello).await {
-            return Err("not a member".to_owned());
+            return Err("not a member".into());
         }
         if leader.engine.cluster().role() != Role::Leader {
-            return Err("not the leader".to_owned());
+            return Err("not the leader".into());
         }
 
         let (to_leader, from_follower) = mpsc::channel(PEER_BUFFER);
@@ -145,7 +145,7 @@ impl Peers for Dialer {
         _: MemberId,
         urls: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<PeerConnection, String>> {
+    ) -> BoxFuture<'static, Result<PeerConnection, ConnectError>> {
         self.clone().dial(urls, hello).boxed()
     }
 }

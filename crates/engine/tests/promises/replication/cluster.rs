@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::replication::{
-    ClusterOptions, Hello, Joining, LocalMember, PeerConnection, Peers, Role,
+    ClusterOptions, ConnectError, FoundingMember, Hello, Joining, LocalMember, PeerConnection,
+    Peers, Role,
 };
 use engine::{Clock, Engine, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
@@ -74,20 +75,20 @@ impl Peers for PeerClient {
         member: MemberId,
         _: Vec<String>,
         hello: Hello,
-    ) -> BoxFuture<'static, Result<PeerConnection, String>> {
+    ) -> BoxFuture<'static, Result<PeerConnection, ConnectError>> {
         let (me, network) = (self.me, Arc::clone(&self.network));
         async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
             let engine = network.engines.lock().get(&member).cloned();
             let engine = engine.ok_or("the member is not running")?;
             if network.is_cut(me, member) {
-                return Err("cut".to_owned());
+                return Err("cut".into());
             }
             if !engine.cluster().admits(hello).await {
-                return Err("not a member".to_owned());
+                return Err("not a member".into());
             }
             if engine.cluster().role() != Role::Leader {
-                return Err("not the leader".to_owned());
+                return Err("not the leader".into());
             }
             let (to_leader, from_follower) = mpsc::channel(8_192);
             let (to_follower, from_leader) = mpsc::channel(8_192);
@@ -202,7 +203,9 @@ impl Cluster {
             peers: Arc::new(client),
             objects: Arc::new(self.objects.clone()),
             local,
-            initial_members: (1..=self.initial_members).map(|n| (MemberId(n), url(n))).collect(),
+            initial_members: (1..=self.initial_members)
+                .map(|n| FoundingMember { id: MemberId(n), peer_urls: url(n) })
+                .collect(),
             joining,
             digest_every: Duration::from_secs(60),
             election_timeout: Duration::from_secs(1),

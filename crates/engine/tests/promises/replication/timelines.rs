@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use engine::timeline::{Bases, RollbackError, RolledBack, check_rollback, roll_back, stay_above};
+use engine::timeline::{Bases, RollbackError, RolledBack};
 use engine::{Database, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
@@ -27,7 +27,7 @@ async fn roll_back_to_one_key(
     let objects = Arc::new(site.cluster.objects.clone());
     let bases = Bases::new(&site.dir().join("unused"), Some(objects), &Default::default());
     let engine = through.engine.clone();
-    let rolling = move || roll_back(&engine, &bases, &earlier, || is_wanted);
+    let rolling = move || engine.roll_back(&bases, &earlier, || is_wanted);
     tokio::task::spawn_blocking(rolling).await.unwrap()
 }
 
@@ -87,7 +87,7 @@ async fn an_interrupted_or_held_back_rollback_changes_nothing() {
     let mut site = Site::new(1);
     site.cluster.options.level = Level(2);
     let held = site.start_all().await.remove(0);
-    assert!(check_rollback(&held.engine).unwrap_err().to_string().contains("--hold-level"));
+    assert!(held.engine.check_rollback().unwrap_err().to_string().contains("--hold-level"));
 }
 
 /// A database whose incarnation a test changes.
@@ -164,7 +164,7 @@ async fn a_leader_vouches_for_a_promotion_only_while_all_members_follow_it() {
 async fn a_store_behind_its_archive_goes_on_above_it() {
     let site = Site::new(1);
     let only = site.start_all().await.remove(0);
-    stay_above(&only.engine, Revision(1 << 40));
+    only.engine.stay_above(Revision(1 << 40));
     let next = only.engine.commit(put("key", "")).await.unwrap();
     assert!(next.revision > Revision(1 << 40));
 }
@@ -189,7 +189,7 @@ async fn a_doubt_outlasts_the_wait_for_the_level() {
     let site = Site::new(1);
     // The commit loop has not run yet, so the cluster has the first level.
     let only = site.start(1).await;
-    stay_above(&only.engine, Revision(1 << 40));
+    only.engine.stay_above(Revision(1 << 40));
     until(|| only.engine.status().revision > Revision(1 << 40)).await;
 }
 
@@ -202,7 +202,7 @@ async fn a_refused_rollback_leaves_the_base_of_another_alone() {
     std::fs::write(&other, "").unwrap();
 
     let bases = Bases::new(&site.dir().join("single"), None, &Default::default());
-    let rolling = move || roll_back(&only.engine, &bases, &State::new(), || false);
+    let rolling = move || only.engine.roll_back(&bases, &State::new(), || false);
     assert!(tokio::task::spawn_blocking(rolling).await.unwrap().is_err());
     assert!(other.exists());
 }

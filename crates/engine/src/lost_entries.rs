@@ -1,0 +1,111 @@
+//! How a member notices that the journal's database has lost entries.
+//!
+//! The rest of the engine takes a committed entry to be there for good. A database can break that
+//! promise: a standby that lagged is promoted, or a backup is put back. The journal then ends
+//! earlier than it did, and the next append would fill a slot for the second time. One revision
+//! would have two contents, and a client's cache would stay wrong with nothing to report it.
+//!
+//! There are two defences. A member that has applied a lost entry finds that out and stops. And
+//! where no such member may be left, the leader acts as if something was lost.
+//!
+//! # A running member
+//!
+//! The comparison itself is done by the journal's client (`journal/src/remote/known.rs` has that
+//! half of the argument). It knows the slot and the random nonce of the newest entry on which its
+//! member relies, and checks them against the database along with its requests, or only after a
+//! start if the backend cannot lose an entry under a running member. If the journal ends before
+//! that slot, or has another nonce there, the request fails with `Diverged`. One entry stands for
+//! all before it, because a client appends only behind an entry that it knows.
+//!
+//! The engine has two duties. First, the client must know of every entry before the state has it.
+//! It does know those that it appends or reads. Entries that the leader sends to a follower bypass
+//! it, so `replication/driver.rs` passes each to [`Journal::remember`] before it is applied.
+//!
+//! Second, the member must ask. Every write is an append, and every linearizable read waits for an
+//! answer of the journal, on the leader too (`replication/handle.rs`). So neither can succeed on
+//! top of a loss. An idle member reads once a second (`replication/protocol/catch_up.rs`).
+//!
+//! # Across a restart
+//!
+//! A member records the slot and nonce of its last applied entry in its data directory
+//! (`checkpoint/applied.rs`): every [`record_applied_every`](crate::Options::record_applied_every)
+//! while it runs, and once more when it stops. At the next start, [`check_after_restart`] has the
+//! new client compare that entry before anything is replayed.
+//!
+//! # Followers and a new leader
+//!
+//! Each member compares its own history with the journal, never with another member's. Unlike in
+//! Raft, a new leader does not ask what its followers have applied. So the members that knew a lost
+//! entry stop, each by itself, and those that did not know it go on.
+//!
+//! # When a loss is found
+//!
+//! Wherever a running member gets `Diverged`, that ends in `Node::stop` (`commit/node.rs`). The
+//! member fails all requests, serializable reads included, records its last entry, and saves its
+//! state, which may be the only copy of the lost writes. Every later start fails in
+//! [`check_after_restart`], until the database has the entries again or the operator has chosen one
+//! of the two histories with `meridian repair`.
+//!
+//! # When nobody can vouch
+//!
+//! The members that knew may be dead, or have had no disks, or be slower than a new leader that
+//! knows nothing. So a leader does not take the lack of a complaint for proof. Before it orders
+//! anything, it looks at what has happened to the database itself (`incarnation.rs`) and at how far
+//! the archive goes. Unless it would itself have noticed any loss that this event can cause, it
+//! begins a new timeline (`commit/gate.rs`): the keys stay, the revision jumps above all that can
+//! have been given out, and clients list again. That brings no write back, but no revision gets a
+//! second content.
+//!
+//! # Limits
+//!
+//! * Serializable reads and watches do not ask the journal. They go on showing the lost entries
+//!   until the member's next request is answered.
+//! * A member that is killed forgets the entries since its last record. One that starts with an
+//!   empty data directory remembers none.
+//! * An entry that was trimmed can no longer be compared.
+//! * A follower applies what its leader sends without waiting for a comparison, and the client
+//!   knows only the newest entries. If the follower cannot reach the journal while a leader of the
+//!   other history sends it later entries, these take the place of the lost one, and only the
+//!   comparison of digests is left to find the difference.
+//! * Some events leave no trace in the incarnation. A bucket or container that is put back under
+//!   its name looks unchanged, and PostgreSQL's files from a snapshot look like a restart. If the
+//!   leader remembers no lost entry either, and there is no archive, only the operator can know.
+//! * While the cluster's level is too low for timelines, the leader logs its doubt and goes on.
+//!
+//! `docs/cluster.md` tells the operator what to do in these cases.
+
+use std::path::Path;
+
+use journal::remote::Mark;
+use journal::{Journal, Slot};
+
+use crate::checkpoint;
+use crate::entries::tail;
+use crate::error::OpenError;
+
+/// Fails with [`Diverged`](journal::JournalError::Diverged) if the journal lacks what this member
+/// had applied before its restart: the entry that `folder` records, or the slot of its
+/// `checkpoint`.
+///
+/// Call it before anything is replayed or deleted. A replay would continue the member's checkpoint
+/// with the entries of another history, and the files may be the last copy of what is lost.
+pub(crate) async fn check_after_restart(
+    journal: &dyn Journal,
+    folder: Option<&Path>,
+    checkpoint: Slot,
+) -> Result<(), OpenError> {
+    // A checkpoint has no nonce, so it shows only that the journal must reach its slot. It still
+    // counts, because the record may be older, damaged or missing.
+    let applied = folder.and_then(checkpoint::read_applied);
+    let checkpoint = Mark { slot: checkpoint, nonce: None };
+    let mut marks: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
+
+    // The older goes first, because the client ignores an entry below the newest that it knows.
+    marks.sort_by_key(|mark| mark.slot);
+    for Mark { slot, nonce } in marks.into_iter().filter(|mark| mark.slot > Slot(0)) {
+        // The request for the tail makes the client compare. Its answer is not needed.
+        journal.remember(slot, nonce);
+        tail(journal).await?;
+    }
+    Ok(())
+}
