@@ -24,7 +24,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(Path::new(&out).join("descriptors.bin"), descriptors.encode_to_vec())?;
     prost_build::Config::new()
         .bytes(["."])
-        // These are in `wire/nested.rs`, because prost's own decoder stops at 50 levels of them.
+        // These are in `src/nested.rs`, because prost's own decoder stops at 50 levels of them.
         .extern_path(".etcdserverpb.TxnRequest", "crate::nested::TxnRequest")
         .extern_path(".etcdserverpb.TxnResponse", "crate::nested::TxnResponse")
         .skip_debug(SECRET.map(|message| format!(".etcdserverpb.{message}")))

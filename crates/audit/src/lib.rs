@@ -1,8 +1,9 @@
 //! The audit log of `--audit-policy`: one JSON line for each request that the policy selects.
 //!
-//! `rpc/audit` turns a request into a record (`record.rs`). The rules (`rules.rs`, parsed by
-//! `policy.rs`) decide whether it is logged. `log.rs` queues the line and applies backpressure, and
-//! a dedicated thread writes it (`output.rs`).
+//! The module `audit` of the crate `services` turns a request into a record (`record.rs`). The
+//! rules (`rules.rs`, parsed by `policy.rs`) decide whether it is logged. `log.rs` queues the line
+//! and applies backpressure, and a dedicated thread writes it (`output.rs`). Begin with
+//! [`AuditLog`].
 
 mod log;
 mod output;

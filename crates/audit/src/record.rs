@@ -18,12 +18,19 @@ const MAX_INVALID_KEYS: usize = 128;
 /// The groups of methods that a rule can name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestKind {
+    /// Reads keys.
     Read,
+    /// Changes or deletes keys.
     Write,
+    /// Watches keys.
     Watch,
+    /// Concerns a lease.
     Lease,
+    /// Logs in, or concerns users and roles.
     Auth,
+    /// Administers the cluster or the store.
     Admin,
+    /// Asks for the state of a member or of the cluster.
     Status,
 }
 
@@ -34,6 +41,7 @@ pub struct KeyAccess {
     pub op: &'static str,
     /// In a transaction each operation has its own kind.
     pub kind: RequestKind,
+    /// The keys.
     pub range: KeyRange,
     /// The value that the client sent.
     pub value: Option<Bytes>,
@@ -44,8 +52,11 @@ pub struct KeyAccess {
 /// The parts of a request that may be logged. It never holds a password or token.
 #[derive(Clone, Debug)]
 pub struct Request {
+    /// The name of the gRPC method, without its service.
     pub method: &'static str,
+    /// The group by which rules select the request.
     pub kind: RequestKind,
+    /// The keys and ranges that the request touches.
     pub keys: Vec<KeyAccess>,
     /// The number of further keys, which `keys` does not list.
     pub keys_omitted: usize,
@@ -58,14 +69,21 @@ pub struct Request {
 /// One request with its origin and result.
 #[derive(Clone, Debug)]
 pub struct Record {
+    /// When the request arrived.
     pub received: SystemTime,
+    /// The id of the member that served it.
     pub member: u64,
+    /// The authenticated user, if there is one.
     pub user: Option<Arc<str>>,
+    /// The client's address and certificate.
     pub peer: Peer,
+    /// The request came through the JSON gateway.
     pub gateway: bool,
+    /// What was asked.
     pub request: Request,
     /// The member's revision when the request arrived, until there is a result.
     pub revision: i64,
+    /// How the request ended.
     pub status: Status,
 }
 

@@ -1,4 +1,5 @@
-//! Tests of the policy, the rules and the queue. `tests/auth/audit.rs` tests the whole server.
+//! Tests of the policy, the rules and the queue. `meridian/tests/auth/audit.rs` tests the whole
+//! server.
 
 use std::io::{self, Write};
 use std::sync::Arc;

@@ -1,6 +1,8 @@
 //! The read-only web page behind `--listen-dashboard-urls`. `site.rs` serves the files of
 //! `dashboard/page` and passes calls to a member's API (`api.rs`) or a subcommand's (`command.rs`).
 //! The JSON is private to the page; `dashboard/page/types.d.ts` describes it.
+//!
+//! Begin with `api.rs`, which lists the calls; most have a file of their own.
 
 mod api;
 mod assets;

@@ -6,6 +6,7 @@ use wire::doctor::{Finding, Severity};
 #[derive(Debug, Default)]
 pub struct Findings {
     subject: String,
+    /// The findings, in the order in which they were added.
     pub all: Vec<Finding>,
 }
 
@@ -16,6 +17,7 @@ impl Findings {
         self
     }
 
+    /// Adds a finding about the current subject. `check` names the rule that found it.
     pub fn add(
         &mut self,
         severity: Severity,

@@ -22,8 +22,11 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The parts of a running member that are examined.
 pub struct Running<'a> {
+    /// The member's engine.
     pub engine: &'a Engine,
+    /// What the member has recorded since its start.
     pub metrics: &'a Metrics,
+    /// The backend, unless the journal is a file.
     pub journal: Option<&'a dyn SharedJournal>,
 }
 

@@ -1,5 +1,8 @@
-//! Examines one member for `meridian doctor`. `gather` does all I/O and changes nothing; `rules`
-//! turns the facts into findings.
+//! Examines one member for `meridian doctor` and the dashboard.
+//!
+//! Begin with [`examine`]. `gather.rs` does all I/O, changes nothing and returns facts
+//! (`facts.rs`). `rules/` turns the facts into findings without I/O, so its tests make up the
+//! facts.
 
 mod facts;
 mod findings;

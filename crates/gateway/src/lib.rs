@@ -1,5 +1,9 @@
 //! The JSON gateway: etcd's API as JSON POSTs under `/v3/`, compatible with grpc-gateway. It
 //! transcodes messages and calls [`grpc::Service`], with no knowledge of individual methods.
+//!
+//! Begin with [`Gateway::handle`]. It finds the method (`routes.rs`), splits the body into JSON
+//! objects (`values.rs`) and turns each into protobuf (`decode.rs`), guided by the descriptors of
+//! the messages (`schema.rs`). `encode.rs` and `reply.rs` take the responses the other way.
 
 mod decode;
 mod encode;
@@ -67,7 +71,9 @@ static TARGETS: LazyLock<BTreeMap<&'static str, Target>> = LazyLock::new(|| {
 /// The gateway handler of one client connection.
 #[derive(Clone)]
 pub struct Gateway {
+    /// The services that answer the calls.
     pub services: Services,
+    /// The client at the other end of the connection.
     pub peer: Peer,
 }
 

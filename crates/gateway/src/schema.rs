@@ -1,4 +1,4 @@
-//! The message and enum definitions of `proto/`, read from the descriptors that `build.rs` writes.
+//! The message and enum definitions of etcd's API, read from [`wire::DESCRIPTORS`].
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -61,8 +61,7 @@ pub(super) const EMPTY: usize = 0;
 
 /// The messages of this build.
 pub(super) static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let descriptors = wire::DESCRIPTORS;
-    let set = FileDescriptorSet::decode(descriptors).expect("valid descriptors");
+    let set = FileDescriptorSet::decode(wire::DESCRIPTORS).expect("valid descriptors");
     Schema::read(&set)
 });
 

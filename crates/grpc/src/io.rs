@@ -15,10 +15,12 @@ pub struct PrefixedStream<IO> {
 }
 
 impl<IO> PrefixedStream<IO> {
+    /// A stream that yields `prefix` and then what `io` yields.
     pub fn new(prefix: Bytes, io: IO) -> Self {
         Self { prefix, io }
     }
 
+    /// The wrapped stream.
     pub const fn inner(&self) -> &IO {
         &self.io
     }

@@ -1,5 +1,10 @@
-//! A thin gRPC server on HTTP/2: messages, trailers and deadlines (ADR 0001). Methods are
-//! implemented behind [`Service`], which is independent of the transport.
+//! A thin gRPC server on HTTP/2: messages, trailers and deadlines (ADR 0001). It knows no method of
+//! etcd: those are behind [`Service`]. Requests on the same port that are not gRPC go to an
+//! [`HttpHandler`].
+//!
+//! To follow a call, read `connection.rs`, which tells HTTP/2 from HTTP/1, then `call.rs`, which
+//! routes a request. `receive.rs` reads its messages, a large one only when there is room in memory
+//! (`room.rs`), and `send.rs` sends the response.
 
 mod body;
 mod call;

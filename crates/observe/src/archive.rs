@@ -13,14 +13,17 @@ use super::exposition::Type::{Counter, Gauge};
 pub struct ArchiveMetrics(OnceLock<Weak<Archiver>>);
 
 impl ArchiveMetrics {
+    /// Names the archiver, without keeping it alive. Only the first call has an effect.
     pub fn register(&self, archiver: &Arc<Archiver>) {
         self.0.get_or_init(|| Arc::downgrade(archiver));
     }
 
+    /// The archiver, if one was registered and still exists.
     pub fn archiver(&self) -> Option<Arc<Archiver>> {
         self.0.get().and_then(Weak::upgrade)
     }
 
+    /// Writes the archive's metrics.
     pub fn expose(&self, out: &mut Exposition) {
         let Some(archiver) = self.archiver() else { return };
         let stats = archiver.stats();

@@ -63,6 +63,7 @@ impl EncryptionStatus {
         lines.iter().map(|line| format!("[i]{}\n", line.replace(char::is_control, " "))).collect()
     }
 
+    /// Writes the metrics of the key rotation; none without encryption.
     pub fn expose(&self, out: &mut Exposition) {
         let Some(status) = &*self.0.lock() else { return };
         let help = "1 until the journal and all checkpoints have the first key.";

@@ -1,4 +1,13 @@
-//! Observability: metrics, logs, traces, CPU profiles and systemd notification.
+//! What a member tells its operator: metrics, logs, traces and CPU profiles.
+//!
+//! * **Metrics.** Begin with [`metrics`], which counts calls and owns the other recorded numbers:
+//!   those of the [`store`], of [`peers`] and of the [`archive`]. [`exposition`] writes them in
+//!   Prometheus' format.
+//! * **Logs.** [`logs`] formats lines as etcd does, [`rotation`] rotates their files, and
+//!   [`request`] describes a slow request.
+//! * **Traces and profiles** are in [`spans`] and [`profile`].
+//! * [`usage`] and [`jobs`] keep the figures that `meridian doctor` and the dashboard show, and
+//!   [`supervisor`] tells systemd that the member is ready.
 
 pub mod archive;
 pub mod encryption;

@@ -133,6 +133,7 @@ pub fn memory() -> Option<(u64, u64)> {
     Some((bytes("VmSize:")?, bytes("VmRSS:")?))
 }
 
+/// The CPU time that this process has used, in user mode and in the kernel.
 pub fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     // The command name can contain any character and ends at the last parenthesis.

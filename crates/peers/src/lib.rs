@@ -3,6 +3,10 @@
 //!
 //! Each is one bidirectional call on a TCP connection of its own. Both ends drop it after
 //! [`Timing::idle_timeout`]; the engine then connects again or elects another leader.
+//!
+//! Begin with `client.rs`, the follower's end, and `service.rs`, the leader's. [`message`]
+//! translates between the engine's messages and protobuf. What the messages mean is the business
+//! of the engine's `replication` module.
 
 mod client;
 mod dial;

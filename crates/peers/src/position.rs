@@ -26,7 +26,9 @@ const MAX_BODY_BYTES: usize = 4096;
 /// The member that asks.
 #[derive(Clone, Copy)]
 pub struct Caller {
+    /// The id of its cluster.
     pub cluster: u64,
+    /// Its own id.
     pub member: MemberId,
 }
 

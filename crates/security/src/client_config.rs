@@ -37,6 +37,7 @@ pub struct ClientTls {
     pub authorities: Option<PathBuf>,
     /// The certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
+    /// Accepts any certificate of the server, as `--insecure-skip-tls-verify` does.
     pub skip_verify: bool,
 }
 

@@ -1,8 +1,10 @@
-//! Authentication: TLS certificates, passwords, and the tokens that clients get for them.
+//! Authentication: finds out who a client or a peer is. What a user may do is decided by the state
+//! machine.
 //!
-//! A [`config::Tls`](config::Tls) has the settings; [`Credentials`] holds the present
-//! contents of its files and makes the rustls configuration of new connections. Authorization is
-//! part of the state machine.
+//! For TLS, begin with [`Credentials`]. It holds the present contents of the files that a
+//! [`config::Tls`] names, and makes the rustls configuration of each new connection. For etcd's
+//! users, [`Passwords`] verifies a password, and [`Tokens`] issues and verifies the token that the
+//! client then sends with every request.
 
 mod addresses;
 mod client_certificate;

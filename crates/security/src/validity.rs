@@ -10,7 +10,9 @@ use super::material;
 /// The period in which a certificate is valid.
 #[derive(Clone, Copy, Debug)]
 pub struct Validity {
+    /// When the period begins.
     pub not_before: Seconds,
+    /// When the period ends.
     pub not_after: Seconds,
 }
 

@@ -80,6 +80,7 @@ impl Services {
         Self { rollbacks: Some(Rollbacks::new(bases)), ..self }
     }
 
+    /// The audit log, if the member has an audit policy.
     pub fn audit_log(&self) -> Option<&AuditLog> {
         self.auditor.as_ref().map(|auditor| &*auditor.log)
     }

@@ -1,5 +1,11 @@
-//! etcd's gRPC services, one file each. `services.rs` dispatches a request to its handler, which
-//! validates and translates it and calls the engine through [`ServerState`].
+//! etcd's gRPC services, one file each: what a request means, whether it came by gRPC or through
+//! the JSON gateway.
+//!
+//! Begin with `dispatch.rs`, where [`Services`] hands a call to its handler. A handler such as
+//! those in `kv.rs` checks the request, translates it into the state machine's types
+//! ([`translate`]), establishes who asks (`authorize.rs`) and calls the engine through
+//! [`ServerState`]. `admission.rs` refuses a command that could not fit into memory, and
+//! `response/` encodes a result as fast as the client reads it. `methods.rs` lists all methods.
 
 mod admission;
 mod audit;

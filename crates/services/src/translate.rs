@@ -45,6 +45,7 @@ pub(super) fn range(request: pb::RangeRequest) -> Result<(RangeQuery, bool), Ref
     Ok((query, request.serializable))
 }
 
+/// Translates and checks a put.
 pub fn put(request: pb::PutRequest) -> Result<Put, Refusal> {
     let put = Put {
         key: request.key,
@@ -58,6 +59,7 @@ pub fn put(request: pb::PutRequest) -> Result<Put, Refusal> {
     Ok(put)
 }
 
+/// Translates and checks a delete.
 pub fn delete_range(request: pb::DeleteRangeRequest) -> Result<DeleteRange, Refusal> {
     let range = KeyRange { key: request.key, range_end: request.range_end };
     let delete = DeleteRange { range, prev_kv: request.prev_kv };

@@ -21,11 +21,15 @@ pub const NO_LEADER: Status = Status::fixed(Code::Unavailable, "etcdserver: no l
 pub const WATCH_CANCELED: Status = Status::fixed(Code::Canceled, "etcdserver: watch canceled");
 /// Ends streams at shutdown.
 pub const STOPPED: Status = Status::fixed(Code::Unavailable, "etcdserver: server stopped");
+/// A peer URL in a membership request is not valid.
 pub const BAD_MEMBER_URLS: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: given member URLs are invalid");
+/// Another member has one of the peer URLs.
 pub const PEER_URL_EXISTS: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: Peer URLs already exists");
+/// No member has the id in the request.
 pub const MEMBER_NOT_FOUND: Status = Status::fixed(Code::NotFound, "etcdserver: member not found");
+/// The member to promote is not a learner.
 pub const NOT_A_LEARNER: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: can only promote a learner member");
 /// The last voting member cannot be removed. etcd returns a client-side error, hence Unknown.
@@ -38,27 +42,35 @@ pub const LEARNER_NOT_READY: Status = Status::fixed(
     Code::FailedPrecondition,
     "etcdserver: can only promote a learner member which is in sync with leader",
 );
+/// This member is a learner, and learners do not serve the request.
 pub const NOT_FOR_LEARNERS: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: rpc not supported for learner");
+/// Only the leader serves the request.
 pub const NOT_LEADER: Status = Status::fixed(Code::FailedPrecondition, "etcdserver: not leader");
 /// etcd has no API error for this, hence Unknown.
 pub const TRANSFER_TIMED_OUT: Status =
     Status::fixed(Code::Unknown, "etcdserver: request timed out, leader transfer took too long");
+/// A member cannot be added, because no other could read the journal.
 pub const SINGLE_MEMBER_JOURNAL: Status = Status::fixed(
     Code::FailedPrecondition,
     "meridian: a file journal supports only one member; more need a shared one, such as \
      --journal postgres://... or cosmos://...",
 );
+/// The member that is to take over the leadership cannot lead.
 pub const BAD_TRANSFEREE: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: bad leader transferee");
+/// The target of a downgrade is not written as a version.
 pub const BAD_VERSION: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
 /// The target is not the previous minor version.
 pub const INVALID_DOWNGRADE_TARGET: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: invalid downgrade target version");
+/// The request names an action that its method does not have.
 pub const UNKNOWN_ACTION: Status = Status::fixed(Code::Unknown, "etcdserver: unknown method");
+/// `RangeStream` sends keys in ascending order only.
 pub const STREAM_SORT_UNSUPPORTED: Status =
     Status::fixed(Code::Unimplemented, "RangeStream does not support custom sort orders");
+/// `RangeStream` does not filter by create or mod revision.
 pub const STREAM_FILTER_UNSUPPORTED: Status =
     Status::fixed(Code::Unimplemented, "RangeStream does not support revision filters");
 

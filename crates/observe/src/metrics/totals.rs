@@ -5,6 +5,7 @@ use super::Metrics;
 /// The completed calls of some methods, since the start or during an interval.
 #[derive(Clone, Debug, Default)]
 pub struct CallTotals {
+    /// The calls that ended with an error.
     pub failed: u64,
     seconds: f64,
     /// The upper bound in seconds and the calls of each latency bucket.
@@ -40,6 +41,7 @@ impl CallTotals {
         }
     }
 
+    /// The number of calls, including those that failed.
     pub fn calls(&self) -> u64 {
         self.buckets.iter().map(|(_, calls)| calls).sum()
     }

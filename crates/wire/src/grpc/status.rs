@@ -89,6 +89,7 @@ impl Status {
         headers.insert(GRPC_MESSAGE, message);
     }
 
+    /// The trailers that end a response with this status.
     pub fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(2);
         self.write_to(&mut trailers);
