@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# Checks the ARM template for consistency and against main.bicep, Microsoft's resource models and
-# the binary. Runs the parts of cloud-init that work without Azure, and lists the skipped steps.
+# Compiles main.bicep with Microsoft's compiler, and checks the result against Microsoft's resource
+# models and the binary. Runs the parts of cloud-init that work without Azure, and lists the skipped
+# steps.
 #
 #   deploy/azure/check.sh [MERIDIAN]
 #
-# Needs Python 3.11, openssl and curl; check/requirements.txt is installed into deploy/bin (git-ignored) once.
+# Needs Python 3.11, micromamba, openssl and curl. The first run installs the compiler and
+# check/requirements.txt into deploy/bin (git-ignored); later runs need no network.
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 models="$here/../bin/azure-$(sha256sum <"$here/check/requirements.txt" | cut -c1-12)"
@@ -16,5 +18,6 @@ if [ ! -d "$models" ]; then
   mkdir -p "$here/../bin"
   mv "$work/models" "$models"
 fi
+"$here/bicep.sh" --version
 meridian="${1:-}"
 exec python3 -B "$here/check/run.py" "$models" ${meridian:+"$(realpath "$meridian")"}

@@ -1,6 +1,5 @@
 // Meridian on Azure Cosmos DB: the account and container, a managed identity, and members on a
-// scale set behind port 2379. See README.md. check/compiler.py generates azuredeploy.json from this
-// file.
+// scale set behind port 2379. See README.md. azuredeploy.json is compiled from this file.
 
 @description('Region of the members: preferably the account\'s write region, the first of regions.')
 param location string = resourceGroup().location

@@ -32,7 +32,7 @@ CLASSES = {
     "Microsoft.Network/publicIPAddresses": ("network", "PublicIPAddress"),
     "Microsoft.Network/virtualNetworks": ("network", "VirtualNetwork"),
 }
-PARAMETERS = {"string": str, "secureString": str, "int": int, "bool": bool, "array": list, "object": dict}
+PARAMETERS = {"string": str, "securestring": str, "int": int, "bool": bool, "array": list, "object": dict}
 OLD_TYPES = {"str": "str", "int": "int", "bool": "bool"}
 
 

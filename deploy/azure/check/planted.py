@@ -8,7 +8,6 @@ import machine
 import models
 import serving
 import template
-import compiler
 
 
 def find(tree, kind):
@@ -27,65 +26,22 @@ def scale_set(tree):
     return find(tree, "Microsoft.Compute/virtualMachineScaleSets")
 
 
-def no_parameter(tree):
-    del tree["parameters"]["regions"]
-
-
-def no_variable(tree):
-    del tree["variables"]["balancerName"]
-
-
-def new_parameter(tree):
-    tree["parameters"]["nobody"] = {"type": "string", "metadata": {"description": "unused"}}
-
-
-def no_dependency(tree):
-    del find(tree, "Microsoft.DocumentDB/databaseAccounts/sqlDatabases")["dependsOn"]
-
-
 def no_dependency_of_variable(tree):
     del find(tree, "Microsoft.DocumentDB/databaseAccounts")["dependsOn"]
-
-
-def no_version(tree):
-    del scale_set(tree)["apiVersion"]
 
 
 def no_probe(tree):
     balancer(tree)["probes"][0]["name"] = "alive"
 
 
-def short_name(tree):
-    find(tree, "Microsoft.KeyVault/vaults/secrets")["name"] = "client-ca"
-
-
-def cycle(tree):
-    network = find(tree, "Microsoft.Network/virtualNetworks")
-    find(tree, "Microsoft.Network/networkSecurityGroups")["dependsOn"] = [
-        f"[resourceId('Microsoft.Network/virtualNetworks', {network['name'][1:-1]})]"
-    ]
-
-
-def late_variable(tree):
-    tree["variables"]["secretsUser"] = "[reference('x')]"
-
-
-def broken_expression(tree):
-    tree["variables"]["balancerName"] = "[format('{0}-balancer', parameters('name')]"
+def no_description(tree):
+    del tree["parameters"]["regions"]["metadata"]
 
 
 STRUCTURE = {
-    "a parameter that is not declared": (no_parameter, "parameters('regions') is not declared"),
-    "a variable that is not declared": (no_variable, "variables('balancerName') is not declared"),
-    "an unused parameter": (new_parameter, "parameters('nobody') is not used"),
-    "a child that does not wait for its parent": (no_dependency, "does not depend on it"),
     "an account that does not wait for the subnet in a variable": (no_dependency_of_variable, "does not depend on"),
-    "no version of the interface": (no_version, "has no apiVersion"),
     "a rule with another probe": (no_probe, "no 'ready' among the probes"),
-    "a name without its parent's": (short_name, "a name of 1 parts"),
-    "a cycle": (cycle, "in a cycle"),
-    "what is known late among the variables": (late_variable, "reference() cannot stand in a variable"),
-    "a bracket that is not closed": (broken_expression, ", expected"),
+    "a parameter without a description": (no_description, "regions has no description"),
 }
 
 
@@ -118,12 +74,9 @@ MODELS = {
         lambda tree: account(tree)["copy"][0]["input"].update(region="x"), "region: there is no such property"),
 }
 BICEP = {
-    "a property of another name": ("disableLocalAuth:", "disableLocalAuthentication:"),
-    "a dependency less": ("    peerCaKey\n", ""),
-    "another default": ("param autoscaleMaxThroughput int = 4000", "param autoscaleMaxThroughput int = 1000"),
-    "a limit less": ("@minValue(1000)\n", ""),
-    "another condition": ("= if (!internal)", "= if (internal)"),
-    "an output that says something else": ("= account.properties.documentEndpoint", "= account.name"),
+    "a change that azuredeploy.json lacks": ("    peerCaKey\n", "", "the templates differ"),
+    "a parameter that is not declared": ("param regions array", "param places array", "BCP057"),
+    "an unused parameter": ("param tags object", "param nobody string\nparam tags object", "no-unused-params"),
 }
 
 
@@ -146,14 +99,10 @@ def of_models(tree, folder):
 
 
 def of_bicep(tree, source):
-    for what, (old, new) in BICEP.items():
+    for what, (old, new, words) in BICEP.items():
         if old not in source:
             raise ValueError(f"{old!r} is not in main.bicep any more: plant another error")
-        try:
-            found = [] if compiler.compile_source(source.replace(old, new, 1)) == tree else ["the templates differ"]
-        except bicep.ParseError as error:
-            found = [str(error)]
-        yield "main.bicep: " + what, "the templates differ", found
+        yield "main.bicep: " + what, words, bicep.check(source.replace(old, new, 1), tree)
 
 
 def of_machine(text, tree, systemd):

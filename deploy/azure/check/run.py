@@ -10,14 +10,14 @@ sys.path.insert(0, str(Path(__file__).parent))
 MODELS = sys.argv[1]
 sys.path.append(MODELS)
 
+import bicep  # noqa: E402
 import machine  # noqa: E402
 import models  # noqa: E402
 import planted  # noqa: E402
 import serving  # noqa: E402
 import template  # noqa: E402
-import compiler  # noqa: E402
 
-HERE = compiler.HERE
+HERE = bicep.HERE
 counts = {"passed": 0, "failed": 0, "skipped": 0}
 
 
@@ -35,20 +35,8 @@ def skip(name, why):
     print(f"not run {name}: {why}")
 
 
-def grammar(source):
-    """Returns the syntax errors that tree-sitter finds in main.bicep."""
-    import tree_sitter_bicep
-    from tree_sitter import Language, Parser
-
-    def lost(node):
-        if node.type == "ERROR" or node.is_missing:
-            return [f"line {node.start_point[0] + 1}: {node.text[:60]!r}"]
-        return [one for child in node.children for one in lost(child)]
-
-    return lost(Parser(Language(tree_sitter_bicep.language())).parse(source.encode()).root_node)
-
-
 def check_template(tree, source):
+    step("main.bicep compiles to azuredeploy.json", bicep.check(source, tree), "the same template")
     step("azuredeploy.json refers to what it declares", template.Template(tree).check(),
          f"{len(tree['parameters'])} parameters, {len(tree['resources'])} resources, {len(tree['outputs'])} outputs")
     example = json.loads((HERE / "azuredeploy.parameters.example.json").read_text())
@@ -56,10 +44,6 @@ def check_template(tree, source):
     validator = models.Validator(tree, MODELS)
     errors = validator.check()
     step("Microsoft's models of the resources", errors, f"{validator.checked} values checked")
-    step("main.bicep parses with tree-sitter", grammar(source), f"{source.count(chr(10))} lines")
-    step("main.bicep compiles to azuredeploy.json", [] if compiler.compile_source(source) == tree else
-         ["it does not: look at `check/compiler.py | diff azuredeploy.json -`, and write it with `check/compiler.py --write`"],
-         "the same tree")
 
 
 def found_all(name, errors):

@@ -1,16 +1,12 @@
-"""Static checks of a Resource Manager template: references resolve and dependencies are declared."""
+"""Checks of the compiled template that the compiler cannot make.
 
-import re
+Bicep follows references by symbolic name. An id that is put together with resourceId() is only text
+to it: it neither looks for the subnet or probe of that name nor adds a dependency on its parent.
+"""
 
 import expressions
 
-FUNCTIONS = {
-    "base64", "base64ToString", "concat", "copyIndex", "createArray", "createObject", "empty", "equals", "false", "format",
-    "guid", "if", "length", "not", "null", "parameters", "reference", "replace", "resourceGroup", "resourceId",
-    "string", "subscriptionResourceId", "tenant", "toLower", "true", "uniqueString", "uriComponent", "variables",
-}
-VERSION = re.compile(r"20\d\d-\d\d-\d\d$")
-TYPES = {"string": str, "secureString": str, "int": int, "array": list, "object": dict, "bool": bool}
+TYPES = {"string": str, "securestring": str, "int": int, "array": list, "object": dict, "bool": bool}
 # Child resources that are declared inline, and the property that lists them.
 INSIDE = {
     "Microsoft.Network/virtualNetworks/subnets": "subnets",
@@ -45,43 +41,20 @@ class Template:
 
     def check(self):
         try:
-            self.references()
-            self.unused()
+            for e in expressions.all_in(self.tree):
+                if e[:2] == ("call", "resourceId"):
+                    self.resource_id(e)
             for resource in self.tree["resources"]:
                 self.resource(resource)
-            self.cycles()
+            self.descriptions()
         except expressions.ParseError as error:
             self.errors.append(str(error))
         return self.errors
 
-    # --- words ---
-
-    def references(self):
-        declared = {"parameters": self.tree["parameters"], "variables": self.tree["variables"]}
-        for e in expressions.all_in([self.tree[part] for part in ("parameters", "variables", "resources", "outputs")]):
-            if e[0] != "call":
-                continue
-            if e[1] not in FUNCTIONS:
-                self.errors.append(f"there is no function {e[1]}()")
-            if e[1] in declared and e[2][0][1] not in declared[e[1]]:
-                self.errors.append(f"{e[1]}('{e[2][0][1]}') is not declared")
-            if e[1] == "resourceId":
-                self.resource_id(e)
-        for e in expressions.all_in(self.tree["variables"]):
-            if e[:2] == ("call", "reference"):
-                self.errors.append("reference() cannot stand in a variable")
-
-    def unused(self):
-        body = [self.tree["variables"], self.tree["resources"], self.tree["outputs"]]
-        defaults = [p.get("defaultValue") for p in self.tree["parameters"].values()]
-        for kind in ("parameters", "variables"):
-            used = {e[2][0][1] for e in expressions.all_in(body + defaults) if e[:2] == ("call", kind)}
-            self.errors += [f"{kind}('{name}') is not used" for name in self.tree[kind] if name not in used]
+    def descriptions(self):
         for name, parameter in self.tree["parameters"].items():
             if not parameter.get("metadata", {}).get("description"):
                 self.errors.append(f"parameter {name} has no description")
-
-    # --- resources ---
 
     def resource_id(self, e):
         """Resolves a resourceId() to its resource or the inline child's parent; records an error if there is none."""
@@ -113,28 +86,16 @@ class Template:
         return [one for one in found if one is not None and one is not resource]
 
     def depends(self, resource):
-        return [self.resource_id(expressions.read(one)) for one in resource.get("dependsOn", [])]
+        # The other form, extensionResourceId(), names a role assignment, which nothing refers to.
+        named = [expressions.read(one) for one in resource.get("dependsOn", [])]
+        return [self.resource_id(e) for e in named if e[:2] == ("call", "resourceId")]
 
     def resource(self, resource):
         what = f"{resource['type']} {resource['name']}"
-        if not VERSION.match(resource.get("apiVersion", "")):
-            self.errors.append(f"{what} has no apiVersion")
-        if len(self.name(resource)) != resource["type"].count("/"):
-            self.errors.append(f"{what}: a name of {len(self.name(resource))} parts for such a type")
         given = self.depends(resource)
         for needed in self.needs(resource):
             if not any(needed is one for one in given):
                 self.errors.append(f"{what} mentions {needed['type']} {needed['name']} and does not depend on it")
-
-    def cycles(self):
-        rest = {id(r): {id(one) for one in self.depends(r)} for r in self.tree["resources"]}
-        while rest:
-            free = [one for one, needed in rest.items() if not needed & rest.keys()]
-            if not free:
-                self.errors.append("resources depend on one another in a cycle")
-                return
-            for one in free:
-                del rest[one]
 
 
 def check_values(tree, values):
