@@ -82,10 +82,10 @@ impl OpenError {
     /// Fails if `state` has stopped at a command that needs a damaged value, or at the entry of a
     /// timeline with a base.
     pub(crate) fn check_decided(state: &state::State) -> Result<(), Self> {
-        if state::superseded(state).is_some() {
+        if state.superseded().is_some() {
             return Err(Self::Superseded(state.slot()));
         }
-        state::undecided(state)
+        state.undecided()
             .map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
     }
 }

@@ -216,7 +216,7 @@ impl Parts {
         // A member that restarts leaves another leader alone. If that one is dead, the protocol
         // finds out and claims.
         let claims = cluster.is_none() || state.cluster().leader().is_none_or(|id| id == member);
-        if claims && state::undecided(state).is_none() {
+        if claims && state.undecided().is_none() {
             recover::claim(state, journal, &**clock, member, own_level).await?;
         }
 

@@ -58,7 +58,7 @@ pub struct Recovered {
 /// `copies`.
 ///
 /// Without a copy, a member whose keys are all known starts with damaged values. If the replay
-/// needs one of them, a standalone member gets the [undecided](state::undecided) state before that
+/// needs one of them, a standalone member gets the [undecided](State::undecided) state before that
 /// command.
 pub(crate) async fn recover_member(
     journal: &dyn Journal,
@@ -92,7 +92,7 @@ pub(crate) async fn recover_member(
     // copy in the folder.
     let mut result = attempt().await;
     if let (Ok(found), Some(folder)) = (&result, folder)
-        && state::undecided(&found.state).is_some()
+        && found.state.undecided().is_some()
         && spare::repair(folder, &options.encryption, &found.state.view()) > 0
     {
         drop(result);
@@ -150,7 +150,7 @@ async fn prepare_to_serve(
     // A replay that has stopped at a damaged value may still have the entry of a timeline before
     // it.
     if let Some(folder) = folder
-        && state::undecided(&recovered.state).is_none()
+        && recovered.state.undecided().is_none()
     {
         base::clear(folder);
         last_repair.inspect(|first| repaired::enter(folder, *first));
@@ -175,7 +175,7 @@ fn damage_of(
         Err(OpenError::Checkpoint(damage)) => return Some(damage.clone()),
         Err(_) => return None,
     };
-    if let Some(undecided) = state::undecided(&found.state) {
+    if let Some(undecided) = found.state.undecided() {
         return Some(undecided.to_string());
     }
 
@@ -265,7 +265,7 @@ pub async fn recover(
             replay_timeline(journal, state, values, checkpoint, own_level, &mut |_, _, _| {}).await;
         match replayed {
             Ok(found)
-                if let (Some(_), Some(folder)) = (state::superseded(&found.state), folder) =>
+                if let (Some(_), Some(folder)) = (found.state.superseded(), folder) =>
             {
                 let superseded = Superseded::of(found.state).expect("the guard has checked it");
                 base::install(superseded, folder, objects, encryption, no_values).await?;
@@ -289,7 +289,7 @@ pub async fn recover(
                 )));
             }
             // Without a folder there is no room for a base.
-            Ok(found) if state::superseded(&found.state).is_some() => {
+            Ok(found) if found.state.superseded().is_some() => {
                 return Err(OpenError::Superseded(found.state.slot()));
             }
             done => return done,
@@ -304,7 +304,7 @@ fn newest_checkpoint_slot(folder: Option<&Path>) -> Slot {
 }
 
 /// Applies all entries after a checkpoint. `applied` is called with each and the state after it.
-/// Ends early at a command that is [undecided](state::undecided). Fails at the entry of a timeline
+/// Ends early at a command that is [undecided](State::undecided). Fails at the entry of a timeline
 /// with a base.
 pub async fn replay(
     journal: &dyn Journal,
@@ -315,13 +315,13 @@ pub async fn replay(
     applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
     let found = replay_timeline(journal, state, values, checkpoint, own_level, applied).await?;
-    match state::superseded(&found.state) {
+    match found.state.superseded() {
         Some(_) => Err(OpenError::Superseded(found.state.slot())),
         None => Ok(found),
     }
 }
 
-/// As [`replay`], but the result may be [superseded](state::superseded).
+/// As [`replay`], but the result may be [superseded](State::superseded).
 async fn replay_timeline(
     journal: &dyn Journal,
     mut state: State,
@@ -352,7 +352,7 @@ async fn replay_timeline(
             check_origin(&state, &entry)?;
             tail_bytes += record.body.len() as u64;
             state.apply(record.slot, &entry);
-            if state::undecided(&state).is_some() || state::superseded(&state).is_some() {
+            if state.undecided().is_some() || state.superseded().is_some() {
                 return Ok(Recovered { state, values, checkpoint, tail_bytes });
             }
             applied(&record, &entry, &state);

@@ -100,7 +100,7 @@ impl Salvage {
         if spare::repair(&salvage.folder, encryption, &salvage.state.view()) > 0 {
             salvage.replay(None).await?;
         }
-        salvage.loss.undecided = state::undecided(&salvage.state).cloned();
+        salvage.loss.undecided = salvage.state.undecided().cloned();
         if let (Some(_), Some(comparisons_hold)) = (&salvage.loss.undecided, comparisons_hold) {
             salvage.replay(Some(Assumption { comparisons_hold, emptied: Vec::new() })).await?;
         }
@@ -118,7 +118,7 @@ impl Salvage {
         let (mut state, written) =
             recover::from_checkpoint(folder, &self.encryption, &mut values, &mut |_, _| {})?;
         check_stored(state.cluster().level(), Level::NEWEST, "the checkpoint")?;
-        *state::assumption(&mut state) = assumption;
+        state.set_assumption(assumption);
 
         // A command takes at most one revision.
         let mut unused = state.revision().next();
@@ -148,7 +148,7 @@ impl Salvage {
             }
         }
 
-        let emptied = state::assumption(&mut self.state).take().map(|assumed| assumed.emptied);
+        let emptied = self.state.take_assumption().map(|assumed| assumed.emptied);
         let is_empty = |key: &Bytes| view.get(key).is_some_and(|kv| kv.value.is_empty());
         let rewritten: BTreeSet<Bytes> = emptied.into_iter().flatten().filter(is_empty).collect();
         self.loss.rewritten = rewritten.into_iter().collect();
@@ -172,7 +172,7 @@ impl Salvage {
     /// assumption.
     #[must_use]
     pub fn needs_assumption(&self) -> bool {
-        state::undecided(&self.state).is_some()
+        self.state.undecided().is_some()
     }
 
     /// Carries out [`Salvage::loss`] durably. Can be repeated after an interruption.
@@ -181,7 +181,7 @@ impl Salvage {
     /// If the directory cannot be written, an alarm forbids the changes, or an assumption is
     /// needed.
     pub async fn give_up(mut self) -> Result<(), StoreError> {
-        if let Some(undecided) = state::undecided(&self.state) {
+        if let Some(undecided) = self.state.undecided() {
             return Err(StoreError(undecided.to_string()));
         }
         let Some(revision) = self.loss.compact else { return Ok(()) };

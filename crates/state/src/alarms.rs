@@ -57,6 +57,7 @@ pub fn check_alarms<'a>(
     if active.clone().next().is_none() || is_exempt(command) {
         return Ok(());
     }
+
     if is_active(AlarmType::Corrupt) {
         return Err(Refusal::Corrupt);
     }

@@ -159,7 +159,7 @@ impl Cluster {
             }
             Command::MemberRemove { member } => {
                 self.unlist(*member)?;
-                remember_removal(self, *member);
+                self.remember_removal(*member);
                 Reply::MemberRemove
             }
             Command::MemberPromote { member } => {
@@ -173,6 +173,10 @@ impl Cluster {
             Command::MemberUpdate { member, peer_urls } => {
                 self.update(*member, peer_urls)?;
                 Reply::MemberUpdate
+            }
+            Command::Presence(command) => {
+                self.change_presence(*command)?;
+                Reply::Presence
             }
             Command::LevelRaise { level } => {
                 self.raise_level(*level)?;
@@ -197,7 +201,8 @@ impl Cluster {
 
     /// Removes the listed members, the leader, version and level: another journal has its own.
     pub(crate) fn clear_members(&mut self) {
-        let (peer_urls, downgrade) = (std::mem::take(&mut self.peer_urls), self.downgrade);
+        let peer_urls = std::mem::take(&mut self.peer_urls);
+        let downgrade = self.downgrade;
         *self = Self { peer_urls, downgrade, ..Self::default() };
     }
 
@@ -222,21 +227,61 @@ impl Cluster {
         if self.members.len() >= Self::MAX_MEMBERS {
             return Err(Refusal::TooManyMembers);
         }
+
         check_urls(peer_urls)?;
-        let (peer_urls, learner) = (peer_urls.to_vec(), max_learners.is_some());
+
+        let peer_urls = peer_urls.to_vec();
+        let learner = max_learners.is_some();
         self.members.insert(member, Member { peer_urls, learner, ..Member::default() });
         self.peer_urls.clear();
         Ok(())
     }
 
     /// Takes a member off the list.
-    pub(crate) fn unlist(&mut self, member: MemberId) -> Result<(), Refusal> {
+    fn unlist(&mut self, member: MemberId) -> Result<(), Refusal> {
         let found = self.members.get(&member).ok_or(Refusal::MemberNotFound)?;
         if !found.learner && self.voters() == 1 {
             return Err(Refusal::LastVoter);
         }
         self.members.remove(&member);
         self.raise_version();
+        Ok(())
+    }
+
+    /// Keeps the id of a removed member from being used again.
+    fn remember_removal(&mut self, member: MemberId) {
+        self.removed.insert(member);
+
+        // Programs of a lower level forget no id, and all members must have the same state.
+        if self.level < Presence::LEVEL {
+            return;
+        }
+        self.removals.push_back(member);
+        if self.removals.len() > Self::MAX_REMOVALS
+            && let Some(oldest) = self.removals.pop_front()
+        {
+            self.removed.remove(&oldest);
+        }
+    }
+
+    /// Registers a member's process or retires the member. A command that comes late has no effect.
+    fn change_presence(&mut self, command: Presence) -> Result<(), Refusal> {
+        // A checkpoint of a lower level has no place for what these commands change.
+        if self.level < Presence::LEVEL {
+            return Err(Refusal::LevelHeldBack);
+        }
+        let Some(found) = self.members.get_mut(&command.member()) else {
+            return Ok(());
+        };
+
+        match command {
+            Presence::Register { start, permanent, .. } if start.number > found.start.number => {
+                found.start = start;
+                found.permanent |= permanent;
+            }
+            Presence::Retire { member, start } if start == found.start => self.unlist(member)?,
+            Presence::Register { .. } | Presence::Call { .. } | Presence::Retire { .. } => {}
+        }
         Ok(())
     }
 
@@ -256,7 +301,8 @@ impl Cluster {
         version: ClusterVersion,
         level: Level,
     ) -> Result<(), Refusal> {
-        let (oldest, lowest) = (self.version, self.level);
+        let oldest = self.version;
+        let lowest = self.level;
         let found = self.members.get_mut(&member).ok_or(Refusal::MemberNotFound)?;
         if Some(version) < oldest {
             return Err(Refusal::VersionTooOld);
@@ -268,6 +314,7 @@ impl Cluster {
         if name.len() > Member::MAX_TEXT {
             return Err(Refusal::MemberTooLarge);
         }
+
         found.name = name.to_owned();
         found.client_urls = client_urls.to_vec();
         found.version = Some(version);
@@ -281,6 +328,7 @@ impl Cluster {
             self.peer_urls.insert(member, peer_urls.to_vec());
             return Ok(());
         }
+
         if !self.members.contains_key(&member) {
             return Err(Refusal::MemberNotFound);
         }
@@ -311,6 +359,7 @@ impl Cluster {
             (Some(to), None) => self.version = self.version.map(|version| version.min(to)),
             (None, Some(_)) => {}
         }
+
         self.downgrade = to;
         self.raise_version();
         Ok(())
@@ -319,6 +368,7 @@ impl Cluster {
     /// Raises the version to the oldest that a member reported. As long as one has not reported, it
     /// stays the same.
     fn raise_version(&mut self) {
+        // `None` is less than every version, so one member that has not reported makes this `None`.
         let oldest = self.members.values().map(|member| member.version).min().flatten();
         if self.downgrade.is_none() {
             self.version = self.version.max(oldest);
@@ -332,20 +382,6 @@ impl Cluster {
     }
 }
 
-fn remember_removal(cluster: &mut Cluster, member: MemberId) {
-    cluster.removed.insert(member);
-
-    // Programs of a lower level forget no id, and all members must have the same state.
-    if cluster.level < Presence::LEVEL {
-        return;
-    }
-    cluster.removals.push_back(member);
-    if cluster.removals.len() > Cluster::MAX_REMOVALS
-        && let Some(oldest) = cluster.removals.pop_front()
-    {
-        cluster.removed.remove(&oldest);
-    }
-}
 
 fn check_urls(urls: &[String]) -> Result<(), Refusal> {
     let long = urls.iter().any(|url| url.len() > Member::MAX_TEXT);

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::auth::{Accounts, Auth, Tokens};
+use crate::auth::{UsersAndRoles, Auth, Tokens};
 use crate::command::{PasswordHash, Permission};
 use crate::ids::{AuthRevision, Epoch, LeaseId, ModRevision, Revision};
 use crate::mvcc::{KeyHash, KvRef, Layout, LoadError, Loader, Sizes};
@@ -129,15 +129,15 @@ impl Import {
             permissions.sort_by(|a, b| a.range.key.cmp(&b.range.key));
             (Arc::from(name), permissions)
         });
-        let mut accounts = Accounts::with_roles(roles);
+        let mut users_and_roles = UsersAndRoles::with_roles(roles);
         for user in imported.users {
             let ImportedUser { name, password, no_password, roles } = user;
             let mut roles: Vec<Arc<str>> = roles.into_iter().map(Arc::from).collect();
             roles.sort();
-            accounts.restore_user(Arc::from(name), password, no_password, roles);
+            users_and_roles.restore_user(Arc::from(name), password, no_password, roles);
         }
         let revision = imported.revision.max(AuthRevision(1));
-        let auth = Auth::new(imported.enabled, revision, accounts, Tokens::default());
+        let auth = Auth::new(imported.enabled, revision, users_and_roles, Tokens::default());
         self.state.auth = Arc::new(auth);
     }
 
@@ -160,9 +160,11 @@ impl Import {
         if revision == Revision(i64::MAX) {
             return Err(ImportError::Revision(RevisionOverflow(revision)));
         }
+
         self.state.keyspace.mvcc = self.keys.finish_at(revision);
         self.state.epoch = epoch;
         let without_lease = self.state.keyspace.restore_leases(&self.leased);
+
         if scheduled > self.compacted {
             let compacted = self.state.keyspace.mvcc.compact(scheduled);
             assert!(compacted.is_ok(), "the scheduled revision is valid");

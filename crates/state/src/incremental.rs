@@ -7,7 +7,7 @@
 
 use bytes::{BufMut, Bytes};
 
-use crate::checkpoint::block::{self, Kind};
+use crate::checkpoint::block::{self, BlockKind};
 use crate::checkpoint::{BLOCK, Checkpoint, INCREMENTAL_FORMAT};
 use crate::codec::put_unsigned;
 use crate::digest::Digest;
@@ -55,14 +55,14 @@ impl IncrementalCheckpoint {
         let digest = Digest { keys: 0, rest: self.checkpoint.digest_of_rest() };
         std::iter::once(self.checkpoint.header(INCREMENTAL_FORMAT))
             .chain(self.checkpoint.blocks_before_records().skip(1))
-            .chain([framed(Kind::Files, &files)])
-            .chain(self.image.segments().map(|segment| framed(Kind::Segment, &segment)))
-            .chain(self.image.index(BLOCK).map(|leaves| framed(Kind::Index, &leaves)))
+            .chain([framed(BlockKind::Files, &files)])
+            .chain(self.image.segments().map(|segment| framed(BlockKind::Segment, &segment)))
+            .chain(self.image.index(BLOCK).map(|leaves| framed(BlockKind::Index, &leaves)))
             .chain([self.checkpoint.trailer(0, digest)])
     }
 }
 
-fn framed(kind: Kind, payload: &[u8]) -> Bytes {
+fn framed(kind: BlockKind, payload: &[u8]) -> Bytes {
     let mut out = block::begin(payload.len());
     out.put_slice(payload);
     block::finish(out, kind)

@@ -1,4 +1,7 @@
 //! Keys and leases, which change together.
+//!
+//! A key is attached to the lease of its newest version and to no other. Every change of a key
+//! passes through here, which keeps that true.
 
 use crate::command::{DeleteRange, Put};
 use crate::ids::{LeaseId, ModRevision, Revision};
@@ -49,6 +52,8 @@ impl Keyspace {
     /// Writes a key after [`Keyspace::check_put`]. Returns the previous version if it was requested
     /// and exists.
     pub(crate) fn put(&mut self, put: &Put) -> Option<Selection> {
+        // While no key has a lease, a plain put needs nothing from the old version, and saves the
+        // lookup.
         let keeps = put.ignore_value || put.ignore_lease;
         let attaches = put.lease != LeaseId::NONE || !self.leases.none_attached();
         if !keeps && !put.prev_kv && !attaches {

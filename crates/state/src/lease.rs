@@ -1,4 +1,4 @@
-//! Leases: their granted time to live and the keys attached to them. `engine/src/lease/` has a
+//! Leases: their granted time to live and the keys attached to them. The engine has a
 //! clock and revokes them when they expire.
 //!
 //! A key is attached to the lease of its newest version. So a checkpoint does not store the
@@ -81,6 +81,9 @@ impl Leases {
         if old == new {
             return;
         }
+
+        // The key leaves the old lease also if it gets no new one. Otherwise the end of the old
+        // lease would delete it.
         self.detach(key, old);
         if new != LeaseId::NONE {
             assert!(self.exists(new), "a key is attached to an existing lease");

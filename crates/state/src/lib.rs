@@ -33,7 +33,6 @@ mod lease;
 mod load;
 mod mvcc;
 mod outcome;
-mod presence;
 mod range;
 mod selection;
 mod state;
@@ -64,12 +63,12 @@ pub use load::{CheckpointError, CheckpointLoader, RecentHash, RecentRecords};
 pub use mvcc::{
     DamagedValue, Events, KeyHash, KeyTable, KeyValueHash, KvRef, Layout, LoadError, Loader, Move,
     Mvcc, Pause, RangePage, Records, Retained, SegmentUsage, Sizes, StoredValues, Totals, Turn,
-    Value, ValueFile, Values, View,
+    Value, ValueFile, ValueReadError, Values, View,
 };
 pub use outcome::{Alarm, KeyValue, OpReply, Outcome, Refusal, Reply, TxnReply};
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
 pub use selection::Selection;
-pub use state::{RevisionOverflow, State, Superseded, assumption, superseded, undecided};
+pub use state::{RevisionOverflow, State, Superseded};
 pub use timeline::{Base, FirstRevision, REVISION_LIMIT, Timeline, first_revision};
 pub use txn::ReadOnlyTxn;
 pub use undecided::{Assumption, Undecided};

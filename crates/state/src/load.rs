@@ -1,12 +1,17 @@
 //! Restores a state from a checkpoint. Damaged bytes are an error that names the offset; nothing is
 //! repaired.
+//!
+//! Each block has a checksum, which shows that its bytes are those that were written. The digest in
+//! the trailer shows more: that the state which was built from them is the one that was pinned. No
+//! state leaves the loader without that comparison. An incremental checkpoint leaves the keys out
+//! of it, because hashing them would read every value file.
 
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::checkpoint::block::{self, Kind};
+use crate::checkpoint::block::{self, BlockKind};
 use crate::checkpoint::{INCREMENTAL_FORMAT, MAGIC, auth, cluster, record};
 use crate::codec::{DecodeError, Reader, fields};
 use crate::digest::Digest;
@@ -64,7 +69,7 @@ pub struct CheckpointLoader {
     /// Present for an incremental checkpoint.
     image: Option<(Manifest, ImageLoader)>,
     /// The kind of the last block.
-    last: Option<Kind>,
+    last: Option<BlockKind>,
     records: u64,
     /// The revisions of all versions with a lease.
     leased: Vec<ModRevision>,
@@ -187,7 +192,7 @@ impl CheckpointLoader {
         Ok(self.state)
     }
 
-    fn block(&mut self, kind: Kind, block: &Bytes) -> Result<(), DecodeError> {
+    fn block(&mut self, kind: BlockKind, block: &Bytes) -> Result<(), DecodeError> {
         let begin = self.offset + block::HEAD;
         let payload = block.slice(block::HEAD..);
         self.payload(kind, &payload).map_err(|error| shift(error, begin))?;
@@ -195,26 +200,28 @@ impl CheckpointLoader {
         Ok(())
     }
 
-    fn payload(&mut self, kind: Kind, payload: &Bytes) -> Result<(), DecodeError> {
+    fn payload(&mut self, kind: BlockKind, payload: &Bytes) -> Result<(), DecodeError> {
         let mut reader = Reader::new(payload);
         if self.written.is_some() {
             return reader.damaged("bytes after the end");
         }
+
         let in_place = match self.last.replace(kind) {
-            None => kind == Kind::Header,
+            None => kind == BlockKind::Header,
             Some(last) => kind.may_follow(last),
         };
         if !in_place {
             return reader.damaged("a block in the wrong place");
         }
+
         match kind {
-            Kind::Header => self.header(&mut reader)?,
-            Kind::Auth => self.state.auth = Arc::new(auth::decode(&mut reader)?),
-            Kind::Cluster => self.state.cluster = cluster::decode(&mut reader)?,
-            Kind::Leases => self.leases(&mut reader)?,
-            Kind::Records => self.records(&mut reader)?,
-            Kind::Files | Kind::Segment | Kind::Index => self.image(kind, &mut reader)?,
-            Kind::Trailer => self.trailer(&mut reader)?,
+            BlockKind::Header => self.header(&mut reader)?,
+            BlockKind::Auth => self.state.auth = Arc::new(auth::decode(&mut reader)?),
+            BlockKind::Cluster => self.state.cluster = cluster::decode(&mut reader)?,
+            BlockKind::Leases => self.leases(&mut reader)?,
+            BlockKind::Records => self.records(&mut reader)?,
+            BlockKind::Files | BlockKind::Segment | BlockKind::Index => self.image(kind, &mut reader)?,
+            BlockKind::Trailer => self.trailer(&mut reader)?,
         }
         if reader.remaining() != 0 {
             return reader.damaged("a block that is longer than its content");
@@ -228,15 +235,18 @@ impl CheckpointLoader {
                 return reader.damaged("not a checkpoint");
             }
         }
+
         let offset = reader.offset();
         let found = reader.unsigned()?;
         if found == 0 {
             return reader.damaged("format 0");
         }
         if found > INCREMENTAL_FORMAT {
-            let (what, understood) = ("checkpoint format", INCREMENTAL_FORMAT);
+            let what = "checkpoint format";
+            let understood = INCREMENTAL_FORMAT;
             return Err(DecodeError::Newer { what, found, understood, offset });
         }
+
         self.state.slot = Slot(reader.unsigned()?);
         self.state.epoch = Epoch(reader.unsigned()?);
         self.state.clock = Timestamp(reader.unsigned()?);
@@ -246,10 +256,12 @@ impl CheckpointLoader {
         if revision < Revision::FIRST || !bounds.contains(&compact_revision) {
             return reader.damaged("impossible revisions");
         }
+
         for _ in 0..reader.count()? {
             let member = MemberId(reader.unsigned()?);
             self.state.alarms.restore(Alarm { member, alarm: fields::alarm_type(reader)? });
         }
+
         self.keys = Some(match self.hash.take() {
             Some(hash) => Loader::with_hash(revision, compact_revision, hash),
             None => Loader::new(revision, compact_revision),
@@ -280,6 +292,7 @@ impl CheckpointLoader {
             if some.iter().any(|kv| kv.key.is_empty()) || keys.push(&some).is_err() {
                 return reader.damaged("an invalid record");
             }
+
             let leased = some.iter().filter(|kv| kv.lease != LeaseId::NONE);
             self.leased.extend(leased.map(|kv| kv.at()));
             self.records += some.len() as u64;
@@ -287,15 +300,16 @@ impl CheckpointLoader {
         Ok(())
     }
 
-    fn image(&mut self, kind: Kind, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    fn image(&mut self, kind: BlockKind, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         match (kind, &mut self.image) {
-            (Kind::Files, None) if self.records == 0 => {
-                let (full_due_in, image) = (reader.unsigned()?, ImageLoader::decode_files(reader)?);
+            (BlockKind::Files, None) if self.records == 0 => {
+                let full_due_in = reader.unsigned()?;
+                let image = ImageLoader::decode_files(reader)?;
                 self.image = Some((Manifest { files: image.files(), full_due_in }, image));
                 Ok(())
             }
-            (Kind::Segment, Some((_, image))) => image.decode_segment(reader),
-            (Kind::Index, Some((_, image))) => image.decode_index(reader),
+            (BlockKind::Segment, Some((_, image))) => image.decode_segment(reader),
+            (BlockKind::Index, Some((_, image))) => image.decode_index(reader),
             _ => reader.damaged("a block in the wrong place"),
         }
     }
@@ -325,6 +339,7 @@ impl RecentRecords {
     }
 }
 
+/// Turns an offset within a block's payload into one within the checkpoint.
 fn shift(error: DecodeError, by: usize) -> DecodeError {
     match error {
         DecodeError::Newer { what, found, understood, offset } => {

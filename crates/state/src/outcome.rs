@@ -170,7 +170,7 @@ pub struct Alarm {
     pub alarm: AlarmType,
 }
 
-/// The reason for which a command was rejected. `server/src/rpc/status.rs` maps each to etcd's
+/// The reason for which a command was rejected. The services map each to etcd's
 /// status and text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {

@@ -101,6 +101,22 @@ pub struct RangeQuery {
     pub max_create_revision: Revision,
 }
 
+impl RangeQuery {
+    /// True if keys are left out because of their revisions.
+    #[must_use]
+    pub const fn has_filters(&self) -> bool {
+        self.min_mod_revision.0 != 0
+            || self.max_mod_revision.0 != 0
+            || self.min_create_revision.0 != 0
+            || self.max_create_revision.0 != 0
+    }
+
+    /// The greatest number of keys to return.
+    pub(crate) fn most_keys(&self) -> usize {
+        usize::try_from(self.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+    }
+}
+
 /// The order of a range's keys. As in etcd, `SortOrder::None` with a target other than the key
 /// sorts ascending, but only after the limit was applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,12 @@
 //! The state machine: applies the entries of the journal. Nothing else changes the state.
+//!
+//! Every member applies the same entries and must arrive at the same state, also at every replay.
+//! So the outcome of a command depends only on the state and the entry: not on this member's
+//! settings, on how far its compaction has got, or on where its values are. If it cannot read a
+//! value that decides an outcome, it chooses none (`undecided`).
+//!
+//! Each command is checked in full before it changes anything, so a refused one leaves no trace,
+//! and one that changes keys takes exactly one revision.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +24,7 @@ use crate::mvcc::{Layout, Sizes, StoredValues, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
 use crate::timeline::{Base, REVISION_LIMIT, Timeline};
 use crate::undecided::{Assumption, Undecided};
-use crate::{presence, txn};
+use crate::txn;
 
 /// The state after the journal's entries up to a slot. The same on every member at that
 /// slot.
@@ -29,6 +37,7 @@ pub struct State {
     pub(crate) slot: Slot,
     pub(crate) epoch: Epoch,
     pub(crate) clock: Timestamp,
+    /// Set by a command that needs a value which cannot be read. No later command is applied.
     undecided: Option<Undecided>,
     assumption: Option<Assumption>,
     /// Set by the entry of a timeline with a base. The keys are still those of the timeline before.
@@ -49,17 +58,23 @@ impl State {
     /// that is taken before the next [`State::maintain`].
     ///
     /// # Panics
-    /// If an entry is skipped or repeated, or the state is [`undecided`] or [`superseded`]. The
+    /// If an entry is skipped or repeated, or the state is [undecided](State::undecided) or [superseded](State::superseded). The
     /// member must not continue then.
     pub fn apply(&mut self, slot: Slot, entry: &Entry) -> Vec<Outcome> {
         assert_eq!(self.undecided, None, "no entry follows one that was not applied in full");
         assert_eq!(self.superseded, None, "the entries of a timeline follow its base");
         assert_eq!(slot.0, self.slot.0 + 1, "entries are applied in order");
         self.slot = slot;
+
+        // A former leader's entry can still land in a free slot after another member's claim. It
+        // must have no effect: followers send their commands again once the epoch is over, so these
+        // would otherwise be applied twice.
         if entry.epoch != self.epoch {
             let stale = Outcome { revision: self.revision(), result: Ok(Reply::Void) };
             return vec![stale; entry.commands.len()];
         }
+
+        // A new leader's clock may be behind that of the one before.
         self.clock = self.clock.max(entry.clock);
         entry.commands.iter().map(|command| self.apply_command(command)).collect()
     }
@@ -70,11 +85,14 @@ impl State {
             return Outcome { revision: before, result: Err(Refusal::Unreadable(value.at)) };
         }
 
+        // The keys are about to be replaced, so a change to them would be acknowledged and then
+        // lost.
         if self.superseded.is_some() {
             return Outcome { revision: before, result: Ok(Reply::Void) };
         }
 
-        let (identity, command) = (command.identity(), command.bare());
+        let identity = command.identity();
+        let command = command.bare();
         let mut result = self
             .alarms
             .check(command)
@@ -94,6 +112,7 @@ impl State {
             result = self.execute(command);
         }
 
+        // A timeline is the one command that may move the revision by more than one.
         if let Ok(Reply::Timeline { .. }) = result {
             return Outcome { revision: self.revision(), result };
         }
@@ -140,7 +159,7 @@ impl State {
                 }
                 Ok(Reply::Claim { granted })
             }
-            Command::Auth(change) => change_auth(&mut self.auth, change),
+            Command::Auth(change) => self.change_auth(change),
             Command::Authenticated(_) => unreachable!("a command is executed without its sender"),
             Command::MemberAdd { .. }
             | Command::LearnerAdd { .. }
@@ -148,17 +167,78 @@ impl State {
             | Command::MemberPromote { .. }
             | Command::MemberPublish { .. }
             | Command::MemberUpdate { .. }
+            | Command::Presence(_)
             | Command::LevelRaise { .. }
             | Command::Downgrade { .. } => self.cluster.change(command),
-            Command::Presence(command) => presence::apply(&mut self.cluster, *command),
             Command::LeaseRenew { ids } => {
+                // Deadlines are not part of the state. The leader moves them when it applies this.
                 let granted = ids.iter().map(|id| self.keyspace.leases.ttl(*id).unwrap_or(0));
                 Ok(Reply::LeaseRenew(granted.collect()))
             }
             // The caller computes and compares digests, because that takes long.
             Command::DigestDue | Command::DigestIs { .. } => Ok(Reply::Digest),
-            Command::Timeline(timeline) => begin_timeline(self, *timeline),
+            Command::Timeline(timeline) => self.begin_timeline(*timeline),
         }
+    }
+
+    /// Changes a copy, because readers hold the current one.
+    fn change_auth(&mut self, change: &AuthChange) -> Result<Reply, Refusal> {
+        let mut changed = Auth::clone(&self.auth);
+        changed.change(change)?;
+        self.auth = Arc::new(changed);
+        Ok(Reply::Auth)
+    }
+
+    fn begin_timeline(&mut self, timeline: Timeline) -> Result<Reply, Refusal> {
+        let last = self.revision();
+
+        // Another timeline has come first. Its leader may have deleted this one's base since.
+        if timeline.first <= last {
+            return Err(Refusal::Compacted);
+        }
+        if timeline.first >= REVISION_LIMIT {
+            return Err(Refusal::FutureRevision);
+        }
+
+        // Loading a base takes I/O, so that is left to the caller.
+        match timeline.base {
+            Some(_) => self.superseded = Some(timeline),
+            None => self.jump(timeline.first),
+        }
+        Ok(Reply::Timeline { last })
+    }
+
+    /// Goes on at `revision`, which is above the newest, and compacts everything before it.
+    fn jump(&mut self, revision: Revision) {
+        self.keyspace.mvcc.skip_to(revision);
+        let compacted = self.keyspace.mvcc.compact(revision);
+        assert!(compacted.is_ok(), "the newest revision was not compacted before");
+    }
+
+    /// The command at which the state has stopped, if it has. Whoever applies entries to values on
+    /// disk must ask after each.
+    #[must_use]
+    pub const fn undecided(&self) -> Option<&Undecided> {
+        self.undecided.as_ref()
+    }
+
+    /// Sets the assumption under which the state continues at such a command. Only `meridian
+    /// salvage` makes one.
+    pub fn set_assumption(&mut self, assumption: Option<Assumption>) {
+        self.assumption = assumption;
+    }
+
+    /// Removes the assumption, and returns it with the keys that it has emptied.
+    pub const fn take_assumption(&mut self) -> Option<Assumption> {
+        self.assumption.take()
+    }
+
+    /// The timeline whose base must replace this state, if its last entry has begun one. Whoever
+    /// applies entries that may have a [`Timeline`] must ask after each, and go on with
+    /// [`Superseded`].
+    #[must_use]
+    pub const fn superseded(&self) -> Option<Timeline> {
+        self.superseded
     }
 
     /// Pins the current keys for readers. Cheap, and does not block the next entry.
@@ -314,7 +394,7 @@ impl State {
         let after = i64::try_from(by).ok().and_then(|by| before.0.checked_add(by));
         let after = after.filter(|after| *after < i64::MAX).ok_or(RevisionOverflow(before))?;
         if Revision(after) > before {
-            jump(self, Revision(after));
+            self.jump(Revision(after));
             while self.maintain(usize::MAX) {}
         }
         Ok(())
@@ -334,49 +414,6 @@ impl<'a> From<&'a mut State> for Layout<'a> {
     }
 }
 
-/// The command at which `state` has stopped, if it has. Whoever applies entries to values on disk
-/// must ask after each.
-#[must_use]
-pub const fn undecided(state: &State) -> Option<&Undecided> {
-    state.undecided.as_ref()
-}
-
-/// The assumption under which `state` continues at such a command. Only `meridian salvage` sets
-/// one.
-pub const fn assumption(state: &mut State) -> &mut Option<Assumption> {
-    &mut state.assumption
-}
-
-/// The timeline whose base must replace `state`, if its last entry has begun one. Whoever applies
-/// entries that may have a [`Timeline`] must ask after each, and go on with [`Superseded`].
-#[must_use]
-pub const fn superseded(state: &State) -> Option<Timeline> {
-    state.superseded
-}
-
-fn begin_timeline(state: &mut State, timeline: Timeline) -> Result<Reply, Refusal> {
-    let last = state.revision();
-    // Another timeline has come first. Its leader may have deleted this one's base since.
-    if timeline.first <= last {
-        return Err(Refusal::Compacted);
-    }
-    if timeline.first >= REVISION_LIMIT {
-        return Err(Refusal::FutureRevision);
-    }
-
-    match timeline.base {
-        Some(_) => state.superseded = Some(timeline),
-        None => jump(state, timeline.first),
-    }
-    Ok(Reply::Timeline { last })
-}
-
-/// Goes on at `revision`, which is above the newest, and compacts everything before it.
-fn jump(state: &mut State, revision: Revision) {
-    state.keyspace.mvcc.skip_to(revision);
-    let compacted = state.keyspace.mvcc.compact(revision);
-    assert!(compacted.is_ok(), "the newest revision was not compacted before");
-}
 
 /// What remains of a state whose last entry has begun a timeline with a base. It has no keys, so
 /// that the memory need not hold two stores while the base is loaded.
@@ -387,7 +424,7 @@ pub struct Superseded {
 }
 
 impl Superseded {
-    /// Drops the keys and leases of `state`. `None` unless it is [`superseded`].
+    /// Drops the keys and leases of `state`. `None` unless it is [superseded](State::superseded).
     #[must_use]
     pub fn of(mut state: State) -> Option<Self> {
         let timeline = state.superseded.take()?;
@@ -423,19 +460,12 @@ impl Superseded {
         // The leader may have had further entries in flight. They were meant for the old keys, and
         // are void now.
         state.epoch = Epoch(state.epoch.max(base.epoch).0 + 1);
-        jump(&mut state, self.timeline.first);
+        state.jump(self.timeline.first);
         while state.maintain(usize::MAX) {}
         state
     }
 }
 
-/// Changes a copy, because readers hold the current one.
-fn change_auth(auth: &mut Arc<Auth>, change: &AuthChange) -> Result<Reply, Refusal> {
-    let mut changed = Auth::clone(auth);
-    changed.change(change)?;
-    *auth = Arc::new(changed);
-    Ok(Reply::Auth)
-}
 
 /// Prints only slot, epoch and revision.
 impl fmt::Debug for State {

@@ -69,7 +69,7 @@ fn a_first_revision_that_is_reached_or_too_large_is_refused() {
         let too_large = apply(&mut state, timeline(REVISION_LIMIT, base));
         assert_eq!(too_large.result, Err(Refusal::FutureRevision));
     }
-    assert_eq!((state.revision(), state::superseded(&state)), (FIRST, None));
+    assert_eq!((state.revision(), state.superseded()), (FIRST, None));
 }
 
 #[test]

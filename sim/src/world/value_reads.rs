@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use state::{Command, CompareTarget, Entry, KeyTable, Layout, Op, Slot, State, Txn, ValueFile};
+use state::{Command, CompareTarget, Entry, KeyTable, Layout, Op, Slot, State, Txn, ValueFile, ValueReadError};
 
 /// The entries between two moves of the values to a file.
 const MOVE_EVERY: u64 = 32;
@@ -87,7 +87,7 @@ impl ValueFile for CountingFile {
         self.id
     }
 
-    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
+    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError> {
         self.reads.fetch_add(1, Relaxed);
         Ok(self.values[offset as usize..][..len as usize].to_vec())
     }

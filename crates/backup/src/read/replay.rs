@@ -186,12 +186,12 @@ impl Replay {
                 Goal::Last | Goal::Time { .. } => apply(&mut self.state, &entry),
             }
 
-            if let Some(undecided) = state::undecided(&self.state) {
+            if let Some(undecided) = self.state.undecided() {
                 return Err(Error::Unavailable(format!(
                     "a temporary file is damaged: {undecided}"
                 )));
             }
-            if state::superseded(&self.state).is_some() {
+            if self.state.superseded().is_some() {
                 return Err(Error::Damaged(format!(
                     "slot {} replaces the state by one that is in another timeline",
                     link.slot
@@ -238,7 +238,7 @@ fn apply_until(state: &mut State, entry: Entry, revision: Revision) {
         return apply(state, &entry);
     }
     for command in entry.commands {
-        if state.revision() < revision && state::undecided(state).is_none() {
+        if state.revision() < revision && state.undecided().is_none() {
             let (epoch, clock) = (state.epoch(), entry.clock);
             apply(state, &Entry { epoch, clock, commands: vec![command], origins: Vec::new() });
         }

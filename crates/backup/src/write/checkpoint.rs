@@ -27,7 +27,7 @@ impl Pinned {
         }
 
         let pin = |state: &State| {
-            let is_whole = state::undecided(state).is_none() && state::superseded(state).is_none();
+            let is_whole = state.undecided().is_none() && state.superseded().is_none();
             is_whole.then(|| state.checkpoint())
         };
         let pinned = context.engine.inspect(pin).await;

@@ -37,7 +37,7 @@ pub fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
 /// Reads all values on disk, for a subcommand that needs the whole state and should fail before it
 /// writes anything.
 pub fn verified(state: State) -> Result<State, OpenError> {
-    let found = match state::undecided(&state) {
+    let found = match state.undecided() {
         Some(undecided) => Some(undecided.to_string()),
         None => StoredValues::of(&state.view()).damaged().next().map(|value| value.to_string()),
     };

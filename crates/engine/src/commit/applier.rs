@@ -99,7 +99,7 @@ impl Applier {
 
         let started = self.shared.clock.monotonic();
         let outcomes = self.state.apply(slot, entry);
-        if state::undecided(&self.state).is_some() {
+        if self.state.undecided().is_some() {
             // A command needs a value that is damaged, so the entry was applied only in part. None
             // of it is published.
             return outcomes;
@@ -146,7 +146,7 @@ impl Applier {
 
     /// Acts on the entry of a timeline. Runs before anything of it is published.
     fn timeline_applied(&self, outcome: &Outcome, times: EntryTimes) {
-        if state::superseded(&self.state).is_some() {
+        if self.state.superseded().is_some() {
             // The content of the new timeline is in its base, which only a start loads. Until then
             // a linearizable read would find the old content.
             self.shared.superseded.store(true, Ordering::Release);
@@ -246,7 +246,7 @@ impl Applier {
     pub(super) fn checkpoint_if_due(&mut self, is_leader: bool) {
         // Such a state stands at a slot whose entry it has not fully obeyed. A start from its
         // checkpoint would skip the rest.
-        if state::undecided(&self.state).is_some() || state::superseded(&self.state).is_some() {
+        if self.state.undecided().is_some() || self.state.superseded().is_some() {
             return;
         }
         self.checkpointer.consider(
@@ -288,7 +288,7 @@ impl Applier {
         if self.mover.is_running() {
             self.mover.finished().await;
         }
-        if self.shared.diverged.get().is_some() && state::superseded(&self.state).is_none() {
+        if self.shared.diverged.get().is_some() && self.state.superseded().is_none() {
             self.checkpointer.preserve(&self.state);
         }
     }

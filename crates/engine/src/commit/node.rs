@@ -53,7 +53,7 @@ impl Node {
         let next_slot = applier.state.slot().next();
         // A replay that has stopped at a damaged value leaves a state to which nothing more can be
         // applied.
-        let is_halted = state::undecided(&applier.state).is_some();
+        let is_halted = applier.state.undecided().is_some();
         Self {
             backlog: Backlog::default(),
             pipeline: Pipeline::new(Arc::clone(&shared), journal, next_slot),
@@ -180,7 +180,7 @@ impl Node {
         self.pipeline.next_slot = self.pipeline.next_slot.max(stored.slot.next());
         let outcomes = self.applier.apply(stored, entry, times, self.activity());
 
-        if let Some(undecided) = state::undecided(self.state()) {
+        if let Some(undecided) = self.state().undecided() {
             // The entry is committed, so it must be applied. Recovery can wait for a good copy;
             // this loop cannot.
             let error = self.stop(StopReason::Overtaken, undecided.to_string());
@@ -191,7 +191,7 @@ impl Node {
 
         // A timeline with a base replaces this state, so nothing more may be applied to it. The
         // commit loop ends the member only after the entry's own client has its response.
-        self.stopped |= state::superseded(self.state()).is_some();
+        self.stopped |= self.state().superseded().is_some();
         self.quota.applied(&self.shared.raising_alarm, &entry.commands, &outcomes);
         outcomes
     }
@@ -200,7 +200,7 @@ impl Node {
     /// again.
     pub(crate) fn respond(&mut self, append: InFlight, outcomes: Vec<Outcome>, durable: Duration) {
         assert_eq!(outcomes.len(), append.entry.commands.len());
-        if state::undecided(self.state()).is_some() {
+        if self.state().undecided().is_some() {
             return self.fail(append, &EngineError::outcome_unknown());
         }
         if is_void(&outcomes) {
@@ -279,7 +279,7 @@ impl Node {
 
     /// Checks the deadlines of leases, requests and checkpoints.
     pub(super) fn tick(&mut self, now: Duration) {
-        if state::undecided(self.state()).is_some() {
+        if self.state().undecided().is_some() {
             return;
         }
 
@@ -342,7 +342,7 @@ impl Node {
             self.shared.diverged.get_or_init(|| why.clone());
         }
 
-        if reason != StopReason::Removed && state::superseded(self.state()).is_none() {
+        if reason != StopReason::Removed && self.state().superseded().is_none() {
             tracing::error!(error = %why, "this member stops");
         }
 

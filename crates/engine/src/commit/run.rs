@@ -74,7 +74,7 @@ impl<C: Coordinator> CommitLoop<C> {
         let mut coordinator_tick = interval(C::TICK.unwrap_or(TICK));
         let shared = Arc::clone(&self.node.shared);
         loop {
-            if let Some(timeline) = state::superseded(self.node.state()) {
+            if let Some(timeline) = self.node.state().superseded() {
                 self.make_way_for(timeline);
                 break;
             }

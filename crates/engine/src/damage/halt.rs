@@ -7,7 +7,7 @@ use crate::values::DamageReport;
 /// The first report of a member that has recovered `state`. Logs the remedy if the replay has
 /// stopped early.
 pub(crate) fn report_at_start(state: &State) -> DamageReport {
-    let Some(undecided) = state::undecided(state) else { return DamageReport::default() };
+    let Some(undecided) = state.undecided() else { return DamageReport::default() };
     let why = format!(
         "{undecided}. Until that is resolved, only serializable reads of revision {} are served. \
          If the store has an archive, make it reachable and start the server again; otherwise \

@@ -308,7 +308,7 @@ impl Driver {
         let outcomes = node.apply(stored, entry, times);
         // The entry was applied only in part, and the member has stopped. No read may take the slot
         // for reached.
-        if state::undecided(node.state()).is_some() {
+        if node.state().undecided().is_some() {
             return outcomes;
         }
 

@@ -14,7 +14,7 @@ use encryption::Encryption;
 use journal::file::lacks_descriptors;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-use state::{KeyTable, ValueFile};
+use state::{KeyTable, ValueFile, ValueReadError};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::damage::FailedReads;
@@ -145,20 +145,19 @@ impl ValueFile for OpenFile {
         self.codec.id
     }
 
-    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
-        let path = self.path.display();
+    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError> {
         let mut block = vec![0; len as usize + self.codec.overhead()];
         if let Err(error) = self.read_at(offset.into(), &mut block) {
             // A lack of descriptors says nothing about the file.
             if !lacks_descriptors(&error) {
                 self.note_damage(offset);
             }
-            return Err(format!("cannot read {path} at byte {offset}: {error}"));
+            return Err(ValueReadError::Io { path: self.path.clone(), offset, error });
         }
 
         self.codec.decode(offset, block).ok_or_else(|| {
             self.note_damage(offset);
-            format!("{path} is damaged at byte {offset}: a block's checksum does not match")
+            ValueReadError::Checksum { path: self.path.clone(), offset }
         })
     }
 

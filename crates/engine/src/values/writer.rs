@@ -146,7 +146,7 @@ impl BlockWriter {
             Value::OnDisk { file, offset, len } => match file.read(offset, len) {
                 Ok(bytes) => self.push(&bytes)?,
                 Err(error) if damage.has_failed(file.id()) => {
-                    return Err(WriteError::Source(error));
+                    return Err(WriteError::Source(error.to_string()));
                 }
                 // Nothing keeps the mover from choosing this file again, so it has to pause.
                 Err(error) => return Err(io::Error::other(error).into()),

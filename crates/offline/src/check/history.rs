@@ -60,7 +60,7 @@ pub(super) async fn verify(
     match replayed {
         Ok(recovered) => {
             let folder = dir.join(super::CHECKPOINTS);
-            match state::undecided(&recovered.state) {
+            match recovered.state.undecided() {
                 Some(stop) => report.findings.push(values::undecided(&folder, stop, encryption)),
                 None => {
                     values::verify(&folder, &recovered.state, report, progress);

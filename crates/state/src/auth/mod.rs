@@ -4,13 +4,13 @@
 //! client knows.
 
 mod access;
-mod accounts;
+mod users_and_roles;
 mod range_permissions;
 mod store;
 mod tokens;
 mod user;
 
-pub(crate) use accounts::Accounts;
+pub(crate) use users_and_roles::UsersAndRoles;
 pub use store::Auth;
 pub(crate) use tokens::Tokens;
 pub use user::{ROOT, User};

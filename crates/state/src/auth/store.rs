@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::access::Access;
-use super::accounts::Accounts;
+use super::users_and_roles::UsersAndRoles;
 use super::tokens::Tokens;
 use super::user::{ROOT, User};
 use crate::command::{AuthChange, Command, Identity, Permission, TokenDigest, Txn};
@@ -21,13 +21,13 @@ const MAX_TOKENS: usize = 1 << 20;
 pub struct Auth {
     enabled: bool,
     revision: AuthRevision,
-    accounts: Accounts,
+    users_and_roles: UsersAndRoles,
     tokens: Tokens,
 }
 
 impl Default for Auth {
     fn default() -> Self {
-        Self::new(false, AuthRevision(1), Accounts::default(), Tokens::default())
+        Self::new(false, AuthRevision(1), UsersAndRoles::default(), Tokens::default())
     }
 }
 
@@ -35,10 +35,10 @@ impl Auth {
     pub(crate) const fn new(
         enabled: bool,
         revision: AuthRevision,
-        accounts: Accounts,
+        users_and_roles: UsersAndRoles,
         tokens: Tokens,
     ) -> Self {
-        Self { enabled, revision, accounts, tokens }
+        Self { enabled, revision, users_and_roles, tokens }
     }
 
     /// True if authentication is enabled.
@@ -56,23 +56,23 @@ impl Auth {
     /// A user.
     #[must_use]
     pub fn user(&self, name: &str) -> Option<&User> {
-        self.accounts.user(name)
+        self.users_and_roles.user(name)
     }
 
     /// All users, sorted by name.
     pub fn users(&self) -> impl Iterator<Item = (&Arc<str>, &User)> {
-        self.accounts.users()
+        self.users_and_roles.users()
     }
 
     /// The permissions of a role, sorted by key.
     #[must_use]
     pub fn role(&self, name: &str) -> Option<&[Permission]> {
-        self.accounts.role(name)
+        self.users_and_roles.role(name)
     }
 
     /// All roles and their permissions, sorted by name.
     pub fn roles(&self) -> impl Iterator<Item = (&Arc<str>, &[Permission])> {
-        self.accounts.roles()
+        self.users_and_roles.roles()
     }
 
     /// The user of a token.
@@ -233,6 +233,7 @@ impl Auth {
         if self.enabled && removes_root(change) {
             return Err(Refusal::InvalidAuthManagement);
         }
+
         let counts = match change {
             // As in etcd, this does not change the auth revision.
             AuthChange::Enable => return self.enable(),
@@ -249,8 +250,9 @@ impl Auth {
                 digests.iter().for_each(|digest| self.tokens.remove(digest));
                 return Ok(());
             }
-            change => self.accounts.change(change)?,
+            change => self.users_and_roles.change(change)?,
         };
+
         if let AuthChange::UserDelete { name } | AuthChange::UserChangePassword { name, .. } =
             change
         {
@@ -285,6 +287,9 @@ impl Auth {
         if self.user(user).is_none_or(|user| user.no_password) {
             return Err(Refusal::AuthFailed);
         }
+
+        // The password was checked outside the state machine. If it has been changed since, this
+        // token would outlive the change that revoked all others.
         if checked != self.revision {
             return Err(Refusal::AuthOldRevision);
         }

@@ -37,19 +37,6 @@ impl RangeQuery {
         key_given(&self.range.key)
     }
 
-    /// True if keys are left out because of their revisions.
-    #[must_use]
-    pub const fn has_filters(&self) -> bool {
-        self.min_mod_revision.0 != 0
-            || self.max_mod_revision.0 != 0
-            || self.min_create_revision.0 != 0
-            || self.max_create_revision.0 != 0
-    }
-
-    /// The greatest number of keys to return.
-    pub(crate) fn most_keys(&self) -> usize {
-        usize::try_from(self.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
-    }
 }
 
 impl Put {

@@ -20,7 +20,7 @@ const LONGEST: usize = 1 << 30;
 
 /// The content of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum BlockKind {
     Header = 1,
     Leases = 2,
     Records = 3,
@@ -32,7 +32,7 @@ pub(crate) enum Kind {
     Index = 19,
 }
 
-impl Kind {
+impl BlockKind {
     /// In the order of the blocks.
     const ALL: [Self; 9] = [
         Self::Header,
@@ -67,7 +67,7 @@ pub(crate) fn begin(capacity: usize) -> BytesMut {
 }
 
 /// Fills in the head.
-pub(crate) fn finish(mut out: BytesMut, kind: Kind) -> Bytes {
+pub(crate) fn finish(mut out: BytesMut, kind: BlockKind) -> Bytes {
     let length = out.len() - HEAD;
     assert!(length <= LONGEST, "a block has at most 1 GiB");
     out[0] = kind as u8;
@@ -83,11 +83,12 @@ fn checksum(head: &[u8], payload: &[u8]) -> u32 {
 
 /// Checks the block at the start of `bytes` and returns its kind and length. `None` if it is not
 /// complete yet. `offset` is its place in the checkpoint, for errors.
-pub(crate) fn first(bytes: &[u8], offset: usize) -> Result<Option<(Kind, usize)>, DecodeError> {
+pub(crate) fn first(bytes: &[u8], offset: usize) -> Result<Option<(BlockKind, usize)>, DecodeError> {
     if bytes.len() < HEAD {
         return Ok(None);
     }
-    let kind = Kind::of(bytes[0], offset)?;
+    let kind = BlockKind::of(bytes[0], offset)?;
+
     let length = (&bytes[1..5]).get_u32_le() as usize;
     if length > LONGEST {
         return Err(DecodeError::Damaged { what: "a block that is too long", offset });
@@ -95,6 +96,7 @@ pub(crate) fn first(bytes: &[u8], offset: usize) -> Result<Option<(Kind, usize)>
     if bytes.len() - HEAD < length {
         return Ok(None);
     }
+
     let (head, payload) = bytes[..HEAD + length].split_at(HEAD);
     if checksum(&head[..5], payload) != (&head[5..]).get_u32_le() {
         return Err(DecodeError::Damaged { what: "a block whose checksum does not match", offset });

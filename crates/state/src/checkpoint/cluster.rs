@@ -14,19 +14,23 @@ pub(super) fn encode(out: &mut impl BufMut, cluster: &Cluster) {
         fields::put_member(out, *member, urls);
     }
     fields::put_optional_version(out, cluster.downgrade);
+
     // Older versions can read a cluster without members only if nothing follows.
     if cluster.members.is_empty() {
         return;
     }
+
     put_unsigned(out, cluster.members.len() as u64);
     for (id, member) in &cluster.members {
         fields::put_member(out, *id, &member.peer_urls);
         encode_member(out, member);
     }
+
     put_unsigned(out, cluster.removed.len() as u64);
     cluster.removed.iter().for_each(|member| put_unsigned(out, member.0));
     put_unsigned(out, cluster.leader.0);
     fields::put_optional_version(out, cluster.version);
+
     // Likewise, programs of the first level do not know this field.
     if cluster.level > Level::FIRST {
         put_unsigned(out, u64::from(cluster.level.0));
@@ -81,6 +85,7 @@ fn decode_members(reader: &mut Reader<'_>, cluster: &mut Cluster) -> Result<(), 
             return reader.damaged("a member twice");
         }
     }
+
     if cluster.members.values().all(|member| member.learner) {
         return reader.damaged("a cluster without a voting member");
     }
@@ -90,6 +95,7 @@ fn decode_members(reader: &mut Reader<'_>, cluster: &mut Cluster) -> Result<(), 
             return reader.damaged("a removed member twice, or still a member");
         }
     }
+
     cluster.leader = MemberId(reader.unsigned()?);
     cluster.version = fields::optional_version(reader)?;
     if reader.remaining() > 0 {

@@ -50,7 +50,7 @@ use crate::ids::{Epoch, LeaseId, ModRevision, Revision, Slot, Timestamp};
 use crate::mvcc::{DamagedValue, KvRef, StoredValues, View};
 use crate::outcome::{Alarm, Refusal};
 use crate::version::Level;
-use block::Kind;
+use block::BlockKind;
 
 pub use streamed::{StreamError, StreamedCheckpoint};
 
@@ -156,6 +156,7 @@ impl Checkpoint {
             put_signed(&mut bytes, id.0);
             put_signed(&mut bytes, *ttl);
         }
+
         if let Some(auth) = &self.auth {
             auth::encode(&mut bytes, auth);
         }
@@ -165,7 +166,7 @@ impl Checkpoint {
         crc32c::crc32c(&bytes)
     }
 
-    /// Position, epoch, clock, revisions and alarms.
+    /// Slot, epoch, clock, revisions and alarms.
     fn encode_head(&self, out: &mut impl BufMut) {
         put_unsigned(out, self.slot.0);
         put_unsigned(out, self.epoch.0);
@@ -202,6 +203,8 @@ impl Checkpoint {
         Chunks { checkpoint: self, stage: Stage::Header, digest: Some(Box::new(digest)) }
     }
 
+    /// The lowest format that can hold this state, so that older programs can read as much as
+    /// possible.
     fn format(&self) -> u64 {
         if self.cluster.level() > Level::FIRST {
             FOURTH_FORMAT
@@ -225,21 +228,22 @@ impl Checkpoint {
         out.put_slice(MAGIC);
         put_unsigned(&mut out, format);
         self.encode_head(&mut out);
-        block::finish(out, Kind::Header)
+        block::finish(out, BlockKind::Header)
     }
 
     fn auth_block(&self) -> Option<Bytes> {
         let mut out = block::begin(1024);
         auth::encode(&mut out, self.auth.as_ref()?);
-        Some(block::finish(out, Kind::Auth))
+        Some(block::finish(out, BlockKind::Auth))
     }
 
     fn cluster_block(&self) -> Option<Bytes> {
         let mut out = block::begin(256);
         cluster::encode(&mut out, &self.cluster);
-        (!self.cluster.is_default()).then(|| block::finish(out, Kind::Cluster))
+        (!self.cluster.is_default()).then(|| block::finish(out, BlockKind::Cluster))
     }
 
+    /// One block of the leases from the index `from` on, and the index of the first that is left.
     fn lease_block(&self, from: usize) -> (Bytes, usize) {
         let mut out = block::begin(BLOCK.min(16 + 20 * (self.leases.len() - from)));
         let mut next = from;
@@ -249,7 +253,7 @@ impl Checkpoint {
             put_signed(&mut out, ttl);
             next += 1;
         }
-        (block::finish(out, Kind::Leases), next)
+        (block::finish(out, BlockKind::Leases), next)
     }
 
     pub(crate) fn trailer(&self, records: u64, digest: Digest) -> Bytes {
@@ -258,7 +262,7 @@ impl Checkpoint {
         put_unsigned(&mut out, self.leases.len() as u64);
         out.put_u32_le(digest.keys);
         out.put_u32_le(digest.rest);
-        block::finish(out, Kind::Trailer)
+        block::finish(out, BlockKind::Trailer)
     }
 }
 
@@ -327,6 +331,7 @@ impl Iterator for Chunks<'_> {
                         record_block(rest, count).inspect_err(|_| self.stage = Stage::Done),
                     );
                 }
+
                 let count = *count;
                 self.stage = Stage::Done;
                 let digest =
@@ -349,5 +354,5 @@ fn record_block<'a>(
         record::encode(&mut out, &mut last, &kv, &kv.read_value()?);
         *count += 1;
     }
-    Ok(block::finish(out, Kind::Records))
+    Ok(block::finish(out, BlockKind::Records))
 }

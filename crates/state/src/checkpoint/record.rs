@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! flags           1 tombstone, 2 has a lease
-//! u               revision, as the distance from the record before it in this block (from 0 for the first)
+//! u               revision, as the distance from the record before it in this block
+//!                 (from 0 for the first)
 //! u               sub revision
 //! string          key
 //! string          value               )

@@ -11,7 +11,7 @@ use std::hash::BuildHasherDefault;
 
 use bytes::{Bytes, BytesMut};
 
-use super::block::{self, Kind};
+use super::block::{self, BlockKind};
 use super::{BLOCK, Checkpoint, record};
 use crate::digest::Digest;
 use crate::ids::{LeaseId, ModRevision, Revision};
@@ -38,16 +38,27 @@ impl fmt::Display for StreamError {
 
 impl std::error::Error for StreamError {}
 
-/// Two hashes of a key with random seeds. They identify it, since no two keys have the same pair.
-type Fingerprint = (u64, u64);
+/// Two hashes of a key with random seeds. They stand for the key, since two keys are all but
+/// certain to differ in one of them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Fingerprint {
+    first: u64,
+    second: u64,
+}
 
 /// The records up to the compacted revision, one for each key.
 #[derive(Default)]
 struct OldRecords {
-    /// The second hash of each key and the index of its record, by the first hash.
-    keys: HashMap<u64, (u64, usize), BuildHasherDefault<IdentityHasher>>,
+    /// The keys by their first hash.
+    keys: HashMap<u64, OldKey, BuildHasherDefault<IdentityHasher>>,
     /// For each record: whether it is still the newest version of an existing key.
     newest: Vec<bool>,
+}
+
+struct OldKey {
+    second_hash: u64,
+    /// The index of its record in [`OldRecords::newest`].
+    record: usize,
 }
 
 /// Encodes a checkpoint from records. Call [`StreamedCheckpoint::first_blocks`]; then
@@ -116,12 +127,15 @@ impl StreamedCheckpoint {
         if !revisions.contains(&at.main) || at.sub >= MAX_CHANGES {
             return Err(StreamError::Invalid(LoadError::OutOfBounds(at)));
         }
-        (self.last, self.last_exists) = (at, !kv.tombstone);
+
+        self.last = at;
+        self.last_exists = !kv.tombstone;
         if at.main <= self.compacted {
             self.add_old(kv)?;
         } else {
             self.add_new(kv);
         }
+
         record::encode(&mut self.open, &mut self.last_in_block, kv, &kv.value.read());
         self.count += 1;
         Ok((self.open.len() >= BLOCK).then(|| self.close()))
@@ -130,20 +144,25 @@ impl StreamedCheckpoint {
     fn close(&mut self) -> Bytes {
         self.last_in_block = ModRevision::default();
         let next = block::begin(BLOCK + BLOCK / 16);
-        block::finish(std::mem::replace(&mut self.open, next), Kind::Records)
+        block::finish(std::mem::replace(&mut self.open, next), BlockKind::Records)
     }
 
     fn fingerprint(&self, key: &[u8]) -> Fingerprint {
         let [one, other] = &self.hashes;
-        (one(key), other(key))
+        Fingerprint { first: one(key), second: other(key) }
     }
 
     fn add_old(&mut self, kv: &KvRef<'_>) -> Result<(), StreamError> {
         let fingerprint = self.fingerprint(kv.key);
-        let before = self.old.keys.insert(fingerprint.0, (fingerprint.1, self.old.newest.len()));
+        let key = OldKey { second_hash: fingerprint.second, record: self.old.newest.len() };
+
+        // A second record of a key, or an older tombstone, shows an unfinished compaction. Two keys
+        // with the same first hash end here too, which costs only time.
+        let before = self.old.keys.insert(fingerprint.first, key);
         if before.is_some() || (kv.tombstone && kv.mod_revision < self.compacted) {
             return Err(StreamError::NeedsState);
         }
+
         self.old.newest.push(!kv.tombstone);
         // A tombstone exactly at the compacted revision is retained, but HashKV leaves it out.
         if !kv.tombstone {
@@ -159,10 +178,10 @@ impl StreamedCheckpoint {
             return;
         }
         let fingerprint = self.fingerprint(kv.key);
-        if let Some((_, nth)) =
-            self.old.keys.get(&fingerprint.0).filter(|(other, _)| *other == fingerprint.1)
+        if let Some(old) = self.old.keys.get(&fingerprint.first)
+            && old.second_hash == fingerprint.second
         {
-            self.old.newest[*nth] = false;
+            self.old.newest[old.record] = false;
         }
         self.track_lease(kv, fingerprint);
     }
@@ -208,15 +227,18 @@ impl StreamedCheckpoint {
     /// [`StreamError::NeedsState`].
     pub fn finish(mut self) -> Result<(Vec<Bytes>, Digest, u64), StreamError> {
         assert_eq!(self.second_pass, self.old.newest.len(), "the second pass is complete");
+
         // If no key exists, HashKV covers all old records.
         let any_exists = self.last_exists || self.old_hasher.records() > 0;
         if !any_exists && !self.old.newest.is_empty() {
             return Err(StreamError::NeedsState);
         }
+
         let mut blocks = Vec::with_capacity(2);
         if self.open.len() > block::HEAD {
             blocks.push(self.close());
         }
+
         let keys = self.old_hasher.followed_by(self.new_hasher);
         let digest = Digest { keys, rest: self.checkpoint.digest_of_rest() };
         blocks.push(self.checkpoint.trailer(self.count, digest));

@@ -117,7 +117,8 @@ pub(crate) fn start(reader: &mut Reader<'_>) -> Result<Start, DecodeError> {
 /// first.
 pub(crate) fn level(reader: &mut Reader<'_>) -> Result<Level, DecodeError> {
     let offset = reader.offset();
-    let (found, understood) = (reader.unsigned()?, u64::from(Level::NEWEST.0));
+    let found = reader.unsigned()?;
+    let understood = u64::from(Level::NEWEST.0);
     match u32::try_from(found) {
         Ok(level) if found <= understood && level > Level::FIRST.0 => Ok(Level(level)),
         Ok(_) if found <= understood => reader.damaged("a level that is never stored"),
@@ -146,7 +147,8 @@ fn put_version(out: &mut impl BufMut, version: ClusterVersion) {
 }
 
 fn version(reader: &mut Reader<'_>) -> Result<ClusterVersion, DecodeError> {
-    let (major, minor) = (reader.unsigned()?, reader.unsigned()?);
+    let major = reader.unsigned()?;
+    let minor = reader.unsigned()?;
     if major.max(minor) > MAX_VERSION {
         return reader.damaged("a version out of range");
     }

@@ -8,6 +8,7 @@ pub(crate) mod fields;
 use std::fmt;
 use std::sync::Arc;
 
+pub(crate) use basics::varint::put as put_unsigned;
 use bytes::{BufMut, Bytes};
 
 /// The reason for which bytes could not be decoded.
@@ -173,14 +174,6 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// LEB128: seven bits in each byte, lowest first; the top bit is set in all bytes but the last.
-pub(crate) fn put_unsigned(out: &mut impl BufMut, mut value: u64) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
-}
 
 /// Zigzag encoding, as in protobuf: small numbers of either sign are short.
 pub(crate) fn put_signed(out: &mut impl BufMut, value: i64) {

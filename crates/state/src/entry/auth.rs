@@ -61,7 +61,8 @@ pub(super) fn decode_identity(
 ) -> Result<Option<Identity>, DecodeError> {
     match tag {
         tag::AS_USER => {
-            let (name, auth_revision) = (reader.name()?, AuthRevision(reader.unsigned()?));
+            let name = reader.name()?;
+            let auth_revision = AuthRevision(reader.unsigned()?);
             Ok(Some(Identity::User { name, auth_revision }))
         }
         tag::AS_SERVER => Ok(Some(Identity::Server)),
@@ -123,7 +124,8 @@ pub(super) fn decode(reader: &mut Reader<'_>) -> Result<AuthChange, DecodeError>
         kind::ENABLE => AuthChange::Enable,
         kind::DISABLE => AuthChange::Disable,
         kind::USER_ADD => {
-            let (name, no_password) = (reader.name()?, reader.flag()?);
+            let name = reader.name()?;
+            let no_password = reader.flag()?;
             AuthChange::UserAdd { name, password: password(reader)?, no_password }
         }
         kind::USER_DELETE => AuthChange::UserDelete { name: reader.name()? },
@@ -139,15 +141,18 @@ pub(super) fn decode(reader: &mut Reader<'_>) -> Result<AuthChange, DecodeError>
         kind::ROLE_ADD => AuthChange::RoleAdd { name: reader.name()? },
         kind::ROLE_DELETE => AuthChange::RoleDelete { name: reader.name()? },
         kind::ROLE_GRANT_PERMISSION => {
-            let (role, permission) = (reader.name()?, fields::permission(reader)?);
+            let role = reader.name()?;
+            let permission = fields::permission(reader)?;
             AuthChange::RoleGrantPermission { role, permission }
         }
         kind::ROLE_REVOKE_PERMISSION => {
-            let (role, range) = (reader.name()?, fields::key_range(reader)?);
+            let role = reader.name()?;
+            let range = fields::key_range(reader)?;
             AuthChange::RoleRevokePermission { role, range }
         }
         kind::TOKEN_ISSUE => {
-            let (user, digest) = (reader.name()?, fields::token_digest(reader)?);
+            let user = reader.name()?;
+            let digest = fields::token_digest(reader)?;
             let auth_revision = AuthRevision(reader.unsigned()?);
             AuthChange::TokenIssue { user, digest, auth_revision }
         }
@@ -156,7 +161,8 @@ pub(super) fn decode(reader: &mut Reader<'_>) -> Result<AuthChange, DecodeError>
         }
         0 => return reader.damaged("an auth change without a kind"),
         found => {
-            let (found, understood) = (u64::from(found), u64::from(kind::GREATEST));
+            let found = u64::from(found);
+            let understood = u64::from(kind::GREATEST);
             return Err(DecodeError::Newer { what: "auth change", found, understood, offset });
         }
     })

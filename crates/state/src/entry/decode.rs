@@ -17,7 +17,9 @@ pub(super) fn origin(reader: &mut Reader<'_>, at: usize) -> Result<Option<Origin
     }
     reader.byte()?;
     let member = MemberId(reader.unsigned()?);
-    let (session, first, count) = (reader.unsigned()?, reader.unsigned()?, reader.unsigned()?);
+    let session = reader.unsigned()?;
+    let first = reader.unsigned()?;
+    let count = reader.unsigned()?;
     if count == 0 || count > reader.remaining() as u64 || first.checked_add(count).is_none() {
         return reader.damaged("an impossible origin");
     }
@@ -78,7 +80,8 @@ fn tagged(reader: &mut Reader<'_>, tag: u8, at: usize) -> Result<Command, Decode
         tag::MEMBER_PROMOTE => Command::MemberPromote { member: MemberId(reader.unsigned()?) },
         tag::MEMBER_PUBLISH => {
             let (member, client_urls) = fields::member(reader)?;
-            let (name, (version, level)) = (fields::text(reader)?, fields::supported(reader)?);
+            let name = fields::text(reader)?;
+            let (version, level) = fields::supported(reader)?;
             Command::MemberPublish { member, name, client_urls, version, level }
         }
         tag::LEASE_RENEW => {
@@ -102,7 +105,8 @@ fn unknown(found: u8, offset: usize) -> DecodeError {
     if tag::is_known(found) {
         return DecodeError::Damaged { what: "a command in the wrong place", offset };
     }
-    let (found, understood) = (u64::from(found), u64::from(tag::GREATEST));
+    let found = u64::from(found);
+    let understood = u64::from(tag::GREATEST);
     DecodeError::Newer { what: "command", found, understood, offset }
 }
 

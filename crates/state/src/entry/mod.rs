@@ -251,12 +251,15 @@ impl Entry {
             return Err(DecodeError::Damaged { what: "format 0", offset: 1 });
         }
         if format > FORMAT {
-            let (found, understood) = (u64::from(format), u64::from(FORMAT));
+            let found = u64::from(format);
+            let understood = u64::from(FORMAT);
             return Err(DecodeError::Newer { what: "entry format", found, understood, offset: 1 });
         }
+
         let epoch = Epoch(reader.unsigned()?);
         let clock = Timestamp(reader.unsigned()?);
-        let (mut commands, mut origins) = (Vec::new(), Vec::new());
+        let mut commands = Vec::new();
+        let mut origins = Vec::new();
         loop {
             if let Some(origin) = decode::origin(&mut reader, commands.len())? {
                 origins.push(origin);
@@ -264,6 +267,9 @@ impl Entry {
             let Some(command) = decode::command(&mut reader)? else { break };
             commands.push(command);
         }
+
+        // Each run of forwarded commands must end before the next one begins, and the last one with
+        // the entry.
         let ends = origins.iter().map(|origin: &Origin| origin.at as u64 + origin.count);
         let begins = origins.iter().skip(1).map(|origin| origin.at as u64);
         if ends.zip(begins.chain([commands.len() as u64])).any(|(end, begin)| end > begin) {

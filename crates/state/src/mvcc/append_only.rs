@@ -1,8 +1,15 @@
 //! A byte buffer to which one owner appends records while any number of threads read the published
 //! ones.
 //!
-//! Records grow from the front, and a table with an entry for each record grows from the back, so
-//! no space is lost whatever the size of the records. This is the only unsafe code of the crate.
+//! Records grow from the front, and a table with a locator for each record grows from the back, so
+//! no space is lost whatever the size of the records:
+//!
+//! ```text
+//! | record 0 | record 1 | record 2 |    free    | locator 2 | locator 1 | locator 0 |
+//! ```
+//!
+//! The buffer never moves or grows, and no byte is written twice. That is what lets a reader go
+//! without a lock. This is the only unsafe code of the crate.
 #![allow(unsafe_code)]
 
 use std::cell::UnsafeCell;
@@ -10,7 +17,7 @@ use std::mem::MaybeUninit;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::mark::{Mark, Width};
+use super::locator::{Locator, RelativeRevision, Width};
 
 type Cell = UnsafeCell<MaybeUninit<u8>>;
 
@@ -43,35 +50,35 @@ impl Buffer {
         self.cells.len()
     }
 
-    /// The bytes that the table would take in addition if its entries were wide.
+    /// The bytes that the table would take in addition if its locators were wide.
     pub(super) fn saved(&self) -> usize {
         self.len() * self.width.saved()
     }
 
-    /// The bytes of the published records, without their table entries.
+    /// The bytes of the published records, without their locators.
     pub(super) fn used(&self) -> usize {
-        self.len().checked_sub(1).map_or(0, |last| self.mark(last).end as usize)
+        self.len().checked_sub(1).map_or(0, |last| self.locator(last).end as usize)
     }
 
-    /// The relative revision of record `slot`.
-    pub(super) fn at(&self, slot: usize) -> (u32, u32) {
-        self.mark(slot).at
+    /// The relative revision of record `row`.
+    pub(super) fn at(&self, row: usize) -> RelativeRevision {
+        self.locator(row).at
     }
 
-    /// The bytes of record `slot`.
-    pub(super) fn record(&self, slot: usize) -> &[u8] {
-        let start = if slot == 0 { 0 } else { self.mark(slot - 1).end as usize };
-        let end = self.mark(slot).end as usize;
+    /// The bytes of record `row`.
+    pub(super) fn record(&self, row: usize) -> &[u8] {
+        let start = if row == 0 { 0 } else { self.locator(row - 1).end as usize };
+        let end = self.locator(row).end as usize;
         self.published_bytes(start, end - start)
     }
 
-    fn mark(&self, slot: usize) -> Mark {
-        assert!(slot < self.len(), "record {slot} is not published");
+    fn locator(&self, row: usize) -> Locator {
+        assert!(row < self.len(), "record {row} is not published");
         let bytes = self.width.bytes();
-        self.width.decode(self.published_bytes(self.cells.len() - (slot + 1) * bytes, bytes))
+        self.width.decode(self.published_bytes(self.cells.len() - (row + 1) * bytes, bytes))
     }
 
-    /// The bytes must belong to a published record or to its table entry; `record` and `mark`
+    /// The bytes must belong to a published record or to its locator; `record` and `locator`
     /// ensure that.
     fn published_bytes(&self, from: usize, len: usize) -> &[u8] {
         let cells = &self.cells[from..from + len];
@@ -87,7 +94,7 @@ impl Appender {
         Self::with_width(capacity, Width::Wide)
     }
 
-    /// An empty buffer for records whose table entries `width` can hold.
+    /// An empty buffer for records whose locators `width` can hold.
     pub(super) fn with_width(capacity: usize, width: Width) -> Self {
         assert!(u32::try_from(capacity).is_ok(), "a segment has less than 4 GiB");
         let cells = Box::<[Cell]>::new_uninit_slice(capacity);
@@ -110,24 +117,29 @@ impl Appender {
 
     /// Publishes a record, the concatenation of `parts`, with the relative revision `at`. It must
     /// fit.
-    pub(super) fn push(&mut self, at: (u32, u32), parts: [&[u8]; 3]) {
+    pub(super) fn push(&mut self, at: RelativeRevision, parts: [&[u8]; 3]) {
         let len = parts.iter().map(|part| part.len()).sum();
         assert!(self.fits(len), "the record fits into the segment");
-        let slot = self.buffer.len();
+
+        let row = self.buffer.len();
         for part in parts {
             self.write(self.used, part);
             self.used += part.len();
         }
+
         let width = self.buffer.width;
-        let mark = width.encode(Mark { at, end: self.used as u32 });
-        self.write(self.buffer.capacity() - (slot + 1) * width.bytes(), &mark[..width.bytes()]);
-        self.buffer.published.store(slot as u32 + 1, Ordering::Release);
+        let locator = width.encode(Locator { at, end: self.used as u32 });
+        self.write(self.buffer.capacity() - (row + 1) * width.bytes(), &locator[..width.bytes()]);
+
+        // This comes last: a reader that sees the new count then also sees the record and its
+        // locator.
+        self.buffer.published.store(row as u32 + 1, Ordering::Release);
     }
 
     fn write(&mut self, from: usize, bytes: &[u8]) {
         let cells = &self.buffer.cells[from..from + bytes.len()];
         // SAFETY: the cells lie in bounds (sliced above) and are not published: `push` writes
-        // records from `used` on and one table entry below the last, and `fits` keeps the two
+        // records from `used` on and one locator below the last, and `fits` keeps the two
         // apart. So no reader accesses them, `&mut self` excludes another writer, and `bytes`
         // cannot overlap them, because no slice of unpublished cells exists.
         unsafe {
@@ -139,28 +151,32 @@ impl Appender {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mark::MARK_BYTES;
+    use super::super::locator::LOCATOR_BYTES;
     use super::*;
+
+    const fn at(main: u32, sub: u32) -> RelativeRevision {
+        RelativeRevision { main, sub }
+    }
 
     #[test]
     fn records_are_read_as_they_were_pushed() {
         let mut appender = Appender::new(100);
-        appender.push((0, 1), [b"a", b"bc", b""]);
-        appender.push((7, 2), [b"", b"", b""]);
-        appender.push((9, 3), [b"x", b"y", b"z"]);
+        appender.push(at(0, 1), [b"a", b"bc", b""]);
+        appender.push(at(7, 2), [b"", b"", b""]);
+        appender.push(at(9, 3), [b"x", b"y", b"z"]);
         let buffer = appender.buffer();
         assert_eq!(buffer.len(), 3);
-        assert_eq!((buffer.record(0), buffer.at(0)), (&b"abc"[..], (0, 1)));
-        assert_eq!((buffer.record(1), buffer.at(1)), (&b""[..], (7, 2)));
-        assert_eq!((buffer.record(2), buffer.at(2)), (&b"xyz"[..], (9, 3)));
+        assert_eq!((buffer.record(0), buffer.at(0)), (&b"abc"[..], at(0, 1)));
+        assert_eq!((buffer.record(1), buffer.at(1)), (&b""[..], at(7, 2)));
+        assert_eq!((buffer.record(2), buffer.at(2)), (&b"xyz"[..], at(9, 3)));
     }
 
     #[test]
     fn a_buffer_is_used_to_the_last_byte() {
-        let mut appender = Appender::new(2 * (MARK_BYTES + 4));
-        appender.push((0, 0), [b"1234", b"", b""]);
+        let mut appender = Appender::new(2 * (LOCATOR_BYTES + 4));
+        appender.push(at(0, 0), [b"1234", b"", b""]);
         assert!(appender.fits(4) && !appender.fits(5));
-        appender.push((1, 0), [b"5678", b"", b""]);
+        appender.push(at(1, 0), [b"5678", b"", b""]);
         assert!(!appender.fits(0));
         assert_eq!(appender.buffer().record(0), b"1234");
         assert_eq!(appender.buffer().record(1), b"5678");
@@ -175,23 +191,23 @@ mod tests {
     #[test]
     fn readers_see_whole_records_while_the_writer_appends() {
         let records: u32 = if cfg!(miri) { 50 } else { 5_000 };
-        let mut appender = Appender::new(records as usize * (MARK_BYTES + 8));
+        let mut appender = Appender::new(records as usize * (LOCATOR_BYTES + 8));
         let buffer = Arc::clone(appender.buffer());
         let reader = std::thread::spawn(move || {
             let mut seen = 0;
             while seen < records {
                 let len = buffer.len() as u32;
-                for slot in seen.saturating_sub(3)..len {
-                    let bytes = slot.to_le_bytes();
-                    assert_eq!(buffer.at(slot as usize), (slot, !slot));
-                    assert_eq!(buffer.record(slot as usize), [bytes, bytes].concat());
+                for row in seen.saturating_sub(3)..len {
+                    let bytes = row.to_le_bytes();
+                    assert_eq!(buffer.at(row as usize), at(row, !row));
+                    assert_eq!(buffer.record(row as usize), [bytes, bytes].concat());
                 }
                 seen = len;
             }
         });
-        for slot in 0..records {
-            let bytes = slot.to_le_bytes();
-            appender.push((slot, !slot), [&bytes, &bytes, b""]);
+        for row in 0..records {
+            let bytes = row.to_le_bytes();
+            appender.push(at(row, !row), [&bytes, &bytes, b""]);
         }
         reader.join().expect("the reader saw only whole records");
     }

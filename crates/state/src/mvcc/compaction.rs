@@ -1,9 +1,15 @@
 //! Compaction. A compacted revision is unreadable at once; its records are removed in small steps
 //! afterwards. Nothing outside of this folder depends on how far that has got.
 //!
-//! First each record up to the compacted revision marks the one that it superseded as dead. Then
-//! segments with many dead records are rewritten: those in memory here, those on disk by a move
-//! (`layout`).
+//! The work has two phases. First each record up to the compacted revision is visited, and the one
+//! that it superseded is dead. That costs time for the changes since the last compaction, not for
+//! the keys that have stayed as they were. Then segments with many dead records are rewritten:
+//! those in memory here, those on disk by a move (`layout`).
+//!
+//! No readable revision needs a dead record. A read at the compacted revision or later follows a
+//! key's changes back and stops, at the latest, at the last one up to the compacted revision, which
+//! nothing up to there has superseded. If that is an older tombstone it is removed too, and a read
+//! that finds nothing concludes the same: the key did not exist.
 
 use super::history::{History, SEGMENT_BYTES};
 use super::index::Index;
@@ -17,14 +23,14 @@ pub(super) const MERGE_SEGMENTS: usize = 8;
 /// The compacted revision, and the progress of removing what is older.
 pub(super) struct Compaction {
     revision: Revision,
-    /// The next record whose predecessor to mark. Starts at the previous compacted revision: a
+    /// The next record to visit. Starts at the previous compacted revision: a
     /// tombstone exactly at that is kept until the next compaction.
     cursor: ModRevision,
     /// The next segment that may be worth rewriting; `None` if nothing is left to do.
     sweep: Option<usize>,
     /// True once the records up to `revision` have been visited. One revision may have millions, so
     /// they must not be visited again for each segment that is rewritten.
-    is_marked: bool,
+    has_found_dead: bool,
     /// The memory of the tombstones at `revision` that have been visited.
     kept_deletions: u64,
 }
@@ -35,7 +41,7 @@ impl Default for Compaction {
             revision: Revision::NEVER_COMPACTED,
             cursor: ModRevision::default(),
             sweep: None,
-            is_marked: true,
+            has_found_dead: true,
             kept_deletions: 0,
         }
     }
@@ -55,7 +61,7 @@ impl Compaction {
     pub(super) fn resume(revision: Revision, cursor: ModRevision) -> Self {
         // The tombstones at `revision` are counted from the first one.
         let cursor = cursor.min(ModRevision { main: revision, sub: 0 });
-        Self { revision, cursor, sweep: Some(0), is_marked: false, kept_deletions: 0 }
+        Self { revision, cursor, sweep: Some(0), has_found_dead: false, kept_deletions: 0 }
     }
 
     pub(super) const fn kept_deletions(&self) -> u64 {
@@ -83,6 +89,7 @@ impl Compaction {
         if revision > newest {
             return Err(Refusal::FutureRevision);
         }
+
         // The tombstones that were kept at the previous revision can go now, also if it was not
         // finished.
         let kept = ModRevision { main: self.revision.max(Revision(0)), sub: 0 };
@@ -107,17 +114,21 @@ impl Compaction {
     /// is left to do.
     pub(super) fn step(&mut self, history: &mut History, index: &mut Index, budget: usize) -> bool {
         let Some(sweep) = self.sweep else { return false };
-        if !self.is_marked && self.mark(history, index, budget) {
+        if !self.has_found_dead && self.find_dead(history, index, budget) {
             return true;
         }
+
         self.sweep = rewrite_next(history, sweep);
         self.sweep.is_some()
     }
 
-    /// Marks the records that others up to the compacted revision superseded. Returns whether some
+    /// Finds the records that others up to the compacted revision superseded. Returns whether some
     /// are left to visit.
-    fn mark(&mut self, history: &mut History, index: &mut Index, budget: usize) -> bool {
+    fn find_dead(&mut self, history: &mut History, index: &mut Index, budget: usize) -> bool {
         let end = self.revision;
+
+        // A clone, so that records can be read while `history` is changed. No segment is replaced
+        // within this step.
         let records = history.segments().clone();
         let mut next = records.lower_bound(self.cursor);
         for _ in 0..budget {
@@ -125,19 +136,24 @@ impl Compaction {
             let Some((location, record)) = record.filter(|(_, kv)| kv.mod_revision <= end) else {
                 // The next compaction begins with the tombstones at this revision.
                 self.cursor = ModRevision { main: end, sub: 0 };
-                self.is_marked = true;
+                self.has_found_dead = true;
                 return false;
             };
+
             if let Some(previous) = record.previous {
-                history.mark_dead(previous);
+                history.set_dead(previous);
             }
+
+            // A tombstone exactly at the compacted revision stays. A watch may start at that
+            // revision and would otherwise miss the deletion without being told.
             if record.tombstone && record.mod_revision < end {
                 remove_tombstone(history, index, record.key, record.at());
             }
             if record.tombstone && record.mod_revision == end {
-                let bytes = records.as_slice()[location.segment()].size_of(location.slot());
+                let bytes = records.as_slice()[location.segment()].size_of(location.row());
                 self.kept_deletions += bytes as u64 + INDEX_BYTES;
             }
+
             self.cursor = record.at().successor();
             next = records.after(location);
         }
@@ -147,18 +163,24 @@ impl Compaction {
 
 fn remove_tombstone(history: &mut History, index: &mut Index, key: &[u8], tombstone: ModRevision) {
     let records = history.segments();
+
+    // If the key has been created again, the index refers to that newer version and must keep it.
     if index.get(key, records).is_some_and(|newest| newest.at == tombstone) {
         index.remove(key, records);
     }
-    history.mark_dead(tombstone);
+    history.set_dead(tombstone);
 }
 
 /// Rewrites the next segments with many dead records, from segment `from` on. Returns where to
 /// continue.
 fn rewrite_next(history: &mut History, from: usize) -> Option<usize> {
     let rewritable = history.rewritable();
-    let (from, sealed) = (from.max(rewritable.start), rewritable.end);
+    let from = from.max(rewritable.start);
+    let sealed = rewritable.end;
     let first = (from..sealed).find(|segment| is_sparse(history, *segment))?;
+
+    // Neighbours that are sparse or small are merged in, so that compactions do not leave ever more
+    // small segments.
     let mut live = history.live_bytes(first);
     let mut end = first + 1;
     while end < sealed && end - first < MERGE_SEGMENTS && history.are_close(first, end) {
@@ -170,6 +192,7 @@ fn rewrite_next(history: &mut History, from: usize) -> Option<usize> {
         live += more;
         end += 1;
     }
+
     history.rewrite(first, end);
     Some(first)
 }

@@ -44,6 +44,7 @@ impl Count {
             let walk = Walk::new(range.clone(), before, Direction::Ascending);
             return Self { keys: 0, rest: Rest::Visit(walk) };
         }
+
         let rest = Rest::Undo { range: range.clone(), next: before, last: versions.revision };
         Self { keys: indexed.live.into(), rest }
     }

@@ -5,6 +5,8 @@
 //! revision at which etcd has compacted since it started, etcd repeats the hash from before that
 //! compaction. Here the current state counts, as in an etcd that was restarted.
 
+use basics::varint;
+
 use super::events::Events;
 use super::lookup::Lookup;
 use super::record::KvRef;
@@ -43,6 +45,7 @@ pub(super) fn older(versions: &Versions, revision: Revision) -> RecordHasher {
         && Lookup::new(versions, &KeyRange::everything(), revision).keys().next().is_none();
     let visible_at = if is_empty { compacted } else { revision };
     let visible = Visible::new(versions, compacted, visible_at);
+
     let mut hasher = RecordHasher::new();
     let old = Events::new(versions, Revision(0));
     for kv in old.take_while(|kv| kv.mod_revision <= compacted.min(revision)) {
@@ -105,6 +108,7 @@ impl RecordHasher {
             return;
         };
 
+        // The key in etcd's bucket.
         let out = &mut self.buffer;
         out.extend_from_slice(&kv.mod_revision.0.to_be_bytes());
         out.push(b'_');
@@ -112,6 +116,8 @@ impl RecordHasher {
         if kv.tombstone {
             out.push(b't');
         }
+
+        // The value in etcd's bucket: an `mvccpb.KeyValue`, with the numbers of its fields.
         length(out, 1, kv.key.len());
         out.extend_from_slice(kv.key);
         if !kv.tombstone {
@@ -128,6 +134,7 @@ impl RecordHasher {
             }
             number(&mut self.buffer, 6, kv.lease.0);
         }
+
         self.records += 1;
         if self.buffer.len() >= BUFFER {
             self.flush();
@@ -157,7 +164,7 @@ impl RecordHasher {
 fn number(out: &mut Vec<u8>, field: u8, value: i64) {
     if value != 0 {
         out.push(field << 3);
-        varint(out, value as u64);
+        varint::put(out, value as u64);
     }
 }
 
@@ -165,14 +172,6 @@ fn number(out: &mut Vec<u8>, field: u8, value: i64) {
 fn length(out: &mut Vec<u8>, field: u8, len: usize) {
     if len > 0 {
         out.push(field << 3 | 2);
-        varint(out, len as u64);
+        varint::put(out, len as u64);
     }
-}
-
-fn varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
 }

@@ -1,4 +1,10 @@
 //! History: the records of all versions in revision order, as their one writer owns them.
+//!
+//! Only the last segment is appended to. Every other change replaces a run of segments by a new
+//! one, so a reader that holds a clone of the list never sees a record change or disappear.
+//!
+//! The segments are in this order: those with a value file, those in memory that a move has
+//! reserved, the other sealed ones, and the open one.
 
 use std::ops::{AddAssign, Range, SubAssign};
 use std::sync::Arc;
@@ -6,7 +12,7 @@ use std::sync::Arc;
 use bytes::BufMut;
 
 use super::append_only::Appender;
-use super::mark::MARK_BYTES;
+use super::locator::{LOCATOR_BYTES, RelativeRevision};
 use super::record::{HEADER_MAX, KvRef};
 use super::segment::{Location, Segment, Segments};
 use crate::codec::{DecodeError, Reader, put_unsigned};
@@ -18,6 +24,9 @@ pub(super) const SEGMENT_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20
 const FIRST_SEGMENT_BYTES: usize = SEGMENT_BYTES / 16;
 
 /// The dead records of a segment: those that are not visible at the compacted revision or later.
+///
+/// Only the writer and its jobs look at this. A reader needs no such flag, because no revision that
+/// it may read leads to a dead record.
 #[derive(Clone, Default)]
 pub(super) struct Dead {
     bits: Vec<u64>,
@@ -35,18 +44,19 @@ impl Dead {
         Ok(Self { bytes: reader.unsigned32()? as usize, bits: reader.list(Reader::unsigned)? })
     }
 
-    pub(super) fn contains(&self, slot: usize) -> bool {
-        self.bits.get(slot / 64).is_some_and(|word| word >> (slot % 64) & 1 == 1)
+    pub(super) fn contains(&self, row: usize) -> bool {
+        self.bits.get(row / 64).is_some_and(|word| word >> (row % 64) & 1 == 1)
     }
 
-    fn insert(&mut self, slot: usize, bytes: usize) -> bool {
-        if self.contains(slot) {
+    /// Returns false if the record was known to be dead already.
+    fn insert(&mut self, row: usize, bytes: usize) -> bool {
+        if self.contains(row) {
             return false;
         }
-        if self.bits.len() <= slot / 64 {
-            self.bits.resize(slot / 64 + 1, 0);
+        if self.bits.len() <= row / 64 {
+            self.bits.resize(row / 64 + 1, 0);
         }
-        self.bits[slot / 64] |= 1 << (slot % 64);
+        self.bits[row / 64] |= 1 << (row % 64);
         self.bytes += bytes;
         true
     }
@@ -62,12 +72,12 @@ pub(super) struct History {
     open: Option<Appender>,
     /// The segments before this one are replaced only by the move that is under way.
     reserved: usize,
-    pub(super) totals: Totals,
+    pub(super) totals: SegmentTotals,
 }
 
 /// Sums over all segments, in bytes.
 #[derive(Default)]
-pub(super) struct Totals {
+pub(super) struct SegmentTotals {
     pub(super) allocated: usize,
     pub(super) used: usize,
     pub(super) dead: usize,
@@ -79,7 +89,7 @@ pub(super) struct Totals {
     pub(super) saved: usize,
 }
 
-impl Totals {
+impl SegmentTotals {
     /// Adds or subtracts a segment.
     fn count(&mut self, segment: &Segment, dead: &Dead, change: fn(&mut usize, usize)) {
         change(&mut self.allocated, segment.capacity());
@@ -137,7 +147,12 @@ impl History {
         assert_eq!(self.reserved, 0, "one move runs at a time");
         assert!(run.start <= self.files(), "the segments on disk come first");
         self.reserved = run.end;
-        self.open.take_if(|_| run.end == self.dead.len());
+
+        // A move writes the records that it finds at its start. One that was appended afterwards
+        // would be lost when the file replaces the run, so the open segment is sealed.
+        if run.end == self.dead.len() {
+            self.open = None;
+        }
     }
 
     pub(super) const fn release(&mut self) {
@@ -168,27 +183,29 @@ impl History {
             open.push(relative, parts);
         } else {
             let mut open = self.new_segment(len);
-            open.push((0, at.sub), parts);
+            open.push(RelativeRevision { main: 0, sub: at.sub }, parts);
             self.segments.push(Segment::new(at, Arc::clone(open.buffer())));
             self.dead.push(Dead::default());
             self.open = Some(open);
         }
-        self.totals.used += len + MARK_BYTES;
-        self.totals.movable += len + MARK_BYTES;
+
+        self.totals.used += len + LOCATOR_BYTES;
+        self.totals.movable += len + LOCATOR_BYTES;
     }
 
     fn new_segment(&mut self, record: usize) -> Appender {
+        // Each new segment is as large as all before it together, up to the full size.
         let usual = self.totals.allocated.clamp(FIRST_SEGMENT_BYTES, SEGMENT_BYTES);
-        let open = Appender::new(usual.max(record + MARK_BYTES));
+        let open = Appender::new(usual.max(record + LOCATOR_BYTES));
         self.totals.allocated += open.buffer().capacity();
         open
     }
 
-    /// Marks a record as dead. Does nothing if it was removed already.
-    pub(super) fn mark_dead(&mut self, at: ModRevision) {
+    /// Notes that a record is dead. Does nothing if it was removed already.
+    pub(super) fn set_dead(&mut self, at: ModRevision) {
         let Some(location) = self.segments.locate(at) else { return };
-        let bytes = self.segments.as_slice()[location.segment()].size_of(location.slot());
-        if self.dead[location.segment()].insert(location.slot(), bytes) {
+        let bytes = self.segments.as_slice()[location.segment()].size_of(location.row());
+        if self.dead[location.segment()].insert(location.row(), bytes) {
             self.totals.dead += bytes;
         }
     }
@@ -198,6 +215,7 @@ impl History {
     pub(super) fn rewrite(&mut self, from: usize, to: usize) {
         let rewritable = self.rewritable();
         assert!(rewritable.start <= from && to <= rewritable.end, "the segments are rewritable");
+
         let kept = (from..to).map(|segment| self.live_bytes(segment)).sum();
         let old = &self.segments.as_slice()[from..to];
         let new = (kept > 0).then(|| copy(old, &self.dead[from..to], kept));
@@ -216,6 +234,7 @@ impl History {
         if let Some(new) = &new {
             self.totals.count(new, &Dead::default(), usize::add_assign);
         }
+
         self.dead.splice(run.clone(), new.iter().map(|_| Dead::default()));
         self.segments.replace(run.start, run.end, new);
     }
@@ -226,12 +245,14 @@ fn copy(old: &[Segment], dead: &[Dead], bytes: usize) -> Segment {
     let mut first = None;
     let mut target = Appender::new(bytes);
     for (segment, dead) in old.iter().zip(dead) {
-        for slot in (0..segment.len()).filter(|slot| !dead.contains(*slot)) {
-            let at = segment.at(slot);
+        for row in (0..segment.len()).filter(|row| !dead.contains(*row)) {
+            let at = segment.at(row);
             let first = *first.get_or_insert(at);
             let main = u32::try_from(at.main.0 - first.main.0);
-            let relative = (main.expect("merged segments are close to each other"), at.sub);
-            target.push(relative, [segment.bytes(slot), b"", b""]);
+            let main = main.expect("merged segments are close to each other");
+
+            // A record's bytes do not depend on its segment, only its locator does.
+            target.push(RelativeRevision { main, sub: at.sub }, [segment.bytes(row), b"", b""]);
         }
     }
     Segment::new(first.unwrap_or_default(), Arc::clone(target.buffer()))

@@ -32,14 +32,16 @@ pub(crate) struct Image {
 
 impl Image {
     pub(crate) fn pin(mvcc: &Mvcc) -> Self {
-        let (mut on_disk, mut in_memory) = (Vec::new(), Vec::new());
+        let mut on_disk = Vec::new();
+        let mut in_memory = Vec::new();
         for (segment, dead) in mvcc.history.pin(0..mvcc.history.segments().as_slice().len()) {
             match segment.file() {
                 Some(file) => on_disk.push((file.id(), dead)),
                 None => in_memory.push((segment, dead)),
             }
         }
-        let (revision, cursor) = (mvcc.revision, mvcc.compaction.cursor());
+        let revision = mvcc.revision;
+        let cursor = mvcc.compaction.cursor();
         Self {
             on_disk,
             in_memory,
@@ -64,9 +66,10 @@ impl Image {
     /// Encodes the segments in memory one by one.
     pub(crate) fn segments(&self) -> impl Iterator<Item = Vec<u8>> {
         self.in_memory.iter().map(|(segment, dead)| {
-            let (mut table, mut out) = (TableWriter::default(), Vec::new());
+            let mut table = TableWriter::default();
+            let mut out = Vec::new();
             // The last segment also shows records that were appended after it was pinned.
-            let records = (0..segment.len()).map(|slot| segment.record(slot));
+            let records = (0..segment.len()).map(|row| segment.record(row));
             for kv in records.take_while(|kv| kv.mod_revision <= self.revision) {
                 table.push(&kv, None);
             }
@@ -124,6 +127,7 @@ impl ImageLoader {
             leased.extend(table.leased);
             mvcc.history.push_sealed(table.segment, dead);
         }
+
         mvcc.index = self.leaves.into_index();
         mvcc.live_bytes = self.live_bytes;
         mvcc.compaction = Compaction::resume(mvcc.compact_revision(), self.cursor);

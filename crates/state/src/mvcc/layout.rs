@@ -1,6 +1,11 @@
 //! Moves values to disk. One operation serves both to free memory and to free disk space: the live
 //! records of a run of segments are written to a new value file, whose segment then replaces the
 //! run.
+//!
+//! A move has three steps. [`Layout::begin_move`] pins the run, [`Move::write`] copies it on any
+//! thread, and [`Layout::finish_move`] puts the result in its place. In between, entries are
+//! applied as usual: they only append behind the run, and compaction does not rewrite it.
+//! Compaction may find more of its records dead, which the last step carries over.
 
 use std::ops::Range;
 
@@ -60,6 +65,7 @@ impl Layout<'_> {
         let history = &mut self.0.history;
         let count = run.clone().take_while(|other| history.are_close(run.start, *other)).count();
         let run = run.start..run.start + count;
+
         history.reserve(&run);
         Move { segments: history.pin(run.clone()), run }
     }
@@ -70,18 +76,24 @@ impl Layout<'_> {
         let history = &mut self.0.history;
         let current = history.pin(moved.run.clone());
         history.replace(moved.run.clone(), table.map(|table| table.segment));
+
+        // Records that have died during the move are in the new file. Compaction visits each record
+        // once, so they would otherwise stay for ever.
         for ((segment, before), (_, now)) in moved.segments.iter().zip(&current) {
             if now.bytes != before.bytes {
                 let died = (0..segment.len()).filter(|s| now.contains(*s) && !before.contains(*s));
-                died.for_each(|slot| history.mark_dead(segment.at(slot)));
+                died.for_each(|row| history.set_dead(segment.at(row)));
             }
         }
+
         self.cancel_move();
     }
 
     /// Releases the pinned segments unchanged.
     pub fn cancel_move(&mut self) {
         self.0.history.release();
+
+        // The sweep has skipped the reserved segments, and the others may have new indexes.
         self.0.compaction.restart_sweep();
     }
 }
@@ -108,12 +120,13 @@ impl Move {
     pub fn write<E>(&self, mut write: impl FnMut(Value<'_>) -> Result<u32, E>) -> Result<Bytes, E> {
         let mut table = TableWriter::default();
         for (segment, dead) in &self.segments {
-            for slot in (0..segment.len()).filter(|slot| !dead.contains(*slot)) {
-                let kv = segment.record(slot);
+            for row in (0..segment.len()).filter(|row| !dead.contains(*row)) {
+                let kv = segment.record(row);
                 let offset = (kv.value.len() > MAX_INLINE).then(|| write(kv.value)).transpose()?;
                 table.push(&kv, offset);
             }
         }
+
         let mut encoded = Vec::new();
         table.finish(&mut encoded);
         Ok(encoded.into())

@@ -87,7 +87,9 @@ impl Loader {
         if at.main > *revision || at.sub >= MAX_CHANGES || at.main <= Revision(0) {
             return Err(LoadError::OutOfBounds(at));
         }
+
         self.last = at;
+
         let segments = history.segments();
         let (old, newest) = if let Some(newest) = &mut self.newest {
             let (old, location) = newest.get(record.key, hash, segments);
@@ -97,12 +99,16 @@ impl Loader {
                 index.set(record.key, IndexEntry { at, tombstone: record.tombstone }, segments);
             (old.map(|old| segments.indexed(old.at)), None)
         };
+
         if let Some(live) = old.filter(|old| !old.tombstone) {
             *live_bytes -= live_size(live.key, live.value);
         }
         if !record.tombstone {
             *live_bytes += live_size(record.key, record.value);
         }
+
+        // Checkpoints and etcd's database do not store the link to the previous change, so it is
+        // made here.
         let previous = old.map(|old| old.at());
         let location = history.append(&KvRef { previous, ..*record });
         if let Some(newest) = newest {

@@ -1,4 +1,10 @@
 //! Finds the keys of a range as they were at a point of history.
+//!
+//! The index has each key's newest change, and each record names the change before it. A read in
+//! the past therefore takes the keys from the index, tombstones included, and follows each one back
+//! until it reaches a change that it may see.
+//!
+//! An *ordinal* is the number of entries before one in the index. Ordinals hold for one view only.
 
 use std::ops::Range;
 
@@ -35,8 +41,8 @@ impl<'a> Lookup<'a> {
 
     /// The keys in their order, as the revisions of their visible versions.
     pub(super) fn keys(self) -> impl Iterator<Item = ModRevision> + 'a {
-        let positions = self.positions();
-        let entries = self.entries_from(positions.start).take(positions.len());
+        let ordinals = self.ordinals();
+        let entries = self.entries_from(ordinals.start).take(ordinals.len());
         entries.filter_map(move |entry| {
             self.visible(entry, &mut Turn::endless()).expect("an endless turn does not end")
         })
@@ -66,22 +72,23 @@ impl<'a> Lookup<'a> {
 
     /// The range among the entries that have to be visited: a key that is deleted now may have
     /// existed earlier.
-    fn positions(&self) -> Range<u32> {
+    fn ordinals(&self) -> Range<u32> {
         let Range { start, end } = self.bounds();
         if self.is_newest() { start.live..end.live } else { start.entries..end.entries }
     }
 
-    fn entries_from(&self, position: u32) -> impl Iterator<Item = IndexEntry> + use<'a> {
+    fn entries_from(&self, ordinal: u32) -> impl Iterator<Item = IndexEntry> + use<'a> {
         let index = &self.versions.index;
         let is_newest = self.is_newest();
         let mut cursor =
-            if is_newest { index.seek_live(position) } else { index.seek_entry(position) };
+            if is_newest { index.seek_live(ordinal) } else { index.seek_entry(ordinal) };
         std::iter::from_fn(move || if is_newest { cursor.next_live() } else { cursor.next() })
     }
 
     /// Follows a key's changes back to its visible version. If a change on the way was compacted,
     /// the key did not exist.
     fn visible(&self, entry: IndexEntry, turn: &mut Turn) -> Result<Option<ModRevision>, Pause> {
+        // The key has not changed since, so the index alone decides and no record is read.
         if entry.at < self.before {
             return Ok((!entry.tombstone).then_some(entry.at));
         }
@@ -138,11 +145,11 @@ impl Walk {
             return Ok(found.flatten().into_iter().collect());
         }
 
-        let positions = lookup.positions();
-        let count = positions.len().min(most);
+        let ordinals = lookup.ordinals();
+        let count = ordinals.len().min(most);
         let first = match self.direction {
-            Direction::Ascending => positions.start,
-            Direction::Descending => positions.end - count as u32,
+            Direction::Ascending => ordinals.start,
+            Direction::Descending => ordinals.end - count as u32,
         };
         let mut found = Vec::with_capacity(count);
         for entry in lookup.entries_from(first).take(count) {
@@ -152,11 +159,12 @@ impl Walk {
             found.reverse();
         }
 
-        let key_at = |position| {
-            let entry = lookup.entries_from(position).next().expect("the range has the position");
+        // The place is saved as a key, because the next step may use a view with other ordinals.
+        let key_at = |ordinal| {
+            let entry = lookup.entries_from(ordinal).next().expect("the range has the ordinal");
             Bytes::copy_from_slice(versions.history.indexed(entry.at).key)
         };
-        self.rest = (count < positions.len()).then(|| match self.direction {
+        self.rest = (count < ordinals.len()).then(|| match self.direction {
             Direction::Ascending => KeyRange { key: key_at(first + count as u32), ..rest.clone() },
             // A key comes before this one, so it is not "\0", which as an end would mean all keys.
             Direction::Descending => KeyRange { range_end: key_at(first), ..rest.clone() },

@@ -12,6 +12,9 @@
 //!
 //! Keys are always in memory. `layout` moves the values of older segments to value files (`value`,
 //! `table`), and `image` stores everything else.
+//!
+//! `docs/mvcc.md` explains all of this with an example, and `docs/value-files.md` the values on
+//! disk.
 
 mod append_only;
 mod candidates;
@@ -26,7 +29,7 @@ mod index;
 mod layout;
 mod load;
 mod lookup;
-mod mark;
+mod locator;
 mod newest;
 mod page;
 mod prefetch;
@@ -60,7 +63,7 @@ pub use store::Mvcc;
 pub use stored::StoredValues;
 pub use table::KeyTable;
 pub use turn::{Pause, Turn};
-pub use value::{DamagedValue, Value, ValueFile};
+pub use value::{DamagedValue, Value, ValueFile, ValueReadError};
 pub use view::{Retained, Sizes, View};
 
 #[cfg(test)]

@@ -20,24 +20,26 @@ use crate::range::{Sort, SortOrder, SortTarget};
 /// if others follow.
 const RANK_BYTES: usize = 7;
 /// The rank of the values that equal the pivot. Smaller ones are below it, greater ones above.
-const PIVOT: Rank = Rank { position: 1 << 63, bytes: 0 };
+const PIVOT: Rank = Rank { coarse: 1 << 63, bytes: 0 };
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    position: u64,
+    /// The number, or where and in which direction the value leaves the pivot.
+    coarse: u64,
+    /// The bytes of the value from there on; see [`RANK_BYTES`].
     bytes: u64,
 }
 
 impl Rank {
     fn of_number(number: i64) -> Self {
-        Self { position: number.cast_unsigned() ^ (1 << 63), bytes: 0 }
+        Self { coarse: number.cast_unsigned() ^ (1 << 63), bytes: 0 }
     }
 
     fn of_value(value: &[u8], pivot: &[u8]) -> Self {
         let shared = common_prefix(value, pivot);
         let rest = &value[shared..];
         // The earlier a value differs from the pivot, the further from it it is.
-        let position = match rest.first().cmp(&pivot.get(shared)) {
+        let coarse = match rest.first().cmp(&pivot.get(shared)) {
             Ordering::Less => shared as u64,
             Ordering::Equal => return PIVOT,
             Ordering::Greater => u64::MAX - shared as u64,
@@ -47,7 +49,7 @@ impl Rank {
         let known = rest.len().min(RANK_BYTES);
         bytes[..known].copy_from_slice(&rest[..known]);
         bytes[RANK_BYTES] = rest.len().min(RANK_BYTES + 1) as u8;
-        Self { position, bytes: u64::from_be_bytes(bytes) }
+        Self { coarse, bytes: u64::from_be_bytes(bytes) }
     }
 
     /// True if values with this rank may still differ.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::value::{DamagedValue, Value, ValueFile};
+use super::value::{DamagedValue, Value, ValueFile, ValueReadError};
 use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::outcome::KeyValue;
 
@@ -77,8 +77,13 @@ impl<'a> KvRef<'a> {
     /// If the value is on disk and cannot be read.
     #[inline]
     pub fn read_value(&self) -> Result<Cow<'a, [u8]>, DamagedValue> {
-        let key = || Bytes::copy_from_slice(self.key);
-        self.value.try_read().map_err(|cause| DamagedValue { key: key(), at: self.at(), cause })
+        self.value.try_read().map_err(|error| self.damaged(&error))
+    }
+
+    /// Describes a failed read of this record's value.
+    pub(super) fn damaged(&self, error: &ValueReadError) -> DamagedValue {
+        let key = Bytes::copy_from_slice(self.key);
+        DamagedValue { key, at: self.at(), cause: error.to_string() }
     }
 
     /// A tombstone.
@@ -106,18 +111,21 @@ impl<'a> KvRef<'a> {
         let created = self.version == 1 && self.create_revision == self.mod_revision;
         let mut header = Header { bytes: room, len: 1 };
         let mut flags = 0;
+
         header.number(self.key.len() as u64);
         if self.tombstone {
             flags |= TOMBSTONE;
         } else {
             header.number(self.value.len() as u64);
         }
+
         if created {
             flags |= CREATED;
         } else if !self.tombstone {
             header.number(distance(self.mod_revision, self.create_revision));
             header.number(self.version as u64);
         }
+
         if self.lease != LeaseId::NONE {
             flags |= LEASED;
             header.raw(&self.lease.0.to_le_bytes());
@@ -131,6 +139,7 @@ impl<'a> KvRef<'a> {
             flags |= ON_DISK;
             header.number(offset.into());
         }
+
         let Header { bytes, len } = header;
         bytes[0] = flags;
         &bytes[..len]
@@ -147,6 +156,7 @@ impl<'a> KvRef<'a> {
         let mut rest = Reader(&bytes[1..]);
         let key_len = rest.number() as usize;
         let value_len = if tombstone { 0 } else { rest.number() as usize };
+
         let (create_revision, version) = if tombstone {
             (Revision(0), 0)
         } else if flags & CREATED != 0 {
@@ -157,14 +167,15 @@ impl<'a> KvRef<'a> {
         let lease = if flags & LEASED != 0 { LeaseId(rest.raw()) } else { LeaseId::NONE };
         let previous = (flags & PREVIOUS != 0)
             .then(|| ModRevision { main: rest.back_from(at.main), sub: rest.number() as u32 });
-        let value = match file.filter(|_| flags & ON_DISK != 0) {
-            Some(file) => {
+
+        let value = match file {
+            Some(file) if flags & ON_DISK != 0 => {
                 Value::OnDisk { file, offset: rest.number() as u32, len: value_len as u32 }
             }
-            None => Value::InMemory(&rest.0[key_len..][..value_len]),
+            _ => Value::InMemory(&rest.0[key_len..][..value_len]),
         };
         let key = &rest.0[..key_len];
-        let (mod_revision, sub) = (at.main, at.sub);
+        let ModRevision { main: mod_revision, sub } = at;
         Self { key, value, create_revision, mod_revision, sub, version, lease, tombstone, previous }
     }
 }
@@ -208,7 +219,8 @@ struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
     fn number(&mut self) -> u64 {
-        let (mut number, mut shift) = (0, 0);
+        let mut number = 0;
+        let mut shift = 0;
         loop {
             let byte = self.0[0];
             self.0 = &self.0[1..];

@@ -26,7 +26,7 @@ impl ValueFile for CountingFile {
         1
     }
 
-    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
+    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError> {
         self.reads.fetch_add(1, Relaxed);
         Ok(self.values[offset as usize..][..len as usize].to_vec())
     }

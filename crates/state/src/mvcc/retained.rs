@@ -45,15 +45,15 @@ impl<'a> Visible<'a> {
             if words.is_empty() {
                 words.resize(segments[location.segment()].len().div_ceil(64), 0);
             }
-            words[location.slot() / 64] |= 1 << (location.slot() % 64);
+            words[location.row() / 64] |= 1 << (location.row() % 64);
         }
         Self { history, bits }
     }
 
     pub(super) fn contains(&self, at: ModRevision) -> bool {
         self.history.locate(at).is_some_and(|location| {
-            let word = self.bits[location.segment()].get(location.slot() / 64);
-            word.is_some_and(|word| word >> (location.slot() % 64) & 1 == 1)
+            let word = self.bits[location.segment()].get(location.row() / 64);
+            word.is_some_and(|word| word >> (location.row() % 64) & 1 == 1)
         })
     }
 }

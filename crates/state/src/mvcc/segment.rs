@@ -1,10 +1,15 @@
 //! Segments: runs of records in revision order. A segment is only appended to, and later replaced
 //! by a copy without its dead records, so readers can share it.
+//!
+//! A segment's records are numbered from 0, and that number is a record's *row*. A record changes
+//! its row when its segment is replaced, but never its revision. So the index and the records refer
+//! to one another by revision only, and a [`Location`] holds only for the list of segments in which
+//! it was looked up.
 
 use std::sync::{Arc, Weak};
 
 use super::append_only::Buffer;
-use super::mark::MARK_BYTES;
+use super::locator::{LOCATOR_BYTES, RelativeRevision};
 use super::record::KvRef;
 use super::value::{Value, ValueFile};
 use crate::ids::{ModRevision, Revision};
@@ -48,6 +53,7 @@ impl Segment {
         self.buffer.capacity()
     }
 
+    /// Its share in the store's size: memory, with each locator counted as wide, and value file.
     pub(super) fn capacity(&self) -> usize {
         self.memory() + self.saved() + self.file_bytes()
     }
@@ -59,85 +65,103 @@ impl Segment {
 
     /// The bytes of all records, dead ones included.
     pub(super) fn used(&self) -> usize {
-        self.buffer.used() + self.len() * MARK_BYTES + self.file_bytes()
+        self.buffer.used() + self.len() * LOCATOR_BYTES + self.file_bytes()
     }
 
-    /// The revision of the record in `slot`.
-    pub(super) fn at(&self, slot: usize) -> ModRevision {
-        let (main, sub) = self.buffer.at(slot);
+    /// The revision of the record in `row`.
+    pub(super) fn at(&self, row: usize) -> ModRevision {
+        let RelativeRevision { main, sub } = self.buffer.at(row);
         ModRevision { main: Revision(self.first.main.0 + i64::from(main)), sub }
     }
 
-    pub(super) fn bytes(&self, slot: usize) -> &[u8] {
-        self.buffer.record(slot)
+    pub(super) fn bytes(&self, row: usize) -> &[u8] {
+        self.buffer.record(row)
     }
 
-    pub(super) fn record(&self, slot: usize) -> KvRef<'_> {
-        KvRef::decode(self.bytes(slot), self.at(slot), self.file())
+    pub(super) fn record(&self, row: usize) -> KvRef<'_> {
+        KvRef::decode(self.bytes(row), self.at(row), self.file())
     }
 
     /// The share of a record in [`Segment::used`].
-    pub(super) fn size_of(&self, slot: usize) -> usize {
-        let on_disk = match self.file().map(|_| self.record(slot).value) {
-            Some(Value::OnDisk { len, .. }) => len as usize,
-            _ => 0,
+    pub(super) fn size_of(&self, row: usize) -> usize {
+        // Without a file there is no need to decode the record.
+        let on_disk = if self.file.is_some()
+            && let Value::OnDisk { len, .. } = self.record(row).value
+        {
+            len as usize
+        } else {
+            0
         };
-        MARK_BYTES + self.bytes(slot).len() + on_disk
+        LOCATOR_BYTES + self.bytes(row).len() + on_disk
     }
 
     /// The revision relative to the first record's, as the buffer stores it. `None` if it is too
     /// far away or before the first.
-    pub(super) fn relative(&self, at: ModRevision) -> Option<(u32, u32)> {
+    pub(super) fn relative(&self, at: ModRevision) -> Option<RelativeRevision> {
         let main = u32::try_from(at.main.0.checked_sub(self.first.main.0)?).ok()?;
-        Some((main, at.sub))
+        Some(RelativeRevision { main, sub: at.sub })
     }
 
-    /// The first slot with a revision of at least `at`.
+    /// The first row with a revision of at least `at`.
     ///
-    /// As long as nothing was compacted and each command changed one key, the slot follows from the
+    /// As long as nothing was compacted and each command changed one key, the row follows from the
     /// revision. Otherwise interpolation between the ends usually finds the right command, whose
-    /// changes are next to each other. If both fail, the search starts at the interpolated slot.
+    /// changes are next to each other. If both fail, the search starts at the interpolated row.
     fn lower_bound(&self, at: ModRevision) -> usize {
         let len = self.buffer.len();
         if len == 0 || at <= self.first {
             return 0;
         }
         let Some(wanted) = self.relative(at) else { return len };
-        let dense = wanted.0 as usize;
+
+        // With one record for each revision, the distance from the first revision is the row.
+        let dense = wanted.main as usize;
         if dense < len && self.buffer.at(dense) == wanted {
             return dense;
         }
+
         let last = self.buffer.at(len - 1);
         if wanted > last {
             return len;
         }
+
+        // If the guess has hit any change of the right command, the sub revisions say how far off
+        // it is.
         let guess = self.interpolate(wanted, last);
         let seen = self.buffer.at(guess);
-        let beside = (guess + wanted.1 as usize).checked_sub(seen.1 as usize);
-        if seen.0 == wanted.0
-            && let Some(slot) = beside.filter(|slot| *slot < len)
-            && self.buffer.at(slot) == wanted
+        let beside = (guess + wanted.sub as usize).checked_sub(seen.sub as usize);
+        if seen.main == wanted.main
+            && let Some(row) = beside.filter(|row| *row < len)
+            && self.buffer.at(row) == wanted
         {
-            return slot;
+            return row;
         }
+
         self.search_from(guess, wanted)
     }
 
-    /// The slot of `wanted`, if all commands have the same number of records. The first command may
+    /// The row of `wanted`, if all commands have the same number of records. The first command may
     /// have begun in the segment before.
-    fn interpolate(&self, wanted: (u32, u32), last: (u32, u32)) -> usize {
+    fn interpolate(&self, wanted: RelativeRevision, last: RelativeRevision) -> usize {
         let len = self.buffer.len() as u64;
-        let (missing, main) = (u64::from(self.first.sub), u64::from(wanted.0));
-        let before_last = len - 1 + missing - u64::from(last.1).min(len - 1 + missing);
-        let start = (before_last * main).checked_div(u64::from(last.0)).unwrap_or(0);
-        (start + u64::from(wanted.1)).saturating_sub(missing).min(len - 1) as usize
+
+        // Count as if the segment also had the changes of its first command that it lacks.
+        let missing = u64::from(self.first.sub);
+        let before_last = len - 1 + missing - u64::from(last.sub).min(len - 1 + missing);
+
+        let scaled = before_last * u64::from(wanted.main);
+        let start = scaled.checked_div(u64::from(last.main)).unwrap_or(0);
+        (start + u64::from(wanted.sub)).saturating_sub(missing).min(len - 1) as usize
     }
 
-    /// The first slot with a revision of at least `wanted`, which is not greater than the last. An
+    /// The first row with a revision of at least `wanted`, which is not greater than the last. An
     /// exponential search around `guess`, then a binary search.
-    fn search_from(&self, guess: usize, wanted: (u32, u32)) -> usize {
+    fn search_from(&self, guess: usize, wanted: RelativeRevision) -> usize {
         let len = self.buffer.len();
-        let (mut low, mut high, mut step) = (0, len, 1);
+        let mut low = 0;
+        let mut high = len;
+        let mut step = 1;
+
         if self.buffer.at(guess) < wanted {
             low = guess + 1;
             while low + step < high && self.buffer.at(low + step) < wanted {
@@ -153,6 +177,7 @@ impl Segment {
             }
             low = low.max(high.saturating_sub(step));
         }
+
         while low < high {
             let middle = low + (high - low) / 2;
             if self.buffer.at(middle) < wanted {
@@ -170,20 +195,20 @@ impl Segment {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Location {
     segment: u32,
-    slot: u32,
+    row: u32,
 }
 
 impl Location {
-    pub(super) const fn new(segment: usize, slot: usize) -> Self {
-        Self { segment: segment as u32, slot: slot as u32 }
+    pub(super) const fn new(segment: usize, row: usize) -> Self {
+        Self { segment: segment as u32, row: row as u32 }
     }
 
     pub(super) const fn segment(self) -> usize {
         self.segment as usize
     }
 
-    pub(super) const fn slot(self) -> usize {
-        self.slot as usize
+    pub(super) const fn row(self) -> usize {
+        self.row as usize
     }
 }
 
@@ -248,10 +273,11 @@ impl Segments {
     pub(super) fn lower_bound(&self, at: ModRevision) -> Option<Location> {
         let segment = self.segment_of(at);
         let found = self.0.get(segment)?;
-        let slot = found.lower_bound(at);
-        if slot < found.len() {
-            return Some(Location::new(segment, slot));
+        let row = found.lower_bound(at);
+        if row < found.len() {
+            return Some(Location::new(segment, row));
         }
+
         let segment = segment + 1;
         (segment < self.0.len()).then_some(Location::new(segment, 0))
     }
@@ -261,6 +287,7 @@ impl Segments {
         self.0.partition_point(|segment| segment.first <= at).saturating_sub(1)
     }
 
+    /// True if `at` lies between the first revision of `segment` and that of the next one.
     fn covers(&self, segment: usize, at: ModRevision) -> bool {
         self.0[segment].first <= at && self.0.get(segment + 1).is_none_or(|next| at < next.first)
     }
@@ -268,7 +295,7 @@ impl Segments {
     /// The location of the record at `at`; `None` if it was compacted.
     pub(super) fn locate(&self, at: ModRevision) -> Option<Location> {
         let location = self.lower_bound(at)?;
-        (self.0[location.segment()].at(location.slot()) == at).then_some(location)
+        (self.0[location.segment()].at(location.row()) == at).then_some(location)
     }
 
     /// Appends the locations of records that the index refers to.
@@ -280,10 +307,10 @@ impl Segments {
                 last = self.segment_of(*at);
             }
             let segment = &self.0[last];
-            let slot = segment.lower_bound(*at);
-            let found = slot < segment.len() && segment.at(slot) == *at;
+            let row = segment.lower_bound(*at);
+            let found = row < segment.len() && segment.at(row) == *at;
             assert!(found, "history has every record that the index refers to");
-            Location::new(last, slot)
+            Location::new(last, row)
         };
         located.extend(revisions.iter().map(locate));
     }
@@ -300,18 +327,19 @@ impl Segments {
 
     /// The record at `location`.
     pub(super) fn record(&self, location: Location) -> KvRef<'_> {
-        self.0[location.segment()].record(location.slot())
+        self.0[location.segment()].record(location.row())
     }
 
     pub(super) fn bytes(&self, location: Location) -> &[u8] {
-        self.0[location.segment()].bytes(location.slot())
+        self.0[location.segment()].bytes(location.row())
     }
 
     /// The location after `location`, if there is a record.
     pub(super) fn after(&self, location: Location) -> Option<Location> {
-        let (segment, slot) = (location.segment(), location.slot() + 1);
-        if slot < self.0[segment].len() {
-            return Some(Location::new(segment, slot));
+        let segment = location.segment();
+        let row = location.row() + 1;
+        if row < self.0[segment].len() {
+            return Some(Location::new(segment, row));
         }
         let segment = segment + 1;
         (segment < self.0.len()).then_some(Location::new(segment, 0))
@@ -323,10 +351,10 @@ impl Segments {
         let mut count = 0;
         for segment in self.0[start.segment()..].iter().rev() {
             count += segment.len();
-            if count > limit + start.slot() {
+            if count > limit + start.row() {
                 break;
             }
         }
-        count.saturating_sub(start.slot())
+        count.saturating_sub(start.row())
     }
 }

@@ -1,4 +1,8 @@
 //! The store as its one owner writes it.
+//!
+//! A change appends a record to history and points the index at it. It belongs to the next
+//! revision, which becomes the store's with [`Mvcc::commit`]. There is no rollback: whoever changes
+//! the store has checked before that the whole command can take effect.
 
 use super::compaction::Compaction;
 use super::history::History;
@@ -98,13 +102,18 @@ impl Mvcc {
 
     /// Writes `key`. Returns the revision of the new version.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: LeaseId) -> ModRevision {
-        let (at, value) = (self.next_change(), Value::InMemory(value));
+        let at = self.next_change();
+        let value = Value::InMemory(value);
         let old = self.index.set(key, IndexEntry { at, tombstone: false }, self.history.segments());
+
+        // A key that was deleted is created anew. Its record still refers to the tombstone, so that
+        // a read in the past can find the versions before it.
         let live = old.filter(|old| !old.tombstone);
         let live = live.map(|old| self.history.segments().indexed(old.at));
-        let (create_revision, version, freed) = live.map_or((at.main, 1, 0), |old| {
-            (old.create_revision, old.version + 1, live_size(old.key, old.value))
-        });
+        let create_revision = live.map_or(at.main, |old| old.create_revision);
+        let version = live.map_or(1, |old| old.version + 1);
+        let freed = live.map_or(0, |old| live_size(old.key, old.value));
+
         self.live_bytes = self.live_bytes + live_size(key, value) - freed;
         self.history.append(&KvRef {
             key,
@@ -123,7 +132,9 @@ impl Mvcc {
     /// Deletes `key`. Returns whether it existed.
     pub fn delete(&mut self, key: &[u8]) -> bool {
         let Some(old) = self.get(key) else { return false };
-        let (previous, freed) = (old.at(), live_size(old.key, old.value));
+        let previous = old.at();
+        let freed = live_size(old.key, old.value);
+
         let at = self.next_change();
         self.index.set(key, IndexEntry { at, tombstone: true }, self.history.segments());
         self.history.append(&KvRef::deletion(key, at, previous));
@@ -135,6 +146,7 @@ impl Mvcc {
     /// their number.
     pub fn delete_range(&mut self, range: &KeyRange, mut deleted: impl FnMut(&KvRef<'_>)) -> u32 {
         let first = self.changes;
+
         // Later than every change, so that the walk reads only the index.
         let newest = ModRevision::after(self.revision.next());
         let mut walk = Walk::new(range.clone(), newest, Direction::Ascending);
@@ -146,6 +158,8 @@ impl Mvcc {
             for at in found.unwrap_or_else(|_| unreachable!("an endless turn does not end")) {
                 let old = self.history.segments().indexed(at);
                 deleted(&old);
+
+                // The key is borrowed from history, which the delete changes.
                 key.clear();
                 key.extend_from_slice(old.key);
                 let existed = self.delete(&key);

@@ -28,7 +28,7 @@ impl<'a> StoredValues<'a> {
     pub fn in_file(self, file: u64) -> impl Iterator<Item = KvRef<'a>> {
         self.segments()
             .filter(move |segment| segment.file().is_some_and(|own| own.id() == file))
-            .flat_map(|segment| (0..segment.len()).map(|slot| segment.record(slot)))
+            .flat_map(|segment| (0..segment.len()).map(|row| segment.record(row)))
             .filter(|kv| matches!(kv.value, Value::OnDisk { .. }))
     }
 

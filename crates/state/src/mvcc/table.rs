@@ -16,7 +16,7 @@ use bytes::{BufMut, Bytes};
 
 use super::append_only::Appender;
 use super::index::common_prefix;
-use super::mark::{MARK_BYTES, Width};
+use super::locator::{LOCATOR_BYTES, RelativeRevision, Width};
 use super::record::{self, KvRef};
 use super::segment::Segment;
 use super::value::{Value, ValueFile};
@@ -42,6 +42,7 @@ impl<'a> TableWriter<'a> {
         let inline = if offset.is_some() { Value::EMPTY } else { kv.value }.read();
         let (last_revision, last_key) = self.last.unwrap_or((kv.mod_revision, &[]));
         let shared = common_prefix(last_key, kv.key);
+
         let out = &mut self.records;
         put_unsigned(out, kv.mod_revision.0.abs_diff(last_revision.0));
         put_unsigned(out, kv.sub.into());
@@ -50,8 +51,9 @@ impl<'a> TableWriter<'a> {
         put_unsigned(out, (kv.key.len() - shared + inline.len()) as u64);
         out.put_slice(&kv.key[shared..]);
         out.put_slice(&inline);
+
         self.count += 1;
-        self.memory_bytes += MARK_BYTES + header.len() + kv.key.len() + inline.len();
+        self.memory_bytes += LOCATOR_BYTES + header.len() + kv.key.len() + inline.len();
         self.file_bytes += kv.value.len() - inline.len();
         self.first.get_or_insert(kv.mod_revision);
         self.last = Some((kv.mod_revision, kv.key));
@@ -86,12 +88,15 @@ impl KeyTable {
         reader: &mut Reader<'_>,
         file: Option<Arc<dyn ValueFile>>,
     ) -> Result<Self, DecodeError> {
+        // Beside a value file the locators are a large part of a segment's memory, so narrow ones
+        // are tried first.
         let start = reader.clone();
         if file.is_some()
             && let Some(table) = Self::read_as(Width::Narrow, reader, file.clone())?
         {
             return Ok(table);
         }
+
         *reader = start;
         Ok(Self::read_as(Width::Wide, reader, file)?.expect("a wide table holds every record"))
     }
@@ -103,32 +108,40 @@ impl KeyTable {
         file: Option<Arc<dyn ValueFile>>,
     ) -> Result<Option<Self>, DecodeError> {
         let count = reader.count()?;
-        let (memory_bytes, file_bytes) = (reader.unsigned32()? as usize, reader.unsigned32()?);
+        let memory_bytes = reader.unsigned32()? as usize;
+        let file_bytes = reader.unsigned32()?;
         let base = reader.signed()?;
-        if count == 0 || memory_bytes / count > reader.remaining() + MARK_BYTES {
+        if count == 0 || memory_bytes / count > reader.remaining() + LOCATOR_BYTES {
             return reader.damaged("a key table of an impossible size");
         }
+
         let capacity = memory_bytes.saturating_sub(count * width.saved());
         let mut appender = Appender::with_width(capacity, width);
         let buffer = Arc::clone(appender.buffer());
-        let (mut leased, mut main, mut last_key) = (Vec::new(), 0_u32, &[][..]);
-        for slot in 0..count {
+        let mut leased = Vec::new();
+        let mut main = 0_u32;
+        let mut last_key = &[][..];
+        for row in 0..count {
             main = main.wrapping_add(reader.unsigned32()?);
-            let (sub, header) = (reader.unsigned32()?, reader.slice()?);
-            let (shared, rest) = (reader.unsigned32()? as usize, reader.slice()?);
+            let sub = reader.unsigned32()?;
+            let header = reader.slice()?;
+            let shared = reader.unsigned32()? as usize;
+            let rest = reader.slice()?;
             if shared > last_key.len() || !appender.fits(header.len() + shared + rest.len()) {
                 return reader.damaged("a record of an impossible size");
             }
             if !width.holds(sub, capacity as u32) {
                 return Ok(None);
             }
-            appender.push((main, sub), [header, &last_key[..shared], rest]);
-            last_key = &buffer.record(slot)[header.len()..];
+            
+            appender.push(RelativeRevision { main, sub }, [header, &last_key[..shared], rest]);
+            last_key = &buffer.record(row)[header.len()..];
             if record::is_leased(header) {
                 leased.push(ModRevision { main: Revision(base.wrapping_add(main.into())), sub });
             }
         }
-        let first = ModRevision { main: Revision(base), sub: buffer.at(0).1 };
+
+        let first = ModRevision { main: Revision(base), sub: buffer.at(0).sub };
         Ok(Some(Self { segment: Segment::new(first, buffer).with_file(file, file_bytes), leased }))
     }
 }

@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-use bytes::Bytes;
 
 use super::record::KvRef;
 use super::value::{DamagedValue, Value};
@@ -112,18 +111,16 @@ impl Turn {
         if len > MAX_SHORT_VALUE && self.length != Length::Long {
             return Err(Pause::TurnOver);
         }
+
+        // Waiting for the disk here would stall every other call of the connection. The caller
+        // repeats the read in a turn that may wait.
         if self.length == Length::Inline {
             let cached = file.read_cached(offset, len);
             self.missed_cache = cached.is_none();
             return cached.map(Cow::from).ok_or(Pause::TurnOver);
         }
 
-        kv.value.try_read().map_err(|cause| {
-            Pause::Unreadable(Box::new(DamagedValue {
-                key: Bytes::copy_from_slice(kv.key),
-                at: kv.at(),
-                cause,
-            }))
+        kv.value.try_read().map_err(|error| Pause::Unreadable(Box::new(kv.damaged(&error)))))
         })
     }
 

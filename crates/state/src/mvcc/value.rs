@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -21,8 +22,8 @@ pub trait ValueFile: Send + Sync {
     /// Reads and verifies the value at `offset`.
     ///
     /// # Errors
-    /// A message that names the file and the offset.
-    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String>;
+    /// If the bytes cannot be read, or are not those that were written.
+    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError>;
 
     /// As [`ValueFile::read`], if that needs no wait for the disk and succeeds.
     fn read_cached(&self, _offset: u32, _len: u32) -> Option<Vec<u8>> {
@@ -44,6 +45,43 @@ pub trait ValueFile: Send + Sync {
     /// If the file cannot be written.
     fn repair(&self, offset: u32, value: &[u8]) -> std::io::Result<()>;
 }
+
+/// The reason for which a [`ValueFile`] has not returned a value.
+#[derive(Debug)]
+pub enum ValueReadError {
+    /// The operating system has not delivered the block.
+    Io {
+        /// The value file.
+        path: PathBuf,
+        /// The offset of the block.
+        offset: u32,
+        /// The system's error.
+        error: std::io::Error,
+    },
+    /// The block is not the one that was written there.
+    Checksum {
+        /// The value file.
+        path: PathBuf,
+        /// The offset of the block.
+        offset: u32,
+    },
+}
+
+impl fmt::Display for ValueReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io { path, offset, error } => {
+                write!(f, "cannot read {} at byte {offset}: {error}", path.display())
+            }
+            Self::Checksum { path, offset } => {
+                let path = path.display();
+                write!(f, "{path} is damaged at byte {offset}: a block's checksum does not match")
+            }
+        }
+    }
+}
+
+impl std::error::Error for ValueReadError {}
 
 /// A version of a key whose value cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,7 +155,7 @@ impl<'a> Value<'a> {
     /// # Errors
     /// As [`ValueFile::read`].
     #[inline]
-    pub fn try_read(self) -> Result<Cow<'a, [u8]>, String> {
+    pub fn try_read(self) -> Result<Cow<'a, [u8]>, ValueReadError> {
         match self {
             Self::InMemory(bytes) => Ok(bytes.into()),
             Self::OnDisk { file, offset, len } => file.read(offset, len).map(Cow::from),
@@ -156,19 +194,31 @@ impl fmt::Debug for Value<'_> {
     }
 }
 
+/// The bytes of one value in its file.
+struct Extent<'a> {
+    id: u64,
+    bytes: Range<u32>,
+    file: &'a Arc<dyn ValueFile>,
+}
+
 /// Announces values to their files, neighbours together, so that the disk reads them in parallel.
 pub(super) fn prefetch<'a>(values: impl Iterator<Item = Value<'a>>) {
     let on_disk = values.filter_map(|value| match value {
         Value::InMemory(_) => None,
-        Value::OnDisk { file, offset, len } => Some((file.id(), offset..offset + len, file)),
+        Value::OnDisk { file, offset, len } => {
+            Some(Extent { id: file.id(), bytes: offset..offset + len, file })
+        }
     });
-    let mut places: Vec<_> = on_disk.collect();
-    places.sort_unstable_by_key(|(id, bytes, _)| (*id, bytes.start));
-    for run in places.chunk_by(|a, b| a.0 == b.0 && b.1.start <= a.1.end + PREFETCH_GAP) {
-        let ((_, first, file), (_, last, _)) = (&run[0], &run[run.len() - 1]);
+    let mut extents: Vec<_> = on_disk.collect();
+    extents.sort_unstable_by_key(|extent| (extent.id, extent.bytes.start));
+
+    let are_near = |one: &Extent<'_>, next: &Extent<'_>| {
+        one.id == next.id && next.bytes.start <= one.bytes.end + PREFETCH_GAP
+    };
+    for run in extents.chunk_by(are_near) {
         // The kernel reads ahead of a sequential reader by itself, and in larger steps.
-        if run.len() < places.len() {
-            file.prefetch(first.start..last.end);
+        if run.len() < extents.len() {
+            run[0].file.prefetch(run[0].bytes.start..run[run.len() - 1].bytes.end);
         }
     }
 }

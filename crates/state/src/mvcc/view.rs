@@ -1,4 +1,8 @@
 //! Reads at a pinned revision.
+//!
+//! A view stays as it is although it shares its memory with the writer. The writer copies an index
+//! node or the list of segments before it changes one that a view holds. The one shared thing that
+//! does change is the last segment, which only grows, so every scan stops at the pinned revision.
 
 use std::fmt;
 

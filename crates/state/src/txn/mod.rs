@@ -30,6 +30,7 @@ impl<'a> Plan<'a> {
     fn new(conditions: &Conditions<'_>, txn: &'a Txn) -> Result<Self, Refusal> {
         let mut results = txn.compare.iter().map(|compare| conditions.holds(compare));
         let succeeded = results.find(|holds| *holds != Ok(true)).unwrap_or(Ok(true))?;
+
         let ops = if succeeded { &txn.success } else { &txn.failure };
         let inner = ops
             .iter()
@@ -58,6 +59,7 @@ impl<'a> Plan<'a> {
                     OpReply::Txn(inner.next().map(|p| p.run(keyspace)).unwrap_or_default())
                 }
             };
+
             // As in etcd, the response of a nested transaction has no revision.
             let is_txn = matches!(op, Op::Txn(_));
             let revision = if is_txn { Revision(0) } else { keyspace.visible_revision() };
@@ -95,6 +97,7 @@ impl<'a> Check<'a> {
         if !put.ignore_value && !put.ignore_lease {
             return Ok(());
         }
+
         // A key that the transaction has deleted before has no value or lease to keep. (etcd
         // panics.)
         let gone = self.deleted.iter().any(|range| range.contains(&put.key));

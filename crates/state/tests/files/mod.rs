@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use state::{CheckpointLoader, IncrementalCheckpoint, KeyTable, Layout, Move, State, ValueFile};
+use state::{CheckpointLoader, IncrementalCheckpoint, KeyTable, Layout, Move, State, ValueFile, ValueReadError};
 
 struct MemoryFile {
     id: u64,
@@ -21,7 +21,7 @@ impl ValueFile for MemoryFile {
         self.id
     }
 
-    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, String> {
+    fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError> {
         self.reads.fetch_add(1, Relaxed);
         Ok(self.values[offset as usize..][..len as usize].to_vec())
     }

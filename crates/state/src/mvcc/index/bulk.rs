@@ -32,11 +32,13 @@ fn sort(keys: &mut [Keyed<'_>]) {
             run.sort_unstable_by(|one, other| one.key[depth..].cmp(&other.key[depth..]));
             continue;
         }
+
         let depth = depth + common_length(run, depth);
         for keyed in &mut *run {
             keyed.head = head_of(&keyed.key[depth..]);
         }
         run.sort_unstable_by_key(|keyed| keyed.head);
+
         let mut start = from;
         for same in run.chunk_by_mut(|one, other| one.head == other.head) {
             let end = start + same.len();
@@ -75,8 +77,8 @@ fn head_of(suffix: &[u8]) -> u64 {
     u64::from_be_bytes(head)
 }
 
-/// The nodes of one level, each with the separator from the one before it (empty for the first).
-pub(super) type Row = Vec<(Box<[u8]>, Node)>;
+/// The nodes at one depth, each with the separator from the one before it (empty for the first).
+pub(super) type Tier = Vec<(Box<[u8]>, Node)>;
 
 /// An index of these keys, which must be distinct.
 pub(in crate::mvcc) fn build(mut keys: Vec<Keyed<'_>>) -> Index {
@@ -85,15 +87,15 @@ pub(in crate::mvcc) fn build(mut keys: Vec<Keyed<'_>>) -> Index {
 }
 
 /// The index with these leaves.
-pub(super) fn above(mut row: Row) -> Index {
-    while row.len() > 1 {
-        row = parents(row);
+pub(super) fn above(mut tier: Tier) -> Index {
+    while tier.len() > 1 {
+        tier = parents(tier);
     }
-    row.pop().map_or_else(Index::default, |(_, root)| Index { root })
+    tier.pop().map_or_else(Index::default, |(_, root)| Index { root })
 }
 
-fn leaves(keys: &[Keyed<'_>]) -> Row {
-    let mut row = Row::with_capacity(keys.len().div_ceil(LEAF));
+fn leaves(keys: &[Keyed<'_>]) -> Tier {
+    let mut tier = Tier::with_capacity(keys.len().div_ceil(LEAF));
     let mut before: Option<&Keyed<'_>> = None;
     let mut rest = keys;
     for size in shares(keys.len(), LEAF) {
@@ -102,15 +104,16 @@ fn leaves(keys: &[Keyed<'_>]) -> Row {
             assert!(before.key < part[0].key, "an index has each key once");
             separator(before.key, part[0].key)
         });
-        row.push((separator, Node::Leaf(Arc::new(Leaf::of_sorted(part)))));
-        (before, rest) = (part.last(), others);
+        tier.push((separator, Node::Leaf(Arc::new(Leaf::of_sorted(part)))));
+        before = part.last();
+        rest = others;
     }
-    row
+    tier
 }
 
-fn parents(row: Row) -> Row {
-    let sizes = shares(row.len(), FANOUT);
-    let mut rest = row.into_iter();
+fn parents(tier: Tier) -> Tier {
+    let sizes = shares(tier.len(), FANOUT);
+    let mut rest = tier.into_iter();
     let parent = |size| {
         let mut children = rest.by_ref().take(size);
         let (separator, first) = children.next()?;

@@ -9,13 +9,13 @@ pub(in crate::mvcc) struct Cursor<'a> {
     /// The inner nodes from the root to the leaf, each with the child to visit next.
     path: Vec<(&'a Inner, usize)>,
     leaf: &'a Leaf,
-    slot: usize,
+    row: usize,
 }
 
 impl<'a> Cursor<'a> {
     pub(super) fn seek_live(root: &'a Node, nth: u32) -> Self {
         let mut cursor = Self::seek_counted(root, nth, |counts| counts.live);
-        cursor.slot = cursor.leaf.nth_live(cursor.slot as u32);
+        cursor.row = cursor.leaf.nth_live(cursor.row as u32);
         cursor
     }
 
@@ -23,7 +23,7 @@ impl<'a> Cursor<'a> {
         Self::seek_counted(root, nth, |counts| counts.entries)
     }
 
-    /// Finds the leaf with the `nth` of the entries that `counted` counts. The slot is that entry's
+    /// Finds the leaf with the `nth` of the entries that `counted` counts. The row is that entry's
     /// index among them.
     fn seek_counted(root: &'a Node, mut nth: u32, counted: impl Fn(Counts) -> u32) -> Self {
         let mut path = Vec::with_capacity(8);
@@ -40,7 +40,7 @@ impl<'a> Cursor<'a> {
                     path.push((&**inner, child + 1));
                     node = &inner.children[child].node;
                 }
-                Node::Leaf(leaf) => return Self { path, leaf, slot: nth as usize },
+                Node::Leaf(leaf) => return Self { path, leaf, row: nth as usize },
             }
         }
     }
@@ -48,9 +48,9 @@ impl<'a> Cursor<'a> {
     /// The next existing key. Skips subtrees that contain only tombstones.
     pub(in crate::mvcc) fn next_live(&mut self) -> Option<IndexEntry> {
         loop {
-            while self.slot < self.leaf.len() {
-                let entry = self.leaf.get(self.slot);
-                self.slot += 1;
+            while self.row < self.leaf.len() {
+                let entry = self.leaf.get(self.row);
+                self.row += 1;
                 if !entry.tombstone {
                     return Some(entry);
                 }
@@ -72,7 +72,8 @@ impl<'a> Cursor<'a> {
             match child {
                 Node::Inner(inner) => self.path.push((inner, 0)),
                 Node::Leaf(leaf) => {
-                    (self.leaf, self.slot) = (leaf, 0);
+                    self.leaf = leaf;
+                    self.row = 0;
                     return Some(());
                 }
             }
@@ -84,11 +85,11 @@ impl Iterator for Cursor<'_> {
     type Item = IndexEntry;
 
     fn next(&mut self) -> Option<IndexEntry> {
-        while self.slot >= self.leaf.len() {
+        while self.row >= self.leaf.len() {
             self.next_leaf(|_| true)?;
         }
-        let entry = self.leaf.get(self.slot);
-        self.slot += 1;
+        let entry = self.leaf.get(self.row);
+        self.row += 1;
         Some(entry)
     }
 }

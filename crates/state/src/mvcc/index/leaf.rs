@@ -1,6 +1,8 @@
 //! The leaves of the index: up to [`LEAF`] entries of sixteen bytes in the order of their keys. The
 //! keys themselves are in history. A leaf has their common prefix and the four bytes after it of
 //! each, which decide most comparisons.
+//!
+//! The entries are stored in three columns, and a *row* is the number of one entry.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -63,10 +65,10 @@ impl Leaf {
     }
 
     fn filled(mut self, keys: &[Keyed<'_>]) -> Self {
-        for (slot, keyed) in keys.iter().enumerate() {
-            self.heads[slot] = head_of(&keyed.key[self.prefix.len()..]);
-            self.subs[slot] = TaggedSub::new(keyed.packed_sub, Tag::of(keyed.key));
-            self.mains[slot] = keyed.main;
+        for (row, keyed) in keys.iter().enumerate() {
+            self.heads[row] = head_of(&keyed.key[self.prefix.len()..]);
+            self.subs[row] = TaggedSub::new(keyed.packed_sub, Tag::of(keyed.key));
+            self.mains[row] = keyed.main;
         }
         self.len = keys.len() as u16;
         self.live = self.counts_before(keys.len()).live as u16;
@@ -85,26 +87,26 @@ impl Leaf {
         Counts { live: u32::from(self.live), entries: u32::from(self.len) }
     }
 
-    pub(super) fn get(&self, slot: usize) -> IndexEntry {
+    pub(super) fn get(&self, row: usize) -> IndexEntry {
         let at = ModRevision {
-            main: Revision(self.mains[slot]),
-            sub: self.subs[slot].packed_sub() >> 1,
+            main: Revision(self.mains[row]),
+            sub: self.subs[row].packed_sub() >> 1,
         };
-        IndexEntry { at, tombstone: self.subs[slot].is_tombstone() }
+        IndexEntry { at, tombstone: self.subs[row].is_tombstone() }
     }
 
-    /// The number of keys before `slot`.
-    pub(super) fn counts_before(&self, slot: usize) -> Counts {
-        let dead: u32 = self.subs[..slot].iter().map(|sub| u32::from(sub.is_tombstone())).sum();
-        Counts { live: slot as u32 - dead, entries: slot as u32 }
+    /// The number of keys before `row`.
+    pub(super) fn counts_before(&self, row: usize) -> Counts {
+        let dead: u32 = self.subs[..row].iter().map(|sub| u32::from(sub.is_tombstone())).sum();
+        Counts { live: row as u32 - dead, entries: row as u32 }
     }
 
-    /// The slot of the existing key with the index `nth`.
+    /// The row of the existing key with the index `nth`.
     pub(super) fn nth_live(&self, mut nth: u32) -> usize {
-        for slot in 0..self.len() {
-            if !self.subs[slot].is_tombstone() {
+        for row in 0..self.len() {
+            if !self.subs[row].is_tombstone() {
                 if nth == 0 {
-                    return slot;
+                    return row;
                 }
                 nth -= 1;
             }
@@ -112,23 +114,29 @@ impl Leaf {
         self.len()
     }
 
-    /// The slot of `key`, or the one at which to insert it.
+    /// The row of `key`, or the one at which to insert it.
     pub(super) fn search(&self, key: &[u8], history: &Segments) -> Result<usize, usize> {
         let Some(suffix) = key.strip_prefix(&*self.prefix) else {
             return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
+
+        // The heads narrow the search to `low..high` without a read from history.
         let head = head_of(suffix);
         let heads = &self.heads[..self.len()];
         let mut low = heads.partition_point(|other| *other < head);
         let mut high = low + heads[low..].partition_point(|other| *other == head);
+
+        // Among many equal heads, the tag usually points to an existing key at once.
         if high - low > TAG_ATTEMPTS {
             let tag = Tag::of(key);
             let mut tagged =
-                (low..high).filter(|slot| self.subs[*slot].has(tag)).take(TAG_ATTEMPTS);
-            if let Some(slot) = tagged.find(|slot| self.key(*slot, history) == key) {
-                return Ok(slot);
+                (low..high).filter(|row| self.subs[*row].has(tag)).take(TAG_ATTEMPTS);
+            if let Some(row) = tagged.find(|row| self.key(*row, history) == key) {
+                return Ok(row);
             }
         }
+
+        // A tag is only a hint, so the keys themselves decide.
         while low < high {
             let middle = low + (high - low) / 2;
             let other = self.key(middle, history);
@@ -141,52 +149,53 @@ impl Leaf {
         Err(low)
     }
 
-    /// Replaces the entry of `key`, which is in `slot`. Returns the old one.
-    pub(super) fn replace(&mut self, slot: usize, key: &[u8], entry: IndexEntry) -> IndexEntry {
-        let old = self.get(slot);
+    /// Replaces the entry of `key`, which is in `row`. Returns the old one.
+    pub(super) fn replace(&mut self, row: usize, key: &[u8], entry: IndexEntry) -> IndexEntry {
+        let old = self.get(row);
         self.live = self.live + u16::from(!entry.tombstone) - u16::from(!old.tombstone);
-        let tag = self.subs[slot].tag().unwrap_or_else(|| Tag::of(key));
-        self.subs[slot] = TaggedSub::new(entry.packed_sub(), tag);
-        self.mains[slot] = entry.at.main.0;
+        let tag = self.subs[row].tag().unwrap_or_else(|| Tag::of(key));
+        self.subs[row] = TaggedSub::new(entry.packed_sub(), tag);
+        self.mains[row] = entry.at.main.0;
         old
     }
 
-    /// Inserts a new key at the slot that [`Leaf::search`] has returned. There must be room.
-    pub(super) fn insert(&mut self, slot: usize, key: &[u8], entry: IndexEntry) {
+    /// Inserts a new key at the row that [`Leaf::search`] has returned. There must be room.
+    pub(super) fn insert(&mut self, row: usize, key: &[u8], entry: IndexEntry) {
         if !key.starts_with(&self.prefix) {
             self.shrink_prefix(common_prefix(&self.prefix, key));
         }
+
         let len = self.len();
-        self.heads.copy_within(slot..len, slot + 1);
-        self.subs.copy_within(slot..len, slot + 1);
-        self.mains.copy_within(slot..len, slot + 1);
-        self.heads[slot] = head_of(&key[self.prefix.len()..]);
-        self.subs[slot] = TaggedSub::new(entry.packed_sub(), Tag::of(key));
-        self.mains[slot] = entry.at.main.0;
+        self.heads.copy_within(row..len, row + 1);
+        self.subs.copy_within(row..len, row + 1);
+        self.mains.copy_within(row..len, row + 1);
+        self.heads[row] = head_of(&key[self.prefix.len()..]);
+        self.subs[row] = TaggedSub::new(entry.packed_sub(), Tag::of(key));
+        self.mains[row] = entry.at.main.0;
         self.len += 1;
         self.live += u16::from(!entry.tombstone);
     }
 
-    pub(super) fn remove(&mut self, slot: usize) -> IndexEntry {
-        let old = self.get(slot);
+    pub(super) fn remove(&mut self, row: usize) -> IndexEntry {
+        let old = self.get(row);
         let len = self.len();
-        self.heads.copy_within(slot + 1..len, slot);
-        self.subs.copy_within(slot + 1..len, slot);
-        self.mains.copy_within(slot + 1..len, slot);
+        self.heads.copy_within(row + 1..len, row);
+        self.subs.copy_within(row + 1..len, row);
+        self.mains.copy_within(row + 1..len, row);
         self.len -= 1;
         self.live -= u16::from(!old.tombstone);
         old
     }
 
-    /// Splits the leaf before `slot`. Returns the right part.
-    pub(super) fn split_off(&mut self, slot: usize, history: &Segments) -> Self {
-        let moved = self.len() - slot;
+    /// Splits the leaf before `row`. Returns the right part.
+    pub(super) fn split_off(&mut self, row: usize, history: &Segments) -> Self {
+        let moved = self.len() - row;
         let mut right = Self { prefix: Arc::clone(&self.prefix), ..Self::default() };
-        right.heads[..moved].copy_from_slice(&self.heads[slot..][..moved]);
-        right.subs[..moved].copy_from_slice(&self.subs[slot..][..moved]);
-        right.mains[..moved].copy_from_slice(&self.mains[slot..][..moved]);
+        right.heads[..moved].copy_from_slice(&self.heads[row..][..moved]);
+        right.subs[..moved].copy_from_slice(&self.subs[row..][..moved]);
+        right.mains[..moved].copy_from_slice(&self.mains[row..][..moved]);
         right.len = moved as u16;
-        self.len = slot as u16;
+        self.len = row as u16;
         right.live = right.counts_before(moved).live as u16;
         self.live -= right.live;
         self.grow_prefix(history);
@@ -200,7 +209,8 @@ impl Leaf {
         let common = common_prefix(&self.prefix, &right.prefix);
         self.shrink_prefix(common);
         right.shrink_prefix(common);
-        let (len, moved) = (self.len(), right.len());
+        let len = self.len();
+        let moved = right.len();
         self.heads[len..][..moved].copy_from_slice(&right.heads[..moved]);
         self.subs[len..][..moved].copy_from_slice(&right.subs[..moved]);
         self.mains[len..][..moved].copy_from_slice(&right.mains[..moved]);
@@ -217,8 +227,8 @@ impl Leaf {
         self.key(self.len() - 1, history)
     }
 
-    fn key<'h>(&self, slot: usize, history: &'h Segments) -> &'h [u8] {
-        history.indexed(self.get(slot).at).key
+    fn key<'h>(&self, row: usize, history: &'h Segments) -> &'h [u8] {
+        history.indexed(self.get(row).at).key
     }
 
     /// Shortens the prefix. The removed bytes become the first of each head, so no key is read.
@@ -245,8 +255,8 @@ impl Leaf {
             return;
         }
         self.prefix = Arc::from(&first[..common]);
-        for slot in 0..self.len() {
-            self.heads[slot] = head_of(&self.key(slot, history)[common..]);
+        for row in 0..self.len() {
+            self.heads[row] = head_of(&self.key(row, history)[common..]);
         }
     }
 
@@ -255,12 +265,14 @@ impl Leaf {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         put_string(out, &self.prefix);
         put_unsigned(out, self.len.into());
-        let (mut head, mut main) = (0, 0);
-        for slot in 0..self.len() {
-            put_unsigned(out, (self.heads[slot] - head).into());
-            put_signed(out, self.mains[slot] - main);
-            put_unsigned(out, self.subs[slot].packed_sub().into());
-            (head, main) = (self.heads[slot], self.mains[slot]);
+        let mut head = 0;
+        let mut main = 0;
+        for row in 0..self.len() {
+            put_unsigned(out, (self.heads[row] - head).into());
+            put_signed(out, self.mains[row] - main);
+            put_unsigned(out, self.subs[row].packed_sub().into());
+            head = self.heads[row];
+            main = self.mains[row];
         }
     }
 
@@ -270,27 +282,30 @@ impl Leaf {
         if len > LEAF {
             return reader.damaged("a leaf with too many keys");
         }
-        let (mut head, mut main) = (0_u32, 0_i64);
-        for slot in 0..len {
+        let mut head = 0_u32;
+        let mut main = 0_i64;
+        for row in 0..len {
             head = head.wrapping_add(reader.unsigned32()?);
             main = main.wrapping_add(reader.signed()?);
-            (leaf.heads[slot], leaf.mains[slot], leaf.subs[slot]) =
-                (head, main, TaggedSub::untagged(reader.unsigned32()?));
+            leaf.heads[row] = head;
+            leaf.mains[row] = main;
+            leaf.subs[row] = TaggedSub::untagged(reader.unsigned32()?);
         }
-        (leaf.len, leaf.live) = (len as u16, leaf.counts_before(len).live as u16);
+        leaf.len = len as u16;
+        leaf.live = leaf.counts_before(len).live as u16;
         Ok(leaf)
     }
 
     /// Checks the invariants of the leaf.
     #[cfg(test)]
     pub(super) fn check(&self, history: &Segments) {
-        let keys: Vec<&[u8]> = (0..self.len()).map(|slot| self.key(slot, history)).collect();
+        let keys: Vec<&[u8]> = (0..self.len()).map(|row| self.key(row, history)).collect();
         assert!(keys.windows(2).all(|pair| pair[0] < pair[1]), "keys in order");
-        for (slot, key) in keys.iter().enumerate() {
+        for (row, key) in keys.iter().enumerate() {
             let suffix = key.strip_prefix(&*self.prefix).expect("the prefix is common");
-            assert_eq!(self.heads[slot], head_of(suffix));
-            assert!(self.subs[slot].tag().is_none() || self.subs[slot].has(Tag::of(key)));
-            assert_eq!(self.get(slot).tombstone, history.indexed(self.get(slot).at).tombstone);
+            assert_eq!(self.heads[row], head_of(suffix));
+            assert!(self.subs[row].tag().is_none() || self.subs[row].has(Tag::of(key)));
+            assert_eq!(self.get(row).tombstone, history.indexed(self.get(row).at).tombstone);
         }
         assert_eq!(self.counts(), self.counts_before(self.len()));
     }

@@ -2,6 +2,10 @@
 //! in every node, so a clone is a pinned copy and costs one reference count.
 //!
 //! It does not store the keys but reads them from history, which every call receives.
+//!
+//! A change copies the nodes on its path that a clone still holds (`Arc::make_mut`), and changes
+//! the others in place. The counts give the number of keys in a range from two descents, without
+//! visiting the keys.
 
 mod bulk;
 mod cursor;
@@ -133,7 +137,7 @@ impl Index {
             match node {
                 Node::Inner(inner) => node = &inner.children[inner.child_of(key)].node,
                 Node::Leaf(leaf) => {
-                    return leaf.search(key, history).ok().map(|slot| leaf.get(slot));
+                    return leaf.search(key, history).ok().map(|row| leaf.get(row));
                 }
             }
         }
@@ -147,7 +151,8 @@ impl Index {
 
     /// The number of keys before `key`.
     pub(super) fn rank(&self, key: &[u8], history: &Segments) -> Counts {
-        let (mut node, mut counts) = (&self.root, Counts::default());
+        let mut node = &self.root;
+        let mut counts = Counts::default();
         loop {
             match node {
                 Node::Inner(inner) => {
@@ -156,8 +161,8 @@ impl Index {
                     node = &inner.children[child].node;
                 }
                 Node::Leaf(leaf) => {
-                    let slot = leaf.search(key, history).unwrap_or_else(|slot| slot);
-                    return counts + leaf.counts_before(slot);
+                    let row = leaf.search(key, history).unwrap_or_else(|row| row);
+                    return counts + leaf.counts_before(row);
                 }
             }
         }
@@ -170,7 +175,8 @@ impl Index {
         entry: IndexEntry,
         history: &Segments,
     ) -> Option<IndexEntry> {
-        let put = put(&mut self.root, key, entry, history, true);
+        let is_rightmost = true;
+        let put = put(&mut self.root, key, entry, history, is_rightmost);
         if let Some((separator, right)) = put.split {
             let left = std::mem::replace(&mut self.root, Node::Leaf(Arc::default()));
             self.root = Node::Inner(Arc::new(Inner::new(left, separator, right)));
@@ -201,10 +207,12 @@ impl Index {
     }
 }
 
-fn put(node: &mut Node, key: &[u8], entry: IndexEntry, history: &Segments, last: bool) -> Put {
+/// Sets the entry of `key` below `node`. `is_rightmost` says that no node at its depth has greater
+/// keys.
+fn put(node: &mut Node, key: &[u8], entry: IndexEntry, history: &Segments, is_rightmost: bool) -> Put {
     match node {
-        Node::Leaf(leaf) => put_in_leaf(leaf, key, entry, history, last),
-        Node::Inner(inner) => put_in_inner(Arc::make_mut(inner), key, entry, history, last),
+        Node::Leaf(leaf) => put_in_leaf(leaf, key, entry, history, is_rightmost),
+        Node::Inner(inner) => put_in_inner(Arc::make_mut(inner), key, entry, history, is_rightmost),
     }
 }
 
@@ -213,16 +221,16 @@ fn put_in_leaf(
     key: &[u8],
     entry: IndexEntry,
     history: &Segments,
-    last: bool,
+    is_rightmost: bool,
 ) -> Put {
     match leaf.search(key, history) {
-        Ok(slot) => Put { old: Some(Arc::make_mut(leaf).replace(slot, key, entry)), split: None },
-        Err(slot) if !leaf.is_full() => {
-            Arc::make_mut(leaf).insert(slot, key, entry);
+        Ok(row) => Put { old: Some(Arc::make_mut(leaf).replace(row, key, entry)), split: None },
+        Err(row) if !leaf.is_full() => {
+            Arc::make_mut(leaf).insert(row, key, entry);
             Put { old: None, split: None }
         }
-        Err(slot) => {
-            let split = split_leaf(Arc::make_mut(leaf), slot, key, entry, history, last);
+        Err(row) => {
+            let split = split_leaf(Arc::make_mut(leaf), row, key, entry, history, is_rightmost);
             Put { old: None, split: Some(split) }
         }
     }
@@ -232,22 +240,24 @@ fn put_in_leaf(
 /// full.
 fn split_leaf(
     leaf: &mut Leaf,
-    slot: usize,
+    row: usize,
     key: &[u8],
     entry: IndexEntry,
     history: &Segments,
-    last: bool,
+    is_rightmost: bool,
 ) -> (Box<[u8]>, Node) {
-    if slot == LEAF && last {
+    if row == LEAF && is_rightmost {
         let separator = separator(leaf.last_key(history), key);
         return (separator, Node::Leaf(Arc::new(Leaf::single(key, entry))));
     }
-    let middle = if slot == LEAF { LEAF - LEAF / 8 } else { LEAF / 2 };
+
+    let middle = if row == LEAF { LEAF - LEAF / 8 } else { LEAF / 2 };
     let mut right = leaf.split_off(middle, history);
     let separator = separator(leaf.last_key(history), right.first_key(history));
+
     let side = if *key < *separator { leaf } else { &mut right };
-    let slot = side.search(key, history).unwrap_or_else(|slot| slot);
-    side.insert(slot, key, entry);
+    let row = side.search(key, history).unwrap_or_else(|row| row);
+    side.insert(row, key, entry);
     (separator, Node::Leaf(Arc::new(right)))
 }
 
@@ -256,27 +266,30 @@ fn put_in_inner(
     key: &[u8],
     entry: IndexEntry,
     history: &Segments,
-    last: bool,
+    is_rightmost: bool,
 ) -> Put {
     let mut at = inner.child_of(key);
     if inner.children[at].counts.entries as usize == LEAF && shift_left(inner, at, history) {
         at = inner.child_of(key);
     }
-    let last = last && at + 1 == inner.children.len();
+
+    let is_rightmost = is_rightmost && at + 1 == inner.children.len();
     let child = &mut inner.children[at];
-    let Put { old, split } = put(&mut child.node, key, entry, history, last);
+    let Put { old, split } = put(&mut child.node, key, entry, history, is_rightmost);
     let Some((separator, right)) = split else {
         child.counts.entries += u32::from(old.is_none());
         child.counts.live += u32::from(!entry.tombstone);
         child.counts.live -= u32::from(old.is_some_and(|old| !old.tombstone));
         return Put { old, split: None };
     };
+
     child.counts = child.node.counts();
     inner.insert_after(at, separator, right);
     if inner.children.len() <= FANOUT {
         return Put { old, split: None };
     }
-    let middle = if last { FANOUT - 1 } else { FANOUT / 2 };
+
+    let middle = if is_rightmost { FANOUT - 1 } else { FANOUT / 2 };
     let (separator, right) = inner.split_off(middle);
     Put { old, split: Some((separator, Node::Inner(Arc::new(right)))) }
 }
@@ -291,10 +304,12 @@ fn shift_left(inner: &mut Inner, at: usize, history: &Segments) -> bool {
     else {
         return false;
     };
-    // A few slots stay free for keys that arrive late.
+
+    // A few rows stay free for keys that arrive late.
     let rest = Arc::make_mut(leaf).split_off(room - LEAF / 32, history);
     Arc::make_mut(left).append(leaf, history);
     let separator = separator(left.last_key(history), rest.first_key(history));
+
     before.counts = left.counts();
     inner.take_after(at - 1);
     inner.insert_after(at - 1, separator, Node::Leaf(Arc::new(rest)));
@@ -304,8 +319,8 @@ fn shift_left(inner: &mut Inner, at: usize, history: &Segments) -> bool {
 fn take(node: &mut Node, key: &[u8], history: &Segments) -> Option<IndexEntry> {
     match node {
         Node::Leaf(leaf) => {
-            let slot = leaf.search(key, history).ok()?;
-            Some(Arc::make_mut(leaf).remove(slot))
+            let row = leaf.search(key, history).ok()?;
+            Some(Arc::make_mut(leaf).remove(row))
         }
         Node::Inner(inner) => {
             let inner = Arc::make_mut(inner);
@@ -339,6 +354,7 @@ fn merge(inner: &mut Inner, left: usize, history: &Segments) {
     if !fits {
         return;
     }
+
     let (right, separator) = inner.take_after(left);
     let child = &mut inner.children[left];
     match (&mut child.node, &right) {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::bulk::{self, Row};
+use super::bulk::{self, Tier};
 use super::leaf::Leaf;
 use super::{Index, Node};
 use crate::codec::{DecodeError, Reader, put_string};
@@ -34,7 +34,7 @@ pub(in crate::mvcc) fn encode(index: &Index, bytes: usize) -> impl Iterator<Item
 
 /// The leaves that have been decoded so far.
 #[derive(Default)]
-pub(in crate::mvcc) struct Leaves(Row);
+pub(in crate::mvcc) struct Leaves(Tier);
 
 impl Leaves {
     /// Adds one part of [`encode`].

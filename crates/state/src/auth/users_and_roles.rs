@@ -11,13 +11,13 @@ use crate::range::KeyRange;
 
 /// All users and roles by name. Cheap to clone; a change copies only the maps that it touches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Accounts {
+pub(crate) struct UsersAndRoles {
     users: Arc<BTreeMap<Arc<str>, Arc<User>>>,
     roles: Arc<BTreeMap<Arc<str>, Arc<Role>>>,
 }
 
-impl Accounts {
-    /// Accounts with these roles and no users. The permissions of each role must be sorted by key.
+impl UsersAndRoles {
+    /// UsersAndRoles with these roles and no users. The permissions of each role must be sorted by key.
     pub(crate) fn with_roles(roles: impl Iterator<Item = (Arc<str>, Role)>) -> Self {
         let roles = roles.map(|(name, role)| (name, Arc::new(role))).collect();
         Self { users: Arc::default(), roles: Arc::new(roles) }
