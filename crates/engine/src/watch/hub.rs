@@ -69,13 +69,17 @@ impl Hub {
     /// which saves every entry a switch to another thread. Never waits for that loop.
     pub(crate) fn publish(&self, channel: &Sender<Arc<View>>, view: View) {
         let view = Arc::new(view);
-        // The old view is freed outside the channel's lock.
+
+        // Replace the view without waking anybody. The old one is freed outside the channel's lock.
         let mut swapped = Arc::clone(&view);
         channel.send_if_modified(|current| {
             std::mem::swap(current, &mut swapped);
             false
         });
-        // A watcher that is added after this check starts from the new view.
+
+        // Without watchers, advancing only notes the revision, which is cheap enough to do here. A
+        // watcher that is added after this check starts from the new view, which is why the view is
+        // replaced first. If the lock is taken, the dispatch loop does the work.
         let idle = self.shared.registry.try_lock().filter(|registry| registry.watchers() == 0);
         if !idle.is_some_and(|mut registry| registry.advance(&view)) {
             channel.send_modify(|_| {});
@@ -122,9 +126,13 @@ impl Drop for CloseOnDrop {
 async fn run(hub: CloseOnDrop, mut published: Receiver<Arc<View>>) {
     loop {
         let view = published.borrow_and_update().clone();
+
+        // The lock is released after each bounded step, so that streams can create watchers
+        // meanwhile.
         while !hub.0.registry.lock().advance(&view) {
             tokio::task::yield_now().await;
         }
+
         // Holding the view while idle would keep its history in memory.
         drop(view);
         if published.changed().await.is_err() {

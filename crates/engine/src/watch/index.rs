@@ -75,6 +75,7 @@ impl Index {
         let removed = group.watchers.swap_remove(position.offset as usize);
         group.want_previous -= usize::from(removed.spec.prev_kv);
         let moved = group.watchers.get(position.offset as usize).map(|watcher| watcher.handle);
+
         if group.watchers.is_empty() {
             let group = self.groups.remove(position.group as usize);
             if group.range.is_point() {
@@ -98,6 +99,7 @@ impl Index {
     /// Adds a record to the groups that watch its key. Between two drains the caller must pass all
     /// records of a stretch of history, in their order.
     pub(super) fn collect(&mut self, view: &View, record: &KvRef<'_>) -> Collected {
+        // Records that nobody watches count too, so that a gap in the numbers ends a run.
         self.collected += 1;
         self.hits.clear();
         if let Some(group) = self.points.get(record.key) {
@@ -108,6 +110,7 @@ impl Index {
         if self.hits.is_empty() {
             return Collected::default();
         }
+
         let groups = &self.groups;
         let with_previous = self.hits.iter().any(|hit| groups[*hit as usize].want_previous > 0);
         let mut collected =
@@ -154,6 +157,7 @@ impl Index {
         if let Some(group) = known {
             return group;
         }
+
         let group = Group {
             range: range.clone(),
             watchers: Vec::new(),

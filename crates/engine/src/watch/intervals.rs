@@ -65,6 +65,7 @@ impl IntervalTree {
             u32::try_from(self.nodes.len() - 1).expect("fewer than 2^32 ranges")
         };
         self.nodes[new as usize].furthest = new;
+
         let range = self.nodes[new as usize].range.clone();
         let (left, right) = self.split(self.root, &range);
         let left = self.join(left, new);
@@ -86,10 +87,14 @@ impl IntervalTree {
             return;
         }
         let node = &self.nodes[at as usize];
+
+        // If even the range that ends last ends before the key, the whole subtree does.
         if !self.reaches(node.furthest, key) {
             return;
         }
         self.containing_below(node.left, key, hit);
+
+        // If this range starts after the key, so do all to its right.
         if *node.range.key <= *key {
             if self.reaches(at, key) {
                 hit(node.number);
@@ -108,7 +113,8 @@ impl IntervalTree {
         if at == NONE {
             return NONE;
         }
-        let (left, right) = (self.nodes[at as usize].left, self.nodes[at as usize].right);
+        let left = self.nodes[at as usize].left;
+        let right = self.nodes[at as usize].right;
         match by_start(range, &self.nodes[at as usize].range) {
             Ordering::Less => self.nodes[at as usize].left = self.remove_below(left, range),
             Ordering::Greater => self.nodes[at as usize].right = self.remove_below(right, range),
@@ -176,7 +182,8 @@ impl IntervalTree {
     }
 
     fn ends_after(&self, a: u32, b: u32) -> bool {
-        let (a, b) = (&self.nodes[a as usize].range, &self.nodes[b as usize].range);
+        let a = &self.nodes[a as usize].range;
+        let b = &self.nodes[b as usize].range;
         !b.is_open() && (a.is_open() || a.range_end > b.range_end)
     }
 

@@ -6,6 +6,19 @@
 //! its stream searches history for it, at the client's pace, until it has caught up. The memory of
 //! a stream is bounded. A watcher is never cancelled for being slow, only when its next revision is
 //! compacted.
+//!
+//! # Why no event is lost or repeated
+//!
+//! At any time either the hub or the stream is responsible for a watcher, never both, and both put
+//! its events into the same ordered queue. Each handover names the first revision that the watcher
+//! still needs:
+//!
+//! * The hub gives a watcher up at the first revision that does not fit into the queue, and queues
+//!   no later one (`Registry::flush_outboxes`).
+//! * The stream gives it back under the registry's lock, and only if the hub has not begun to
+//!   dispatch that revision (`Registry::try_sync`).
+//!
+//! Both make responses of whole revisions only. `docs/watch.md` goes through an example.
 
 use std::borrow::Cow;
 use std::time::Duration;

@@ -1,5 +1,9 @@
 //! The ordered queue of the responses of one stream. The hub and the stream share it, and hold its
 //! lock only briefly.
+//!
+//! Events, cancellations and progress notifications all pass through it, so a client receives them
+//! in the order in which they were queued. Only the hub's responses count against the limits: the
+//! hub cannot wait for a client, whereas a stream simply adds nothing while it has enough queued.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -68,6 +72,7 @@ pub(super) struct Queue {
 
 /// The result of [`Queue::take`].
 #[derive(Debug)]
+
 pub(super) struct Taken {
     pub(super) item: Option<Item>,
     /// Watchers that became unsynced since the last call.
@@ -81,8 +86,8 @@ impl Queue {
     }
 
     /// Runs `fill` under the lock and wakes the stream. `fill` pushes the batches that fit and
-    /// marks the watchers of the others as unsynced.
-    pub(super) fn deliver(&self, mut fill: impl FnMut(&mut Delivery<'_>)) {
+    /// hands the watchers of the others over to the stream.
+    pub(super) fn deliver(&self, fill: impl FnOnce(&mut Delivery<'_>)) {
         let mut state = self.state.lock();
         let mut delivery = Delivery { state: &mut state, limits: self.limits, events: 0 };
         fill(&mut delivery);
@@ -156,7 +161,8 @@ pub(super) struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
-    /// Returns true if the batch is within the limits. The first live batch always fits.
+    /// Returns true if the batch is within the limits. The first live batch always fits, so
+    /// that a revision larger than the limit does not make a watcher unsynced that keeps up.
     pub(super) fn fits(&self, batch: &Batch) -> bool {
         self.state.live == 0
             || (self.state.live < self.limits.responses

@@ -1,5 +1,10 @@
 //! Tracks all streams and watchers and dispatches new revisions to the synced watchers. Runs under
 //! the hub's lock, so it never waits, reads no value, and stops after a bounded amount of work.
+//!
+//! Events take three steps. The index collects the changes of one revision for each watched range.
+//! `route_revision` makes a batch of each and puts it into the *outbox* of every stream that wants
+//! it. `flush_outboxes` then moves each outbox to its queue, so that a stream is locked and woken
+//! once for many revisions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -150,14 +155,17 @@ impl Registry {
         watcher
     }
 
-    /// Marks a watcher that has all events before `from` as synced. Returns false if the hub has
+    /// Makes a watcher synced that has all events before `from`. Returns false if the hub has
     /// already begun to dispatch `from`, which the watcher must then read from history.
     #[must_use]
     pub(super) fn try_sync(&mut self, handle: WatcherHandle, from: Revision) -> bool {
+        // A revision that is only begun counts too: the watcher would get the rest of it and miss
+        // its first changes.
         let begun = self.unfinished.as_ref().map_or(self.dispatched, |revision| revision.next.main);
         if from <= begun {
             return false;
         }
+
         let entry = &mut self.watchers[handle.0];
         assert!(entry.position.is_none(), "the watcher is already synced");
         entry.watcher.from = from;
@@ -217,17 +225,24 @@ impl Registry {
         self.advance_to(published)
     }
 
+    /// Dispatches a bounded number of the changes of `view`. Returns true if none are left.
     fn advance_to(&mut self, view: &Arc<View>) -> bool {
         if view.revision() > self.dispatched {
             if self.index.is_empty() {
+                // No watcher is synced. The unsynced ones read these revisions from history.
                 self.dispatched = view.revision();
                 self.unfinished = None;
             } else {
                 self.unsync_compacted(view);
+
+                // The outboxes are flushed before the lock is released. A progress notification
+                // relies on that: whoever sees `dispatched` finds all events up to it in the
+                // queues.
                 self.dispatched = self.fill_outboxes(view);
                 self.flush_outboxes();
             }
         }
+
         let done = self.dispatched >= view.revision();
         if done {
             for stream in self.waiting.drain(..) {
@@ -244,8 +259,11 @@ impl Registry {
             Some(revision) => revision.next,
             None => ModRevision { main: from, sub: 0 },
         };
+
         // A change needs the revision before it for its previous version, unless that is compacted.
         let before = Revision(first.main.0 - 1).max(view.compact_revision());
+
+        // All batches of this turn share one held view, and without a batch none is needed.
         let mut held = None;
         let mut route = |registry: &mut Self, revision| {
             if !registry.index.has_pending() {
@@ -260,6 +278,8 @@ impl Registry {
         let mut revisions = 0;
         let mut responses = 0;
         for (records, record) in view.events_starting_at(first).enumerate() {
+            // Only a record of the next revision shows that `current` is complete. Routing it
+            // earlier would split a transaction over two responses.
             if record.mod_revision != current {
                 responses += route(self, current);
                 revisions += 1;
@@ -269,12 +289,16 @@ impl Registry {
                 assert!(record.mod_revision > current, "history is in revision order");
                 current = record.mod_revision;
             }
+
+            // What has been collected of this revision stays in the index until the next turn
+            // completes it.
             if records == RECORDS_AT_ONCE {
                 self.unfinished = Some(Unfinished { view: Arc::clone(view), next: record.at() });
                 return Revision(current.0 - 1);
             }
             self.index.collect(view, &record);
         }
+
         route(self, current);
         view.revision()
     }
@@ -282,9 +306,11 @@ impl Registry {
     /// Moves the events of one revision to the outboxes. Returns the number of responses.
     fn route_revision(&mut self, revision: Revision, view: &HeldView) -> usize {
         let mut responses = 0;
-        let (streams, to_flush) = (&mut self.streams, &mut self.to_flush);
+        let streams = &mut self.streams;
+        let to_flush = &mut self.to_flush;
         self.index.drain_batches(revision, view, |batch, watchers| {
             for watcher in watchers {
+                // A synced watcher may start in the future, or have read history beyond the hub.
                 if watcher.from > revision || !batch.matches(&watcher.spec) {
                     continue;
                 }
@@ -311,6 +337,8 @@ impl Registry {
             let queue = self.streams[stream].queue.clone();
             queue.deliver(|delivery| {
                 for response in outbox.drain(..) {
+                    // An earlier batch of this watcher did not fit. A later, smaller one might, but
+                    // would overtake it. The stream reads both from history.
                     if !self.is_synced(response.handle) {
                         continue;
                     }
@@ -333,18 +361,18 @@ impl Registry {
         if next >= view.compact_revision() {
             return;
         }
+
         let watchers = self.index.watchers();
         let compacted = watchers.filter(|watcher| watcher.from < view.compact_revision());
         let compacted: Vec<Watcher> = compacted.copied().collect();
         for watcher in compacted {
+            // `from` is not kept up while a watcher is synced, but it has all before `next`.
             let unsynced = self.unsync(watcher.handle, watcher.from.max(next));
-            let mut unsynced = Some(unsynced);
-            self.streams[watcher.stream].queue.deliver(|delivery| {
-                unsynced.take().into_iter().for_each(|unsynced| delivery.push_unsynced(unsynced));
-            });
+            self.streams[watcher.stream].queue.deliver(|delivery| delivery.push_unsynced(unsynced));
         }
     }
 
+    /// Takes a watcher out of the index. Its stream must go on at `from`.
     fn unsync(&mut self, handle: WatcherHandle, from: Revision) -> UnsyncedWatcher {
         self.detach(handle);
         let entry = &mut self.watchers[handle.0];
@@ -352,6 +380,7 @@ impl Registry {
         UnsyncedWatcher { watcher: entry.watcher, range: entry.range.clone() }
     }
 
+    /// Takes a watcher out of the index, if it is there.
     fn detach(&mut self, handle: WatcherHandle) {
         let Some(position) = self.watchers[handle.0].position.take() else {
             return;

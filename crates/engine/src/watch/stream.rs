@@ -1,5 +1,8 @@
 //! One client's watch stream: handles its requests, yields its responses and reads history for its
 //! unsynced watchers. All responses pass through one ordered queue.
+//!
+//! A stream has no task of its own. Everything happens inside [`Stream::next`], so history is read
+//! only as fast as the client takes responses.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -90,6 +93,7 @@ impl Stream {
         if create.watch_id != 0 && self.watches.contains_key(&create.watch_id) {
             return self.refuse(DUPLICATE_ID);
         }
+
         if self.watches.len() >= self.shared.options.max_watchers_per_stream {
             return self.refuse(TOO_MANY);
         }
@@ -98,6 +102,7 @@ impl Stream {
         {
             return self.refuse(NO_MEMORY);
         }
+
         let watch_id = if create.watch_id == 0 { self.free_id() } else { create.watch_id };
         self.add_watcher(watch_id, range, &create);
     }
@@ -161,10 +166,16 @@ impl Stream {
             return;
         };
         if let Some(handle) = watch.handle {
+            // The hub queues nothing for the watcher after this, so the response below follows its
+            // last event.
             self.shared.registry.lock().remove_watcher(handle);
+
+            // The hub may just have handed this watcher over. Handles and ids are used again, so a
+            // handover that stayed in the queue could be taken for that of a later watcher.
             self.add_unsynced(self.queue.take_unsynced());
             self.unsynced.remove(handle);
         }
+
         let revision = self.shared.revision();
         self.output.push_control(Response {
             watch_id,
@@ -199,6 +210,7 @@ impl Stream {
             if self.history_is_due() {
                 self.read_history(&self.shared.view());
             }
+
             let taken = self.queue.take();
             self.idle = taken.item.is_none();
             self.add_unsynced(taken.newly_unsynced);
@@ -210,6 +222,8 @@ impl Stream {
                 }
                 None if taken.closed => return None,
                 None if self.unsynced.is_empty() => self.wait_for_work().await,
+
+                // The last round of history has queued nothing, and more is to be read.
                 None => tokio::task::yield_now().await,
             }
         }
@@ -230,6 +244,7 @@ impl Stream {
             fragment: create.fragment,
             progress_notify: create.progress_notify,
         };
+
         let shared = self.shared.clone();
         let mut registry = shared.registry.lock();
         // Read under the lock, so that the hub cannot pass this revision before the watcher is
@@ -238,6 +253,7 @@ impl Stream {
         let start = create.start_revision;
         let is_new = start == Revision(0) || start > current;
         let from = if is_new { start.max(current.next()) } else { start };
+
         let watcher = registry.add_watcher(self.key, spec, range.clone(), from);
         if is_new {
             let synced = registry.try_sync(watcher.handle, from);
@@ -246,6 +262,7 @@ impl Stream {
             self.unsynced.insert(UnsyncedWatcher { watcher, range });
         }
         drop(registry);
+
         let watch = Watch {
             handle: Some(watcher.handle),
             progress_notify: create.progress_notify,
@@ -253,10 +270,9 @@ impl Stream {
             progress_from: start.max(current),
         };
         self.watches.insert(watch_id, watch);
-        let revision = current;
         self.output.push_control(Response {
             watch_id,
-            revision,
+            revision: current,
             created: true,
             ..Response::default()
         });
@@ -310,6 +326,7 @@ impl Stream {
         let bytes = self.shared.options.max_response_bytes;
         let round = self.unsynced.round(view, &self.shared.held_views, bytes);
         self.since_history = 0;
+
         for watcher in round.compacted {
             self.shared.registry.lock().remove_watcher(watcher.handle);
             if let Some(watch) = self.watches.get_mut(&watcher.spec.watch_id) {
@@ -322,6 +339,9 @@ impl Stream {
                 ..Response::default()
             });
         }
+
+        // These are queued before the watchers go back to the hub, so that no live event overtakes
+        // them.
         for (spec, batch) in round.batches {
             self.output.push_history(spec, batch);
         }
@@ -335,10 +355,14 @@ impl Stream {
         for watchers in self.unsynced.caught_up(revision).chunks(WATCHERS_AT_ONCE) {
             let mut registry = shared.registry.lock();
             for watcher in watchers {
+                // The hub has moved on. The remaining watchers try again after the next round.
                 if !registry.try_sync(watcher.handle, watcher.from) {
                     return;
                 }
                 self.unsynced.remove(watcher.handle).expect("a caught-up watcher was unsynced");
+
+                // The watcher may have read history beyond the hub. A notification with the hub's
+                // revision would then be older than events that the client already has.
                 let watch = self.watches.get_mut(&watcher.spec.watch_id);
                 let watch = watch.expect("an unsynced watcher belongs to the stream");
                 watch.progress_from = watch.progress_from.max(Revision(watcher.from.0 - 1));

@@ -31,8 +31,11 @@ struct Entry {
 pub(super) struct UnsyncedGroup {
     index: Index,
     entries: HashMap<WatcherHandle, Entry>,
+    /// The watchers by the first revision that they still need.
     order: BTreeSet<(Revision, WatcherHandle)>,
+    /// True if the last scan began at the watcher that was least behind.
     nearest: bool,
+    /// The number of records that all scans have visited.
     scanned: u64,
     /// Present between the rounds of one scan.
     scan: Option<Scan>,
@@ -94,6 +97,7 @@ impl UnsyncedGroup {
             self.waiting.insert(unsynced.watcher.handle, unsynced);
             return;
         }
+
         let UnsyncedWatcher { watcher, range } = unsynced;
         let position = self.index.insert(&range, watcher);
         self.order.insert((watcher.from, watcher.handle));
@@ -126,6 +130,7 @@ impl UnsyncedGroup {
         let scan = self.scan.take().or_else(|| {
             round.compacted = self.take_compacted(newest);
             let from = self.choose_start(newest)?;
+
             // A change needs the revision before it for its previous version, unless that is
             // compacted.
             let current = Revision(from.0 - 1);
@@ -162,6 +167,9 @@ impl UnsyncedGroup {
                 if watcher.from < scan.from || batch.last() < watcher.from {
                     continue;
                 }
+
+                // The batch is shared by all watchers of the range. One that is further on gets
+                // only its end, or it would see events twice.
                 let whole = batch.first().is_some_and(|first| first >= watcher.from);
                 let batch =
                     if whole { batch.clone() } else { Arc::new(batch.since(view, watcher.from)) };
@@ -196,6 +204,8 @@ impl UnsyncedGroup {
                 scan.next = record.at();
                 return None;
             }
+
+            // The limits apply only between revisions, because a response has whole ones.
             if record.mod_revision != scan.current {
                 if scan.cost.reached_limit(bytes) {
                     return Some(scan.current);

@@ -24,7 +24,8 @@ pub(super) struct Watcher {
     /// The key of its stream in the registry.
     pub(super) stream: usize,
     pub(super) spec: WatchSpec,
-    /// The first revision that it still needs.
+    /// The first revision that it still needs. While it is synced this is not advanced, and only
+    /// says where its live events begin.
     pub(super) from: Revision,
 }
 

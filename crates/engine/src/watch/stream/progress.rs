@@ -1,5 +1,10 @@
 //! Progress notifications, requested and periodic. They are queued while the registry is locked, so
 //! a notification never overtakes an event that it covers.
+//!
+//! A notification with revision R promises that the client has received every event up to R. A
+//! client resumes after R when it reconnects, and kube-apiserver answers reads from its cache on
+//! the strength of it. So R is the revision that the hub has dispatched, never the store's newest,
+//! and only synced watchers are vouched for.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -43,6 +48,9 @@ impl Progress {
     pub(super) fn request(&mut self, watches: &HashMap<i64, Watch>, output: &mut Output) {
         let mut registry = self.shared.registry.lock();
         let revision = self.shared.revision();
+
+        // The client wants to hear of a revision at least as new as its request. While the hub is
+        // behind that, the request waits.
         if registry.dispatched() >= revision && self.pending.is_empty() {
             respond(&registry, watches, output);
         } else if self.pending.len() < MAX_PROGRESS_REQUESTS {
@@ -74,10 +82,12 @@ impl Progress {
         }
         self.next_tick = now + self.interval;
         self.timer = None;
+
         // Do not pile up notifications for a client that has not read the previous ones.
         if output.queued_control() > 0 {
             return;
         }
+
         let registry = self.shared.registry.lock();
         let revision = registry.dispatched();
         for (&watch_id, watch) in watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
@@ -100,7 +110,8 @@ impl Progress {
 fn respond(registry: &Registry, watches: &HashMap<i64, Watch>, output: &mut Output) {
     let mut live = watches.values().filter(|watch| watch.handle.is_some()).peekable();
     if live.peek().is_some() && live.all(|watch| is_up_to_date(watch, registry)) {
-        let (watch_id, revision) = (NO_WATCH, registry.dispatched());
+        let watch_id = NO_WATCH;
+        let revision = registry.dispatched();
         output.push_control(Response { watch_id, revision, ..Response::default() });
     }
 }
