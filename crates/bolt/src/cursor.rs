@@ -3,7 +3,7 @@
 
 use crate::error::Error;
 use crate::layout::MAX_DEPTH;
-use crate::page::{Kind, Page};
+use crate::page::{PageKind, Page};
 use crate::pages::{Pages, Root};
 
 /// A key and its value.
@@ -86,7 +86,10 @@ impl<'a> Cursor<'a> {
     /// all others this is the last key.
     #[must_use]
     pub fn before(&self) -> Option<Entry<'_>> {
-        let nth = self.next.checked_sub(1).filter(|_| self.state == State::Active)?;
+        if self.state != State::Active {
+            return None;
+        }
+        let nth = self.next.checked_sub(1)?;
         let (key, value) = self.leaf.pair(nth);
         Some(Entry { key, value, is_bucket: self.leaf.is_bucket(nth) })
     }
@@ -148,7 +151,8 @@ impl<'a> Cursor<'a> {
     /// with `key`.
     fn descend(&mut self, key: Option<&[u8]>) -> Result<(), Error> {
         let Some((branch, taken)) = self.branches.last() else { return Ok(()) };
-        let (child, from) = (branch.child(*taken), branch.id);
+        let child = branch.child(*taken);
+        let from = branch.id;
         let page = self.read(child, from)?;
         self.check_bounds(&page)?;
         self.enter(page, key)
@@ -156,7 +160,7 @@ impl<'a> Cursor<'a> {
 
     /// Moves to `page`, and down to a leaf if it is a branch.
     fn enter(&mut self, page: Page, key: Option<&[u8]>) -> Result<(), Error> {
-        if page.kind == Kind::Leaf {
+        if page.kind == PageKind::Leaf {
             self.next = key.map_or(0, |key| page.lower_bound(key));
             self.leaf = page;
             return Ok(());

@@ -33,12 +33,12 @@ impl Header {
 
 /// The two kinds of pages in a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum PageKind {
     Leaf,
     Branch,
 }
 
-impl Kind {
+impl PageKind {
     pub(crate) fn of(flags: u16) -> Option<Self> {
         match flags {
             LEAF => Some(Self::Leaf),
@@ -61,7 +61,7 @@ struct Extent {
 pub(crate) struct Page {
     /// Its number; for an inline bucket that of the page that contains it.
     pub(crate) id: u64,
-    pub(crate) kind: Kind,
+    pub(crate) kind: PageKind,
     pub(crate) count: usize,
     bytes: Vec<u8>,
 }
@@ -71,25 +71,26 @@ const _: () = assert!(LEAF_ELEMENT == BRANCH_ELEMENT, "both kinds have the same 
 impl Page {
     /// An empty leaf.
     pub(crate) const fn empty(bytes: Vec<u8>) -> Self {
-        Self { id: 0, kind: Kind::Leaf, count: 0, bytes }
+        Self { id: 0, kind: PageKind::Leaf, count: 0, bytes }
     }
 
     /// Checks the element table, which `bytes` must contain. Returns the number of bytes that the
     /// page uses, which may exceed the length of `bytes`.
-    pub(crate) fn measure(id: u64, kind: Kind, count: usize, bytes: &[u8]) -> Result<u64, Error> {
+    pub(crate) fn measure(id: u64, kind: PageKind, count: usize, bytes: &[u8]) -> Result<u64, Error> {
         let mut end = (PAGE_HEADER + count * LEAF_ELEMENT) as u64;
         for nth in 0..count {
             let element = PAGE_HEADER + nth * LEAF_ELEMENT;
             let (pos, key, value) = match kind {
-                Kind::Leaf => {
+                PageKind::Leaf => {
                     if u32_at(bytes, element) & !IS_BUCKET != 0 {
                         return Err(Error::damaged(id, format!("element {nth} has unknown flags")));
                     }
                     (element + 4, element + 8, u32_at(bytes, element + 12))
                 }
-                Kind::Branch => (element, element + 4, 0),
+                PageKind::Branch => (element, element + 4, 0),
             };
-            let (pos, key) = (u32_at(bytes, pos), u32_at(bytes, key));
+            let pos = u32_at(bytes, pos);
+            let key = u32_at(bytes, key);
             if key == 0 {
                 return Err(Error::damaged(id, format!("element {nth} has an empty key")));
             }
@@ -104,7 +105,7 @@ impl Page {
     }
 
     /// A page from `bytes`, which [`Page::measure`] has accepted and which are complete.
-    pub(crate) fn new(id: u64, kind: Kind, count: usize, bytes: Vec<u8>) -> Result<Self, Error> {
+    pub(crate) fn new(id: u64, kind: PageKind, count: usize, bytes: Vec<u8>) -> Result<Self, Error> {
         let page = Self { id, kind, count, bytes };
         for nth in 1..count {
             if page.key(nth - 1) >= page.key(nth) {
@@ -119,8 +120,8 @@ impl Page {
         let element = PAGE_HEADER + nth * LEAF_ELEMENT;
         let number = |at: usize| u32_at(&self.bytes, element + at) as usize;
         match self.kind {
-            Kind::Leaf => Extent { from: element + number(4), key: number(8), value: number(12) },
-            Kind::Branch => Extent { from: element + number(0), key: number(4), value: 0 },
+            PageKind::Leaf => Extent { from: element + number(4), key: number(8), value: number(12) },
+            PageKind::Branch => Extent { from: element + number(0), key: number(4), value: 0 },
         }
     }
 
@@ -147,7 +148,8 @@ impl Page {
 
     /// The first element whose key is not less than `key`.
     pub(crate) fn lower_bound(&self, key: &[u8]) -> usize {
-        let (mut low, mut high) = (0, self.count);
+        let mut low = 0;
+        let mut high = self.count;
         while low < high {
             let middle = low + (high - low) / 2;
             if self.key(middle) < key {

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use crate::error::Error;
 use crate::layout::{MAX_RUN, PAGE_HEADER, PAGE_SIZES};
 use crate::meta::Meta;
-use crate::page::{Header, Kind, Page};
+use crate::page::{Header, PageKind, Page};
 
 /// An open file and its newest valid meta page.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl Pages {
         if header.id != id {
             return Err(Error::damaged(id, format!("it says it is page {}", header.id)));
         }
-        let Some(kind) = Kind::of(header.flags) else {
+        let Some(kind) = PageKind::of(header.flags) else {
             let what = format!("it is neither leaf nor branch: flags {:#x}", header.flags);
             return Err(Error::damaged(id, what));
         };
@@ -112,17 +112,17 @@ impl Pages {
             return damaged("an inline bucket in it is shorter than a page header");
         }
         let header = Header::decode(&bytes);
-        if header.id != 0 || header.overflow != 0 || Kind::of(header.flags) != Some(Kind::Leaf) {
+        if header.id != 0 || header.overflow != 0 || PageKind::of(header.flags) != Some(PageKind::Leaf) {
             return damaged("an inline bucket in it is not a leaf");
         }
         if header.table_end() > bytes.len() {
             return damaged("an inline bucket in it has more elements than room");
         }
-        let used = Page::measure(id, Kind::Leaf, header.count, &bytes)?;
+        let used = Page::measure(id, PageKind::Leaf, header.count, &bytes)?;
         if used > bytes.len() as u64 {
             return damaged("an inline bucket in it is longer than its value");
         }
-        Page::new(id, Kind::Leaf, header.count, bytes)
+        Page::new(id, PageKind::Leaf, header.count, bytes)
     }
 }
 

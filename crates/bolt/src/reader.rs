@@ -129,7 +129,8 @@ impl<'a> Bucket<'a> {
         if value.len() < BUCKET_HEADER {
             return Err(Error::damaged(page, "a bucket in it is shorter than its header"));
         }
-        let (root, sequence) = (u64_at(value, 0), u64_at(value, 8));
+        let root = u64_at(value, 0);
+        let sequence = u64_at(value, 8);
         let root = match root {
             0 => Root::Inline(page, value[BUCKET_HEADER..].to_vec()),
             root => Root::Page(root),

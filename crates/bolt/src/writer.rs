@@ -78,9 +78,8 @@ impl Planner {
     /// # Errors
     /// As [`Planner::entry`].
     pub fn finish(self) -> io::Result<Plan> {
-        let page_size = self.0.page;
-        let (root, pages, ()) = self.0.finish()?;
-        Ok(Plan { page_size, root, pages })
+        let (plan, ()) = self.0.finish()?;
+        Ok(plan)
     }
 }
 
@@ -105,14 +104,22 @@ impl<W: Write> Writer<W> {
                 place[..PAGE_HEADER].copy_from_slice(&header(number, FREELIST, 0, 1));
                 continue;
             }
+
             // bbolt writes transaction n to meta page n % 2 and uses the newer, here page 0.
             let transaction = 2 - number;
-            let (Plan { root, pages, .. }, freelist, sequence) = (plan, FREELIST_PAGE, 0);
-            let meta = Meta { page_size: page, root, sequence, freelist, pages, transaction };
+            let meta = Meta {
+                page_size: page,
+                root: plan.root,
+                sequence: 0,
+                freelist: FREELIST_PAGE,
+                pages: plan.pages,
+                transaction,
+            };
             place[..PAGE_HEADER].copy_from_slice(&header(number, META_PAGE, 0, 1));
             place[PAGE_HEADER..Meta::BYTES].copy_from_slice(&meta.encode());
         }
         sink.write_all(&first)?;
+
         let pages = OpenPages { page, sink, levels: Vec::new(), out: Vec::new() };
         Ok(Self { plan, buckets: Buckets::new(page, pages) })
     }
@@ -146,9 +153,11 @@ impl<W: Write> Writer<W> {
     /// # Panics
     /// If the buckets and entries are not those of the plan. The output is invalid then.
     pub fn finish(self) -> io::Result<W> {
-        let (root, pages, steps) = self.buckets.finish()?;
-        assert_eq!(pages, self.plan.pages, "a database has the pages that were planned");
-        assert_eq!(root, self.plan.root, "a database begins where it was planned");
+        let (written, steps) = self.buckets.finish()?;
+
+        // The meta pages have been sent already, and describe the plan.
+        assert_eq!(written.pages, self.plan.pages, "a database has the pages that were planned");
+        assert_eq!(written.root, self.plan.root, "a database begins where it was planned");
         Ok(steps.sink)
     }
 }
@@ -193,15 +202,15 @@ impl<S: Sink> Buckets<S> {
         Ok(())
     }
 
-    /// Writes the root bucket. Returns its page, the number of pages, and the steps.
-    fn finish(mut self) -> io::Result<(u64, u64, S)> {
+    /// Writes the root bucket. Returns the pages that the database has come to, and the steps.
+    fn finish(mut self) -> io::Result<(Plan, S)> {
         self.close()?;
         for (name, root) in &self.roots {
             self.shape.add(0, name.len(), BUCKET_HEADER, &mut self.steps)?;
             self.steps.bucket(name, *root);
         }
         let root = self.shape.finish(&mut self.steps)?;
-        Ok((root, self.shape.next(), self.steps))
+        Ok((Plan { page_size: self.page, root, pages: self.shape.next() }, self.steps))
     }
 }
 
@@ -237,8 +246,15 @@ struct OpenPages<W> {
 struct Open {
     elements: Vec<Element>,
     data: Vec<u8>,
-    /// The number and the first key of the page that was closed before at this level.
-    closed: (u64, Vec<u8>),
+    /// The page that was closed before at this level.
+    closed: Closed,
+}
+
+/// What a branch needs to know of its child.
+#[derive(Debug, Default)]
+struct Closed {
+    id: u64,
+    first_key: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -267,6 +283,7 @@ impl Open {
     fn close(&mut self, level: usize, id: u64, pages: u64, out: &mut Vec<u8>) {
         let flags = if level == 0 { LEAF } else { BRANCH };
         out.extend_from_slice(&header(id, flags, self.elements.len(), pages));
+
         let mut left = self.elements.len() * LEAF_ELEMENT;
         for Element { tag, key, value } in &self.elements {
             // The distance from the element to its key.
@@ -282,10 +299,11 @@ impl Open {
             left = left - LEAF_ELEMENT + key + value;
         }
         out.extend_from_slice(&self.data);
+
         let first = self.elements.first().map_or(0, |element| element.key);
-        self.closed.0 = id;
-        self.closed.1.clear();
-        self.closed.1.extend_from_slice(&self.data[..first]);
+        self.closed.id = id;
+        self.closed.first_key.clear();
+        self.closed.first_key.extend_from_slice(&self.data[..first]);
         self.elements.clear();
         self.data.clear();
     }
@@ -305,6 +323,7 @@ impl<W: Write> Steps for OpenPages<W> {
         let mut out = std::mem::take(&mut self.out);
         out.clear();
         self.level(level).close(level, id, pages, &mut out);
+
         let whole = pages as usize * self.page;
         assert!(out.len() <= whole, "a page holds what was planned for it");
         out.resize(whole, 0);
@@ -313,9 +332,11 @@ impl<W: Write> Steps for OpenPages<W> {
     }
 
     fn link(&mut self, level: usize) {
-        let (id, key) = std::mem::take(&mut self.level(level - 1).closed);
-        self.level(level).push(id, &key, &[]);
-        self.level(level - 1).closed = (id, key);
+        let child = std::mem::take(&mut self.level(level - 1).closed);
+        self.level(level).push(child.id, &child.first_key, &[]);
+
+        // It goes back so that its buffer is used again.
+        self.level(level - 1).closed = child;
     }
 }
 

@@ -63,7 +63,7 @@ impl Field {
     fn new(name: Name, name_length: usize, value: &[u8]) -> Self {
         let size = name_length + value.len() + FIELD_OVERHEAD;
         let allowed = name != Name::Regular(header::TE) || matches!(value, b"trailers" | b"");
-        let value = HeaderValue::from_bytes(value).ok().filter(|_| allowed);
+        let value = if allowed { HeaderValue::from_bytes(value).ok() } else { None };
         Self { name, value, name_length, size }
     }
 }
@@ -89,7 +89,8 @@ impl Fields {
     pub fn append(&mut self, name: HeaderName, value: HeaderValue) {
         let name_length = name.as_str().len();
         let size = name_length + value.len() + FIELD_OVERHEAD;
-        let (name, value) = (Name::Regular(name), Some(value));
+        let name = Name::Regular(name);
+        let value = Some(value);
         self.0.push(Arc::new(Field { name, value, name_length, size }));
     }
 

@@ -3,7 +3,7 @@
 use crate::Cause;
 
 /// The byte order mark in UTF-8.
-const MARK: &[u8] = "\u{feff}".as_bytes();
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Turns UTF-16 that says so by its byte order mark into UTF-8, and removes such marks from the
 /// starts of lines, where they stand after files were joined. All other bytes stay as they are.
@@ -37,9 +37,9 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, Cause> 
 
 fn without_marks(bytes: Vec<u8>) -> Vec<u8> {
     let is_marked = |at: usize| at == 0 || matches!(bytes[at - 1], b'\n' | b'\r');
-    let marks = bytes.windows(MARK.len()).enumerate();
+    let marks = bytes.windows(BYTE_ORDER_MARK.len()).enumerate();
     let marks: Vec<usize> =
-        marks.filter(|(at, found)| *found == MARK && is_marked(*at)).map(|(at, _)| at).collect();
+        marks.filter(|(at, found)| *found == BYTE_ORDER_MARK && is_marked(*at)).map(|(at, _)| at).collect();
     if marks.is_empty() {
         return bytes;
     }
@@ -47,7 +47,7 @@ fn without_marks(bytes: Vec<u8>) -> Vec<u8> {
     let mut from = 0;
     for at in marks {
         kept.extend_from_slice(&bytes[from..at]);
-        from = at + MARK.len();
+        from = at + BYTE_ORDER_MARK.len();
     }
     kept.extend_from_slice(&bytes[from..]);
     kept

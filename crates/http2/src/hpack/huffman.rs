@@ -28,7 +28,8 @@ static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(|| {
 pub(super) fn decode(input: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(input.len() * 8 / 5);
     // The low `count` bits of `pending` are not decoded yet; the others are zero.
-    let (mut pending, mut count) = (0_u64, 0);
+    let mut pending = 0_u64;
+    let mut count = 0;
     let mut input = input.iter();
     loop {
         while count <= 48

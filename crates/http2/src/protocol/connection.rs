@@ -71,6 +71,7 @@ impl Connection {
             payload.put_u16(setting);
             payload.put_u32(value);
         }
+
         let mut streams = Streams::new(settings.max_concurrent_streams, stream_window);
         streams.output.frame(SETTINGS, 0, StreamId::CONNECTION, &payload);
         let increment = CONNECTION_WINDOW - DEFAULT_WINDOW;
@@ -90,11 +91,15 @@ impl Connection {
     pub(crate) fn receive<'a>(&mut self, input: &mut &'a [u8], now: Instant) -> Outcome<'a> {
         if matches!(self.expected, Expected::Preface) {
             match input.strip_prefix(PREFACE) {
-                Some(rest) => (*input, self.expected) = (rest, Expected::Settings),
+                Some(rest) => {
+                    *input = rest;
+                    self.expected = Expected::Settings;
+                }
                 None if PREFACE.starts_with(input) => return Ok(None),
                 None => return Err(Protocol.because("invalid preface")),
             }
         }
+
         while let Some(frame) = frame::parse(input)? {
             self.check_order(&frame)?;
             if let Some(event) = self.frame(frame, now)? {
@@ -104,6 +109,8 @@ impl Connection {
         Ok(None)
     }
 
+    /// Refuses a frame that interrupts a header block, comes before the client's settings, or is
+    /// for a stream that the client has never opened.
     fn check_order(&self, frame: &Frame<'_>) -> Result<(), Violation> {
         let is_used = |id: &StreamId| id.0 % 2 == 1 && *id <= self.last_id;
         let is_expected = match (&self.expected, frame) {
@@ -150,6 +157,7 @@ impl Connection {
         let Expected::Continuation { start, block, frames } = &mut self.expected else {
             return Ok(None);
         };
+
         *frames += 1;
         if block.len() + fragment.len() + *frames * HEADER_LENGTH > MAX_BLOCK {
             return Err(EnhanceYourCalm.because("header block too large"));
@@ -158,18 +166,24 @@ impl Connection {
         if !is_last {
             return Ok(None);
         }
-        let (start, block) = (*start, std::mem::take(block));
+
+        let start = *start;
+        let block = std::mem::take(block);
         self.expected = Expected::AnyFrame;
         self.block(start, &block)
     }
 
     fn block(&mut self, start: BlockStart, block: &[u8]) -> Outcome<'static> {
+        // The block is decoded even if its stream is refused, because it may change the HPACK table
+        // on which all later blocks depend.
         let mut fields = HeadBuilder::new();
         let decoded = self.hpack.decode(block, |field| fields.add(field));
         decoded.ok_or(Compression.because("invalid header block"))?;
+
         if start.id <= self.last_id {
             return self.streams.receive_trailers(start, &fields);
         }
+
         self.last_id = start.id;
         Ok(match self.shutdown {
             Shutdown::Final(_) => self.streams.reset(start.id, RefusedStream),
@@ -193,6 +207,7 @@ impl Connection {
                 _ => {}
             }
         }
+
         self.expected = Expected::AnyFrame;
         self.streams.output.frame(SETTINGS, ACK, StreamId::CONNECTION, &[]);
         Ok((self.streams.initial_send_window > window_before).then_some(Event::WindowsGrew))
@@ -206,6 +221,7 @@ impl Connection {
                 return Err(EnhanceYourCalm.because("too_many_pings"));
             }
         }
+
         // Answers keep the order of their pings.
         self.release_probe(now);
         if payload == PROBE {

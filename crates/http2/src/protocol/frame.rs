@@ -103,7 +103,8 @@ pub(super) fn parse<'a>(input: &mut &'a [u8]) -> Result<Option<Frame<'a>>, Viola
     check_header(kind, flags, id, length)?;
     Ok(Some(match kind {
         DATA => {
-            let (bytes, end_stream) = (unpadded(flags, payload)?, flags & END_STREAM != 0);
+            let bytes = unpadded(flags, payload)?;
+            let end_stream = flags & END_STREAM != 0;
             Frame::Data(Data { id, bytes, padding: length - bytes.len(), end_stream })
         }
         HEADERS => headers(flags, id, unpadded(flags, payload)?)?,

@@ -44,6 +44,6 @@ impl Probes {
 
     /// The time to release the probe that is held, if there is one.
     pub(super) fn held_until(&self) -> Option<Instant> {
-        self.due.filter(|_| self.is_held)
+        if self.is_held { self.due } else { None }
     }
 }

@@ -115,17 +115,21 @@ impl Streams {
         start: BlockStart,
         fields: HeadBuilder,
     ) -> Option<Event<'static>> {
-        let (id, end, expected) = (start.id, start.end_stream, fields.content_length);
+        let id = start.id;
+        let end = start.end_stream;
+        let expected = fields.content_length;
         if self.open.len() >= self.max_open {
             return self.reset(id, RefusedStream);
         }
         if start.depends_on_itself || (end && expected.is_some_and(|length| length > 0)) {
             return self.reset(id, Protocol);
         }
+
         let receive_window = ReceiveWindow::default();
         let stream = Stream { id, receive_window, credit: 0, expected, request_ended: end };
         let key = Key(self.open.insert(stream));
         self.keys.insert(id, key);
+
         match fields.finish() {
             Ok(head) => return Some(Event::Request { key, head, end }),
             Err(Defect::Malformed) => drop(self.reset(id, Protocol)),
@@ -156,6 +160,8 @@ impl Streams {
     }
 
     pub(super) fn receive_data<'a>(&mut self, data: &Data<'a>) -> Option<Event<'a>> {
+        // The client has charged the frame to the connection's window whatever becomes of its
+        // stream. Without the credit, that window would shrink with every frame that is dropped.
         self.intake.arrived(data.bytes.len() + data.padding, &mut self.output);
 
         let Some(&key) = self.keys.get(&data.id) else {
@@ -165,6 +171,8 @@ impl Streams {
         if let Err(code) = self.open[key.0].receive(data, &mut self.intake) {
             return self.reset(data.id, code);
         }
+
+        // No handler will read the padding.
         self.release(key, data.id, data.padding);
         Some(Event::Data { key, bytes: data.bytes, end: data.end_stream })
     }
@@ -181,6 +189,7 @@ impl Streams {
         *credit += i64::from(increment);
         let window = self.initial_send_window + *credit;
         match check_increment(increment, window) {
+            // A window in this range was exhausted before the increment.
             Ok(()) => (1..=increment.into()).contains(&window).then_some(Event::WindowOpened(key)),
             Err(code) => self.reset(id, code),
         }
@@ -285,6 +294,8 @@ impl Streams {
 
     pub(crate) fn reset(&mut self, id: StreamId, code: ErrorCode) -> Option<Event<'static>> {
         self.output.frame(RST_STREAM, 0, id, &(code as u32).to_be_bytes());
+
+        // The client may have sent more frames before it sees the reset. They are not its fault.
         self.recent_resets.truncate(REMEMBERED_RESETS - 1);
         self.recent_resets.push_front(id);
         self.close(id).map(Event::Reset)

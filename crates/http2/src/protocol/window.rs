@@ -97,7 +97,7 @@ impl ReceiveWindow {
         true
     }
 
-    /// Marks bytes as read.
+    /// Counts bytes as read.
     pub(super) fn release(&mut self, bytes: usize, intake: &mut Intake) {
         if bytes > 0 {
             self.waiting_since = intake.received;

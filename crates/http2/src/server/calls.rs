@@ -37,16 +37,16 @@ enum State<F, B> {
     Responding(Sender<B>),
 }
 
-/// The call of the stream that has this slot's key. Successive streams share the waker, so a call
+/// The call of the stream that has this key. Successive streams share the waker, so a call
 /// may be polled without cause.
-struct Slot<F, B> {
+struct Call<F, B> {
     state: State<F, B>,
     writer: Option<BodyWriter>,
     waker: Waker,
     lane: Lane,
 }
 
-impl<F, B> Slot<F, B> {
+impl<F, B> Call<F, B> {
     fn close(&mut self) {
         self.state = State::Closed;
         self.writer = None;
@@ -67,7 +67,7 @@ pub(super) enum Round {
 pub(super) struct Calls<H, F, B> {
     handler: H,
     mailbox: Mailbox,
-    slots: Vec<Slot<F, B>>,
+    calls: Vec<Call<F, B>>,
     turns: Turns,
     unstarted: usize,
     early_resets: usize,
@@ -83,7 +83,7 @@ where
         Self {
             handler,
             mailbox,
-            slots: Vec::new(),
+            calls: Vec::new(),
             turns: Turns::default(),
             unstarted: 0,
             early_resets: 0,
@@ -93,41 +93,44 @@ where
     pub(super) fn apply(&mut self, event: Event<'_>) -> Result<(), Violation> {
         match event {
             Event::Request { key, head, end } => self.open(key, head, end),
-            Event::Data { key, bytes, end } => match &mut self.slots[key.0] {
-                Slot { state: State::Received { body, ended, .. }, .. } => {
+            Event::Data { key, bytes, end } => match &mut self.calls[key.0] {
+                Call { state: State::Received { body, ended, .. }, .. } => {
                     body.extend_from_slice(bytes);
                     *ended = end;
                 }
-                Slot { writer: Some(writer), .. } => writer.write(bytes, end.then_some(Ok(()))),
-                Slot { writer: None, .. } => {
+                Call { writer: Some(writer), .. } => writer.write(bytes, end.then_some(Ok(()))),
+                Call { writer: None, .. } => {
                     debug_assert!(false, "no data follows a request's end")
                 }
             },
             Event::Reset(key) => return self.cancel(key),
-            Event::WindowOpened(key) => self.turns.push(key, self.slots[key.0].lane, Need::Nothing),
+            Event::WindowOpened(key) => self.turns.push(key, self.calls[key.0].lane, Need::Nothing),
             Event::WindowsGrew => self.turns.windows_grew(),
         }
         Ok(())
     }
 
     fn open(&mut self, key: Key, head: Head, ended: bool) {
-        for index in self.slots.len()..=key.0 {
+        for index in self.calls.len()..=key.0 {
             let waker = self.mailbox.waker(Notice::Call(Key(index)));
-            self.slots.push(Slot { state: State::Closed, writer: None, waker, lane: Lane::Short });
+            self.calls.push(Call { state: State::Closed, writer: None, waker, lane: Lane::Short });
         }
-        self.slots[key.0].state = State::Received { head, body: Vec::new(), ended };
-        self.slots[key.0].lane = Lane::Short;
+        self.calls[key.0].state = State::Received { head, body: Vec::new(), ended };
+        self.calls[key.0].lane = Lane::Short;
         self.unstarted += 1;
         self.turns.push(key, Lane::Short, Need::Nothing);
     }
 
     fn cancel(&mut self, key: Key) -> Result<(), Violation> {
-        let slot = &mut self.slots[key.0];
-        if matches!(slot.state, State::Received { .. }) {
+        let call = &mut self.calls[key.0];
+        if matches!(call.state, State::Received { .. }) {
             self.unstarted -= 1;
             self.early_resets += 1;
         }
-        slot.close();
+        call.close();
+
+        // A stream that is reset at once never counts against the limit of open streams, so such a
+        // flood needs a limit of its own.
         if self.early_resets > MAX_EARLY_RESETS {
             return Err(ErrorCode::EnhanceYourCalm.because("too_many_resets"));
         }
@@ -146,7 +149,7 @@ where
     /// Runs one round.
     pub(super) fn run(&mut self, streams: &mut Streams) -> Round {
         self.early_resets = 0;
-        let woken = |key: Key| self.turns.push(key, self.slots[key.0].lane, Need::Nothing);
+        let woken = |key: Key| self.turns.push(key, self.calls[key.0].lane, Need::Nothing);
         self.mailbox.collect(woken, streams);
         if !self.turns.can_run(streams) {
             return Round::Complete;
@@ -172,34 +175,34 @@ where
         let ended = Instant::now();
 
         let sent = streams.output.pending().len() - output_before;
-        let slot = &mut self.slots[key.0];
-        slot.lane = match need {
+        let call = &mut self.calls[key.0];
+        call.lane = match need {
             _ if sent >= LONG_TURN_BYTES || ended - began >= LONG_TURN_TIME => Lane::Long,
             Some(Need::Nothing) => Lane::Long,
             // A turn that was cut short says nothing about the next.
-            Some(Need::Output | Need::Window(_)) => slot.lane,
+            Some(Need::Output | Need::Window(_)) => call.lane,
             None => Lane::Short,
         };
         if let Some(need) = need {
-            self.turns.push(key, slot.lane, need);
+            self.turns.push(key, call.lane, need);
         }
         ended
     }
 
     /// Resets the streams whose responses have no end of their own.
     pub(super) fn reset_endless(&mut self, streams: &mut Streams) {
-        for (index, slot) in self.slots.iter_mut().enumerate() {
-            if matches!(&slot.state, State::Responding(sender) if sender.is_endless()) {
+        for (index, call) in self.calls.iter_mut().enumerate() {
+            if matches!(&call.state, State::Responding(sender) if sender.is_endless()) {
                 streams.reset(streams.id(Key(index)), ErrorCode::NoError);
-                slot.close();
+                call.close();
             }
         }
     }
 
     /// Calls the handler, unless that has been done.
     fn start(&mut self, key: Key, streams: &mut Streams) {
-        let slot = &mut self.slots[key.0];
-        slot.state = match std::mem::replace(&mut slot.state, State::Closed) {
+        let call = &mut self.calls[key.0];
+        call.state = match std::mem::replace(&mut call.state, State::Closed) {
             State::Received { head, body, ended } => {
                 self.unstarted -= 1;
                 let id = streams.id(key);
@@ -208,7 +211,7 @@ where
                     RequestBody::complete(body)
                 } else {
                     let (body, writer) = RequestBody::streamed(body, self.mailbox.clone(), key, id);
-                    slot.writer = Some(writer);
+                    call.writer = Some(writer);
                     body
                 };
                 State::Handling(Box::pin((self.handler)(head, body)))
@@ -221,21 +224,21 @@ where
     ///
     /// A handler is polled even if the client does not read: it may hold a lock that others need.
     fn poll(&mut self, key: Key, streams: &mut Streams, began: Instant) -> Option<Need> {
-        let slot = &mut self.slots[key.0];
-        let cx = &mut Context::from_waker(&slot.waker);
-        if let State::Handling(handler) = &mut slot.state
+        let call = &mut self.calls[key.0];
+        let cx = &mut Context::from_waker(&call.waker);
+        if let State::Handling(handler) = &mut call.state
             && let Poll::Ready(response) = handler.as_mut().poll(cx)
         {
-            slot.state = State::Responding(Sender::new(response));
+            call.state = State::Responding(Sender::new(response));
         }
 
-        let State::Responding(sender) = &mut slot.state else { return None };
+        let State::Responding(sender) = &mut call.state else { return None };
         if !has_room(streams) {
             return Some(Need::Output);
         }
         match sender.send(key, streams, cx, began) {
             Pause::Finished => {
-                slot.close();
+                call.close();
                 None
             }
             Pause::Pending => None,

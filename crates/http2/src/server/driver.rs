@@ -65,6 +65,7 @@ pub async fn serve<F: Future<Output = Response<B>>, B: Body>(
         partial_frame: Vec::new(),
         needs_flush: false,
     };
+
     let result = loop {
         match poll_fn(|cx| driver.poll(cx)).await {
             // Unlike a plain wake, this lets the runtime check the other sockets first.
@@ -144,6 +145,7 @@ where
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Progress, Error>> {
         for _ in 0..ROUNDS_PER_POLL {
             let control_is_due = self.mailbox.resume();
+
             let read =
                 if self.wants_input() { self.read(cx)? } else { Poll::Ready(Progress::More) };
             if read == Poll::Ready(Progress::Closed) {
@@ -152,19 +154,25 @@ where
             if control_is_due {
                 self.poll_control()?;
             }
+
             let round = self.calls.run(&mut self.connection.streams);
             for key in self.connection.streams.limit_unread() {
                 self.calls.apply(Event::Reset(key))?;
             }
             self.poll_probe();
+
             // The calls may have used up the task's budget, which must not hold back their output.
             let written = pin!(coop::unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?;
             if written.is_ready() && self.connection.is_drained() {
                 return Poll::Ready(Ok(Progress::Closed));
             }
+
             if round == Round::Overtime || self.calls.can_run(&self.connection.streams) {
                 break;
             }
+
+            // The task may sleep only if it will be woken: by the socket, whose read or write is
+            // pending, or by the mailbox.
             if (read.is_pending() || !self.wants_input()) && self.mailbox.park(cx.waker()) {
                 self.connection.streams.output.shrink();
                 return Poll::Pending;
@@ -173,6 +181,8 @@ where
         Poll::Ready(Ok(Progress::More))
     }
 
+    /// False while requests wait for their handlers to start, or the client does not read. The
+    /// kernel's buffers then hold the client back.
     fn wants_input(&self) -> bool {
         self.calls.have_all_started() && self.connection.streams.output.pending().len() < MAX_OUTPUT
     }
@@ -216,6 +226,8 @@ where
         if input.is_empty() {
             return Poll::Ready(Ok(Progress::Closed));
         }
+
+        // Only an incomplete frame at the end is kept. Whole ones are handled where they were read.
         let mut joined = std::mem::take(&mut self.partial_frame);
         self.partial_frame = if joined.is_empty() {
             self.receive(input)?.to_vec()
@@ -229,7 +241,8 @@ where
 
     /// Acts on all complete frames, and returns the rest of the input.
     fn receive<'a>(&mut self, mut input: &'a [u8]) -> Result<&'a [u8], Violation> {
-        let (now, was_established) = (Instant::now(), self.connection.is_established());
+        let now = Instant::now();
+        let was_established = self.connection.is_established();
         while let Some(event) = self.connection.receive(&mut input, now.into_std())? {
             self.calls.apply(event)?;
         }
@@ -247,6 +260,7 @@ where
         if !self.needs_flush {
             return Poll::Ready(Ok(()));
         }
+
         while !rest.is_empty() {
             match Pin::new(&mut self.io).poll_write(cx, rest)? {
                 Poll::Ready(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
@@ -258,6 +272,7 @@ where
         if !output.pending().is_empty() {
             return Poll::Pending;
         }
+
         ready!(Pin::new(&mut self.io).poll_flush(cx))?;
         self.needs_flush = false;
         Poll::Ready(Ok(()))

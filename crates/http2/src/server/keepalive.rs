@@ -45,7 +45,8 @@ impl Keepalive {
                 return Err(Error::Timeout);
             }
             let Some(interval) = self.settings.keepalive_interval else { break };
-            let (now, mut next) = (Instant::now(), self.last_input + interval);
+            let now = Instant::now();
+            let mut next = self.last_input + interval;
             if next <= now {
                 connection.ping();
                 self.awaits_answer = true;

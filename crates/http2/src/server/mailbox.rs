@@ -52,6 +52,7 @@ impl Mailbox {
             Notice::Read(read) => notices.reads.push(read),
             Notice::Widen(key, id) => notices.widenings.push((key, id)),
         }
+
         let parked = notices.parked.take();
         drop(notices);
         if let Some(task) = parked {
@@ -64,7 +65,7 @@ impl Mailbox {
         Arc::new(NoticeWaker { mailbox: self.clone(), notice }).into()
     }
 
-    /// Marks the task as running. Returns true if [`Notice::Control`] was posted.
+    /// Notes that the task is running. Returns true if [`Notice::Control`] was posted.
     pub(super) fn resume(&self) -> bool {
         let mut notices = self.0.lock();
         notices.parked = None;
@@ -82,6 +83,8 @@ impl Mailbox {
     /// Registers `task` for the next notice. Returns false if one is already waiting.
     pub(super) fn park(&self, task: &Waker) -> bool {
         let mut notices = self.0.lock();
+
+        // The check and the registration are under one lock, so no notice can fall between them.
         let is_empty = notices.calls.is_empty()
             && notices.reads.is_empty()
             && notices.widenings.is_empty()
