@@ -72,7 +72,7 @@ fn client_identity(cert: &Path, key: &Path) -> Result<SingleCertAndKey, String> 
 
 fn certificates(
     path: &Path,
-    read: fn(&[u8]) -> Result<Certificates, String>,
+    read: fn(&[u8]) -> Result<Certificates, tls::PemError>,
 ) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = text::read_bytes(path).map_err(|error| error.to_string())?;
     let found = read(&text).map_err(|why| format!("cannot use {}: {why}", path.display()))?;
@@ -94,9 +94,11 @@ fn verifier(ssl: &Ssl) -> Result<ServerVerifier, String> {
         root
     };
     let mut roots = Roots::default();
-    let mut last = "";
+    let mut last = String::new();
     for certificate in certificates(path, tls::authorities)? {
-        last = roots.add(certificate).err().unwrap_or(last);
+        if let Err(error) = roots.add(certificate) {
+            last = error.to_string();
+        }
     }
     if roots.is_empty() {
         return Err(format!("no usable certificate in {}: {last}", path.display()));

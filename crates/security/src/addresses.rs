@@ -13,7 +13,7 @@ use tls::Certificate;
 /// No SAN matches the address.
 pub async fn check(chain: Option<&[CertificateDer<'_>]>, from: SocketAddr) -> Result<(), String> {
     let Some(leaf) = chain.and_then(<[_]>::first) else { return Ok(()) };
-    let leaf = Certificate::parse(leaf)?;
+    let leaf = Certificate::parse(leaf).map_err(|error| error.to_string())?;
     let names = leaf.names();
     let from = from.ip().to_canonical();
     if names.has_no_host() || names.are_valid_for(&from.to_string()) {

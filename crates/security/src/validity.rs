@@ -29,7 +29,7 @@ impl Validity {
             material::identity((&source, &pem), (&key, &key.read()?))?;
         }
         let file = if key.is_some() { tls::certificates(&pem) } else { tls::authorities(&pem) };
-        let all = file.map_err(|why| source.error(&why))?.all;
+        let all = file.map_err(|why| source.error(&why.to_string()))?.all;
         let periods = all.iter().filter_map(|der| Some(Certificate::parse(der).ok()?.validity()));
         let periods = periods.map(|(not_before, not_after)| Self { not_before, not_after });
         let now = material::now();

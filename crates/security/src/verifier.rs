@@ -103,7 +103,7 @@ impl ClientVerifier {
             format!("all clients are rejected while the revocation list cannot be used: {why}")
         })?;
         for (at, der) in presented.iter().enumerate() {
-            let certificate = Certificate::parse(der)?;
+            let certificate = Certificate::parse(der).map_err(|error| error.to_string())?;
             if !list.has(certificate.serial()) {
                 continue;
             }

@@ -5,7 +5,7 @@ use aws_lc_rs::digest;
 use crate::algorithm::{Algorithm, Hash};
 use crate::der::{self, Der, context, explicit};
 use crate::extensions::Extensions;
-use crate::key::{Curve, Key, Kind};
+use crate::key::{Curve, Key, KeyType};
 use crate::name::Name;
 use crate::names::AlternativeNames;
 
@@ -32,12 +32,28 @@ pub struct Certificate<'a> {
     pub(crate) extensions: Extensions<'a>,
 }
 
+/// Bytes that are not a certificate. The text names the first fault, such as "invalid version".
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MalformedCertificate(&'static str);
+
+impl std::fmt::Display for MalformedCertificate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl std::error::Error for MalformedCertificate {}
+
 impl<'a> Certificate<'a> {
     /// Parses one DER certificate.
     ///
     /// # Errors
     /// The certificate is malformed.
-    pub fn parse(der: &'a [u8]) -> Result<Self, &'static str> {
+    pub fn parse(der: &'a [u8]) -> Result<Self, MalformedCertificate> {
+        Self::parse_fields(der).map_err(MalformedCertificate)
+    }
+
+    fn parse_fields(der: &'a [u8]) -> Result<Self, &'static str> {
         let mut input = Der(der);
         let mut outer = input.read(der::SEQUENCE).ok_or("malformed certificate")?;
         if !input.is_empty() {
@@ -110,8 +126,8 @@ impl<'a> Certificate<'a> {
     #[must_use]
     pub fn weakness(&self) -> Option<String> {
         match self.key.kind {
-            Kind::Rsa(bits) if bits < 2048 => Some(format!("RSA with {bits} bits")),
-            Kind::Ecdsa(Curve::P224) => Some("the curve P-224, which TLS 1.3 lacks".to_owned()),
+            KeyType::Rsa(bits) if bits < 2048 => Some(format!("RSA with {bits} bits")),
+            KeyType::Ecdsa(Curve::P224) => Some("the curve P-224, which TLS 1.3 lacks".to_owned()),
             _ => None,
         }
     }

@@ -6,10 +6,10 @@ use std::collections::{HashMap, HashSet};
 use rustls::pki_types::CertificateDer;
 
 use crate::algorithm::Algorithm;
-use crate::certificate::{Certificate, Seconds};
+use crate::certificate::{Certificate, MalformedCertificate, Seconds};
 use crate::error::{Cause, VerifyError, format_time};
 use crate::extensions::Purpose;
-use crate::key::Kind;
+use crate::key::KeyType;
 use crate::policy;
 
 /// Maximum comparisons of names with constraints per chain.
@@ -32,7 +32,7 @@ impl Roots {
     ///
     /// # Errors
     /// The certificate is malformed.
-    pub fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), &'static str> {
+    pub fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), MalformedCertificate> {
         let subject = Certificate::parse(&certificate)?.subject.encoded().to_vec();
         if self.whole.insert(certificate.to_vec()) {
             self.by_subject.entry(subject).or_default().push(self.certificates.len());
@@ -74,9 +74,11 @@ impl Roots {
         let leaf =
             all.next().ok_or_else(|| VerifyError::new(Cause::Malformed, None, "it is missing"))?;
         let intermediates: Vec<_> = all.collect();
+
         let reject = |cause, why: &str| VerifyError::new(cause, Some(&leaf), why);
         check_dates(&leaf, now).map_err(|why| reject(Cause::Expired, &why))?;
         check_extensions(&leaf).map_err(|why| reject(Cause::NotPermitted, &why))?;
+
         let mut search = Search {
             roots: self,
             intermediates: &intermediates,
@@ -86,11 +88,15 @@ impl Roots {
             issuer_error: None,
             chain_error: None,
         };
+
+        // A certificate that is trusted itself needs no issuer.
         let found = if self.whole.contains(leaf.whole) {
             search.is_valid_chain(&[&leaf])
         } else {
             search.extend(&[&leaf])
         };
+
+        // Report the attempt that got furthest, since that is probably the chain that was meant.
         if !found {
             return Err(match (search.chain_error, search.issuer_error) {
                 (Some(why), _) => reject(Cause::NotPermitted, &why),
@@ -105,7 +111,8 @@ impl Roots {
                 }
             });
         }
-        if leaf.key.kind == Kind::Unsupported {
+
+        if leaf.key.kind == KeyType::Unsupported {
             return Err(reject(Cause::NotPermitted, "its key type is not supported in TLS"));
         }
         Ok(leaf)
@@ -122,13 +129,22 @@ pub(crate) fn read<'a>(
             let why = format!("certificate {} of the chain cannot be parsed: {why}", at + 1);
             VerifyError::new(Cause::Malformed, None, &why)
         };
-        let certificate = Certificate::parse(der).map_err(reject)?;
-        if matches!(certificate.key.kind, Kind::Rsa(bits) if bits > MAX_RSA_BITS) {
+        let certificate = Certificate::parse(der).map_err(|error| reject(&error.to_string()))?;
+        if matches!(certificate.key.kind, KeyType::Rsa(bits) if bits > MAX_RSA_BITS) {
             return Err(reject("its RSA key has more than 8192 bits"));
         }
         all.push(certificate);
     }
     Ok(all)
+}
+
+/// Where a candidate issuer comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Issuer {
+    /// It is trusted.
+    Root,
+    /// The peer has sent it.
+    Intermediate,
 }
 
 /// The state of a depth-first search for a chain.
@@ -149,18 +165,20 @@ impl Search<'_> {
     /// Returns true if `chain` can be extended to a valid chain.
     fn extend(&mut self, chain: &[&Certificate<'_>]) -> bool {
         let Some(last) = chain.last() else { return false };
+
         let roots = self.roots.named(last.issuer.encoded());
         for root in by_key_id(roots.iter(), last) {
-            if self.accepts_issuer(chain, root, true)
+            if self.accepts_issuer(chain, root, Issuer::Root)
                 && self.is_valid_chain(&[chain, &[root]].concat())
             {
                 return true;
             }
         }
+
         let named =
             |certificate: &&Certificate<'_>| certificate.subject.encoded() == last.issuer.encoded();
         for other in by_key_id(self.intermediates.iter().filter(named), last) {
-            if self.accepts_issuer(chain, other, false) && self.extend(&[chain, &[other]].concat())
+            if self.accepts_issuer(chain, other, Issuer::Intermediate) && self.extend(&[chain, &[other]].concat())
             {
                 return true;
             }
@@ -173,16 +191,19 @@ impl Search<'_> {
         &mut self,
         chain: &[&Certificate<'_>],
         ca: &Certificate<'_>,
-        is_root: bool,
+        issuer: Issuer,
     ) -> bool {
         self.candidates += 1;
+
+        // The peer chooses the intermediates, and could otherwise have any number of paths tried.
         if self.candidates > MAX_CANDIDATES || already_in_chain(ca, chain) {
             return false;
         }
+
         let checked = check_signature(chain, ca)
             .and_then(|()| check_extensions(ca))
             .and_then(|()| check_dates(ca, self.now))
-            .and_then(|()| check_path_length(chain, ca, is_root));
+            .and_then(|()| check_path_length(chain, ca, issuer));
         if let Err(why) = &checked
             && self.issuer_error.is_none()
         {
@@ -267,13 +288,14 @@ fn check_signature(chain: &[&Certificate<'_>], ca: &Certificate<'_>) -> Result<(
     if ca.extensions.signs_certificates == Some(false) {
         return Err("its key usage lacks keyCertSign".to_owned());
     }
+
     let why = match child.algorithm {
         Algorithm::Insecure => {
             "the signature is made with MD5 or SHA-1, which can be forged: renew the \
-                              certificate with SHA-256"
+             certificate with SHA-256"
         }
         Algorithm::Unknown => "the signature algorithm is not supported",
-        _ if matches!(ca.key.kind, Kind::Rsa(bits) if bits < 1024) => {
+        _ if matches!(ca.key.kind, KeyType::Rsa(bits) if bits < 1024) => {
             "its RSA key has fewer than 1024 bits"
         }
         known if ca.key.verifies(known, child.signed, child.signature) => return Ok(()),
@@ -306,11 +328,11 @@ fn check_dates(certificate: &Certificate<'_>, now: Seconds) -> Result<(), String
 fn check_path_length(
     chain: &[&Certificate<'_>],
     ca: &Certificate<'_>,
-    is_root: bool,
+    issuer: Issuer,
 ) -> Result<(), String> {
     let Some(basic_constraints) = ca.extensions.basic_constraints else {
         let why = "it is of X.509 version 1 or 2, and such a CA must be trusted itself";
-        return if is_root { Ok(()) } else { Err(why.to_owned()) };
+        return if issuer == Issuer::Root { Ok(()) } else { Err(why.to_owned()) };
     };
     let between = i64::try_from(chain.len()).unwrap_or(i64::MAX) - 1;
     match basic_constraints.path_length {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use crate::der::{self, Der, explicit};
-use crate::domain::is_domain;
+use crate::domain::{is_domain, is_domain_constraint};
 use crate::mailbox::Mailbox;
 use crate::names::{self, AlternativeNames};
 use crate::uri;
@@ -22,6 +22,13 @@ struct Subtrees<'a> {
     emails: Vec<&'a str>,
     /// Each is an address followed by its mask.
     addresses: Vec<&'a [u8]>,
+}
+
+/// What a list of subtrees does to the names in it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Permit,
+    Exclude,
 }
 
 /// One name, ready to be compared.
@@ -64,8 +71,8 @@ impl<'a> Constraints<'a> {
     }
 
     fn allow(&self, subject: &GeneralName<'_>) -> bool {
-        self.permitted.has(subject, true).unwrap_or(true)
-            && !self.excluded.has(subject, false).unwrap_or(false)
+        self.permitted.has(subject, Effect::Permit).unwrap_or(true)
+            && !self.excluded.has(subject, Effect::Exclude).unwrap_or(false)
     }
 }
 
@@ -76,7 +83,7 @@ impl<'a> Subtrees<'a> {
         while !list.is_empty() {
             let base = list.read(der::SEQUENCE)?.element()?;
             let text = || std::str::from_utf8(base.value).ok().filter(|text| text.is_ascii());
-            let domain = || text().filter(|text| is_domain(text, true));
+            let domain = || text().filter(|text| is_domain_constraint(text));
             match base.tag {
                 names::DNS => all.dns.push(domain()?),
                 names::URI => {
@@ -86,7 +93,7 @@ impl<'a> Subtrees<'a> {
                     if text.contains('@') {
                         Mailbox::parse(text).is_some()
                     } else {
-                        is_domain(text, true)
+                        is_domain_constraint(text)
                     }
                 })?),
                 names::ADDRESS => all.addresses.push(Some(base.value).filter(|v| is_network(v))?),
@@ -101,9 +108,10 @@ impl<'a> Subtrees<'a> {
     }
 
     /// Matches a name against the subtrees; `None` if there is no subtree of its type.
-    fn has(&self, subject: &GeneralName<'_>, permits: bool) -> Option<bool> {
+    fn has(&self, subject: &GeneralName<'_>, effect: Effect) -> Option<bool> {
+        let excludes = effect == Effect::Exclude;
         let any = |list: &[&str], name: &str| {
-            let is_in = |tree: &&str| is_in_subtree(name, tree) || !permits && covers(name, tree);
+            let is_in = |tree: &&str| is_in_subtree(name, tree) || excludes && covers(name, tree);
             (!list.is_empty()).then(|| list.iter().any(is_in))
         };
         match subject {
@@ -133,7 +141,7 @@ fn general_names<'a>(
         all.push((GeneralName::Address(address), text));
     }
     for name in &names.dns {
-        if !is_domain(name, false) {
+        if !is_domain(name) {
             return Err((*name).to_owned());
         }
         all.push((GeneralName::Dns(name), (*name).to_owned()));

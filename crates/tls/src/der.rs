@@ -1,6 +1,8 @@
 //! A strict reader of DER. It borrows from its input, never allocates, and refuses every encoding
 //! that is not the shortest one.
 
+use time::{Date, Month};
+
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
 pub(crate) const BIT_STRING: u8 = 0x03;
@@ -45,10 +47,13 @@ impl<'a> Der<'a> {
 
     /// The next element, whatever its type.
     pub(crate) fn element(&mut self) -> Option<Element<'a>> {
-        let (&tag, &first) = (self.0.first()?, self.0.get(1)?);
+        let &[tag, first] = self.0.first_chunk()?;
+
+        // These bits announce a tag of several bytes.
         if tag & 0x1f == 0x1f {
             return None;
         }
+
         let (header, length) = if first < 0x80 {
             (2, usize::from(first))
         } else {
@@ -60,6 +65,7 @@ impl<'a> Der<'a> {
             let length = digits.iter().fold(0_u64, |sum, digit| sum << 8 | u64::from(*digit));
             (2 + digits.len(), usize::try_from(length).ok()?)
         };
+
         let whole = self.0.get(..header.checked_add(length)?)?;
         self.0 = self.0.get(whole.len()..)?;
         Some(Element { tag, whole, value: whole.get(header..)? })
@@ -140,7 +146,7 @@ impl<'a> Der<'a> {
             UTC_TIME => utc_time(found.value),
             GENERALIZED_TIME => {
                 let (year, rest) = found.value.split_at_checked(4)?;
-                unix_time(digits(year)?, rest, true)
+                unix_time(digits(year)?, rest, Precision::Seconds)
             }
             _ => None,
         }
@@ -174,32 +180,35 @@ fn utc_time(text: &[u8]) -> Option<i64> {
     let (year, rest) = text.split_at_checked(2)?;
     let year = digits(year)?;
     let year = if year < 50 { 2000 + year } else { 1900 + year };
-    unix_time(year, rest, true).or_else(|| unix_time(year, rest, false))
+    unix_time(year, rest, Precision::Seconds).or_else(|| unix_time(year, rest, Precision::Minutes))
+}
+
+/// The last field of a time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Precision {
+    Minutes,
+    Seconds,
 }
 
 /// Parses `MMDDhhmm[ss]` and the time zone.
-fn unix_time(year: i64, text: &[u8], has_seconds: bool) -> Option<i64> {
-    let (date, zone) = text.split_at_checked(if has_seconds { 10 } else { 8 })?;
-    let mut parts = date.chunks(2).map(digits);
-    let mut part = || parts.next().flatten();
-    let (month, day, hour, minute) = (part()?, part()?, part()?, part()?);
-    let second = if has_seconds { part()? } else { 0 };
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let length = match month {
-        2 if is_leap => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1..=length).contains(&day) || hour > 23 || minute > 59 || second > 59 {
-        return None;
-    }
-    // Days since 1970 of a year that begins in March, so that a leap day is its last.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leaps = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    let days = 365 * year + leaps + (153 * month + 2) / 5 + day - 1 - 719_468;
-    Some(((days * 24 + hour) * 60 + minute) * 60 + second - offset(zone)?)
+fn unix_time(year: i64, text: &[u8], precision: Precision) -> Option<i64> {
+    let has_seconds = precision == Precision::Seconds;
+    let (fields, zone) = text.split_at_checked(if has_seconds { 10 } else { 8 })?;
+
+    let mut fields = fields.chunks(2);
+    let mut field = || u8::try_from(digits(fields.next()?)?).ok();
+    let month = Month::try_from(field()?).ok()?;
+    let day = field()?;
+    let hour = field()?;
+    let minute = field()?;
+    let second = if has_seconds { field()? } else { 0 };
+
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, day).ok()?;
+    let local = date.with_hms(hour, minute, second).ok()?;
+
+    // The offset is subtracted as a number, because it may lead past the year 9999, where the
+    // library's dates end.
+    Some(local.assume_utc().unix_timestamp() - offset(zone)?)
 }
 
 /// The UTC offset in seconds. Zero must be written as `Z`.
@@ -210,8 +219,13 @@ fn offset(zone: &[u8]) -> Option<i64> {
         [b'-', rest @ ..] => (-1, rest),
         _ => return None,
     };
+    if rest.len() != 4 {
+        return None;
+    }
+
     let (hours, minutes) = rest.split_at_checked(2)?;
-    let (hours, minutes) = (digits(hours)?, digits(minutes).filter(|_| minutes.len() == 2)?);
+    let hours = digits(hours)?;
+    let minutes = digits(minutes)?;
     let offset = sign * (hours * 60 + minutes) * 60;
     (hours <= 24 && minutes <= 59 && offset != 0).then_some(offset)
 }
@@ -283,6 +297,9 @@ mod tests {
             (0x18, "20000229120000Z", Some(951_825_600)),
             (0x18, "00010101000000Z", Some(-62_135_596_800)),
             (0x18, "99991231235959Z", Some(253_402_300_799)),
+            (0x18, "99991231235959-2400", Some(253_402_387_199)),
+            (0x18, "00000101000000+0100", Some(-62_167_222_800)),
+            (0x18, "19000229120000Z", None),
             (0x18, "20000229120000.5Z", None),
             (0x18, "200002291200Z", None),
         ] {

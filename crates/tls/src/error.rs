@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::{CertificateError, Error, OtherError};
+use time::OffsetDateTime;
 
 use crate::certificate::{Certificate, Seconds};
 
@@ -79,17 +80,15 @@ pub fn verify_error(error: &io::Error) -> Option<&VerifyError> {
 /// Formats Unix seconds as RFC 3339.
 #[must_use]
 pub fn format_time(seconds: Seconds) -> String {
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // Years begin in March here, so that a leap day is the last of its year.
-    let days = days + 719_468;
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, later) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    let year = era * 400 + year + later;
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    // The library's dates end with the year 9999, and a certificate with a time zone can lie beyond
+    // that. The calendar repeats every 400 years, so whole cycles are taken out and added again.
+    const CYCLE: Seconds = 146_097 * 86_400;
+    let time = OffsetDateTime::UNIX_EPOCH + time::Duration::seconds(seconds.rem_euclid(CYCLE));
+    let year = i64::from(time.year()) + 400 * seconds.div_euclid(CYCLE);
+
+    let month = u8::from(time.month());
+    let day = time.day();
+    let (hour, minute, second) = time.to_hms();
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 
@@ -105,6 +104,9 @@ mod tests {
             (2_524_607_999, "2049-12-31T23:59:59Z"),
             (-62_135_596_800, "0001-01-01T00:00:00Z"),
             (253_402_300_799, "9999-12-31T23:59:59Z"),
+            (253_402_387_199, "10000-01-01T23:59:59Z"),
+            (-62_167_222_800, "-001-12-31T23:00:00Z"),
+            (i64::MAX, "292277026596-12-04T15:30:07Z"),
             (1_709_251_200, "2024-03-01T00:00:00Z"),
         ] {
             assert_eq!(format_time(seconds), expected);

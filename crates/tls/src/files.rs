@@ -1,6 +1,7 @@
 //! Extracts certificates and keys from a PEM file. An error message is meant to follow the file
 //! name, and suggests a command where one can fix the problem.
 
+use std::fmt;
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
@@ -8,7 +9,7 @@ use rustls::sign::SigningKey;
 
 use crate::certificate::Certificate;
 use crate::der::{self, Der};
-use crate::pem::{Block, Pem};
+use crate::pem::{Block, MalformedBlock, Pem};
 use crate::signing::signing_key;
 
 /// PEM labels of certificates: standard, legacy, and OpenSSL's with appended trust settings.
@@ -26,6 +27,71 @@ const WRONG_LABELS: [(&str, &str); 4] = [
 ];
 const REQUEST: &str = "holds a request for a certificate: use the signed certificate";
 
+/// The reason for which a file has no usable certificate or key. Its text follows the file's name.
+#[derive(Debug)]
+pub enum PemError {
+    /// A certificate is wanted, and the file has a key.
+    KeyInsteadOfCertificate,
+    /// A key is wanted, and the file has a certificate.
+    CertificateInsteadOfKey,
+    /// The key is protected by a password.
+    EncryptedKey,
+    /// The key is in the format of OpenSSH.
+    OpenSshKey,
+    /// The key is damaged, or of a type or size that is not supported.
+    UnusableKey,
+    /// The file has a format that is often mistaken for the right one. The text has the remedy.
+    KnownMistake(&'static str),
+    /// A block cannot be decoded.
+    Damaged(MalformedBlock),
+    /// The file has only other blocks.
+    OtherBlock {
+        /// The label of the first one.
+        label: String,
+        /// What is wanted.
+        wanted: &'static str,
+    },
+    /// The file has nothing but white space.
+    Empty,
+    /// The file has no block.
+    NotPem {
+        /// What is wanted.
+        wanted: &'static str,
+    },
+}
+
+impl fmt::Display for PemError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::KeyInsteadOfCertificate => {
+                f.write_str("holds a key and no certificate; are the two files swapped?")
+            }
+            Self::CertificateInsteadOfKey => {
+                f.write_str("holds a certificate and no key; are the two files swapped?")
+            }
+            Self::EncryptedKey => f.write_str(
+                "its key is encrypted, which is not supported: decrypt it with \
+                 'openssl pkey -in FILE -out NEW', and protect the file by its mode",
+            ),
+            Self::OpenSshKey => f.write_str(
+                "its key is in the format of OpenSSH: make one with 'openssl genpkey', or convert \
+                 a copy with 'ssh-keygen -p -m PEM -f COPY'",
+            ),
+            Self::UnusableKey => f.write_str(
+                "its key cannot be used: it is damaged, or neither RSA of 1024 bits or more, ECDSA \
+                 on P-224, P-256, P-384 or P-521, nor Ed25519",
+            ),
+            Self::KnownMistake(why) => f.write_str(why),
+            Self::Damaged(block) => write!(f, "is damaged: {block}"),
+            Self::OtherBlock { label, wanted } => write!(f, "holds {label} and no {wanted}"),
+            Self::Empty => f.write_str("is empty"),
+            Self::NotPem { wanted } => write!(f, "is not PEM: it holds no {wanted}"),
+        }
+    }
+}
+
+impl std::error::Error for PemError {}
+
 /// The certificates of a file.
 #[derive(Debug, Default)]
 pub struct Certificates {
@@ -39,9 +105,9 @@ pub struct Certificates {
 ///
 /// # Errors
 /// The file has no certificate.
-pub fn certificates(text: &[u8]) -> Result<Certificates, String> {
+pub fn certificates(text: &[u8]) -> Result<Certificates, PemError> {
     // Keys are often in the same file.
-    select(text, |block| (block.label == CERTIFICATE).then_some(Ok(())))
+    select(text, |block| if block.label == CERTIFICATE { Choice::Take } else { Choice::Skip })
 }
 
 /// Reads CA certificates. As in etcd, any block that parses as a certificate counts, whatever its
@@ -49,33 +115,39 @@ pub fn certificates(text: &[u8]) -> Result<Certificates, String> {
 ///
 /// # Errors
 /// The file has no certificate.
-pub fn authorities(text: &[u8]) -> Result<Certificates, String> {
+pub fn authorities(text: &[u8]) -> Result<Certificates, PemError> {
     let is_labelled = |block: &Block| [CERTIFICATE, OLD_CERTIFICATE].contains(&&*block.label);
     select(text, |block| {
         if is_labelled(block) || Certificate::parse(&block.contents).is_ok() {
-            return Some(Ok(()));
+            return Choice::Take;
         }
-        Some(Err(format!("the block {} in line {} is not a certificate", block.label, block.line)))
+        let Block { label, line, .. } = block;
+        Choice::Report(format!("the block {label} in line {line} is not a certificate"))
     })
 }
 
-/// Collects the blocks for which `choose` returns `Ok`. An `Err` is kept for the log; `None` is
-/// silent.
-fn select(
-    text: &[u8],
-    choose: impl Fn(&Block) -> Option<Result<(), String>>,
-) -> Result<Certificates, String> {
+/// What to do with a block.
+enum Choice {
+    Take,
+    Skip,
+    /// Skip it, with this message for the log.
+    Report(String),
+}
+
+/// Collects the blocks that `choose` takes, of which there must be one.
+fn select(text: &[u8], choose: impl Fn(&Block) -> Choice) -> Result<Certificates, PemError> {
     let mut pem = Pem::parse(text);
     let mut found = Certificates::default();
     found.ignored.extend(pem.malformed.iter().map(ToString::to_string));
+
     for block in &mut pem.blocks {
         if block.label == TRUSTED_CERTIFICATE {
             block.contents = first_element(&block.contents);
         }
         match choose(block) {
-            Some(Ok(())) => found.all.push(std::mem::take(&mut block.contents).into()),
-            Some(Err(why)) => found.ignored.push(why),
-            None => {}
+            Choice::Take => found.all.push(std::mem::take(&mut block.contents).into()),
+            Choice::Report(why) => found.ignored.push(why),
+            Choice::Skip => {}
         }
     }
     if found.all.is_empty() { Err(no_certificate(text, &pem)) } else { Ok(found) }
@@ -86,11 +158,9 @@ fn first_element(contents: &[u8]) -> Vec<u8> {
     Der(contents).element().map_or(contents, |element| element.whole).to_vec()
 }
 
-fn no_certificate(text: &[u8], pem: &Pem) -> String {
+fn no_certificate(text: &[u8], pem: &Pem) -> PemError {
     match pem.blocks.first() {
-        Some(block) if block.label.ends_with(PRIVATE_KEY) => {
-            "holds a key and no certificate; are the two files swapped?".to_owned()
-        }
+        Some(block) if block.label.ends_with(PRIVATE_KEY) => PemError::KeyInsteadOfCertificate,
         _ => explain_missing(text, pem, "certificate (no '-----BEGIN CERTIFICATE-----')"),
     }
 }
@@ -99,7 +169,7 @@ fn no_certificate(text: &[u8], pem: &Pem) -> String {
 ///
 /// # Errors
 /// The file has no key, or the key is unusable.
-pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
+pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, PemError> {
     let pem = Pem::parse(text);
     let is_key = |block: &&Block| {
         let before = block.label.strip_suffix(PRIVATE_KEY);
@@ -107,47 +177,40 @@ pub fn private_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
     };
     let Some(key) = pem.blocks.iter().find(is_key) else {
         return Err(match pem.blocks.first() {
-            Some(block) if block.label == CERTIFICATE => {
-                "holds a certificate and no key; are the two files swapped?".to_owned()
-            }
+            Some(block) if block.label == CERTIFICATE => PemError::CertificateInsteadOfKey,
             _ => explain_missing(text, &pem, "private key (no '-----BEGIN PRIVATE KEY-----')"),
         });
     };
     if let Some(key) = signing_key(&key.contents) {
         return Ok(key);
     }
+
     if key.is_encrypted || key.label.starts_with("ENCRYPTED ") {
-        return Err("its key is encrypted, which is not supported: decrypt it with \
-             'openssl pkey -in FILE -out NEW', and protect the file by its mode"
-            .to_owned());
+        Err(PemError::EncryptedKey)
+    } else if key.label.starts_with("OPENSSH ") {
+        Err(PemError::OpenSshKey)
+    } else {
+        Err(PemError::UnusableKey)
     }
-    if key.label.starts_with("OPENSSH ") {
-        return Err("its key is in the format of OpenSSH: make one with 'openssl genpkey', or convert a copy with \
-                    'ssh-keygen -p -m PEM -f COPY'"
-            .to_owned());
-    }
-    Err("its key cannot be used: it is damaged, or neither RSA of 1024 bits or more, ECDSA on P-224, P-256, P-384 or \
-         P-521, nor Ed25519"
-        .to_owned())
 }
 
 /// Explains why a file has no usable block.
-fn explain_missing(text: &[u8], pem: &Pem, wanted: &str) -> String {
+fn explain_missing(text: &[u8], pem: &Pem, wanted: &'static str) -> PemError {
     let known = pem.blocks.iter().find_map(|block| {
         WRONG_LABELS.iter().find(|(label, _)| *label == block.label).map(|(_, why)| *why)
     });
     if let Some(why) = known {
-        why.to_owned()
-    } else if let Some(error) = pem.malformed.first() {
-        format!("is damaged: {error}")
+        PemError::KnownMistake(why)
+    } else if let Some(block) = pem.malformed.first() {
+        PemError::Damaged(*block)
     } else if let Some(block) = pem.blocks.first() {
-        format!("holds {} and no {wanted}", block.label)
+        PemError::OtherBlock { label: block.label.clone(), wanted }
     } else if text.trim_ascii().is_empty() {
-        "is empty".to_owned()
+        PemError::Empty
     } else if let Some(why) = binary(text) {
-        why.to_owned()
+        PemError::KnownMistake(why)
     } else {
-        format!("is not PEM: it holds no {wanted}")
+        PemError::NotPem { wanted }
     }
 }
 

@@ -7,7 +7,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, Sig
 
 use crate::algorithm::{Algorithm, Hash};
 use crate::certificate::Certificate;
-use crate::key::{Curve, Kind};
+use crate::key::{Curve, KeyType};
 
 /// The supported schemes, in Go's order, because a peer may pick the first that fits its key.
 const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
@@ -84,9 +84,9 @@ pub fn verify_tls13(
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
     verify(message, certificate, signed, |algorithm, kind| match algorithm {
-        Algorithm::Ecdsa(Hash::Sha256) => kind == Kind::Ecdsa(Curve::P256),
-        Algorithm::Ecdsa(Hash::Sha384) => kind == Kind::Ecdsa(Curve::P384),
-        Algorithm::Ecdsa(Hash::Sha512) => kind == Kind::Ecdsa(Curve::P521),
+        Algorithm::Ecdsa(Hash::Sha256) => kind == KeyType::Ecdsa(Curve::P256),
+        Algorithm::Ecdsa(Hash::Sha384) => kind == KeyType::Ecdsa(Curve::P384),
+        Algorithm::Ecdsa(Hash::Sha512) => kind == KeyType::Ecdsa(Curve::P521),
         Algorithm::RsaPss(_) | Algorithm::Ed25519 => true,
         _ => false,
     })
@@ -96,7 +96,7 @@ fn verify(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
-    allowed: fn(Algorithm, Kind) -> bool,
+    allowed: fn(Algorithm, KeyType) -> bool,
 ) -> Result<HandshakeSignatureValid, Error> {
     let certificate =
         Certificate::parse(certificate).map_err(|_| Error::from(CertificateError::BadEncoding))?;

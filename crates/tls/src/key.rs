@@ -26,7 +26,7 @@ const CURVES: [(&[u8], Curve); 4] = [
 
 /// The type of a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum KeyType {
     /// With the length of its modulus in bits.
     Rsa(usize),
     Ecdsa(Curve),
@@ -40,7 +40,7 @@ const MIN_RSA_BITS: usize = 1024;
 /// RSA-PSS with SHA-512 needs room for twice the hash and two bytes.
 const MIN_PSS_SHA512_BITS: usize = 8 * 130;
 
-impl Kind {
+impl KeyType {
     /// Returns true if this key type can be used with `algorithm`.
     pub(crate) fn supports(self, algorithm: Algorithm) -> bool {
         match (self, algorithm) {
@@ -59,7 +59,7 @@ impl Kind {
 pub(crate) struct Key<'a> {
     /// The complete `SubjectPublicKeyInfo`.
     pub(crate) encoded: &'a [u8],
-    pub(crate) kind: Kind,
+    pub(crate) kind: KeyType,
 }
 
 impl<'a> Key<'a> {
@@ -70,7 +70,7 @@ impl<'a> Key<'a> {
         let (oid, parameters) = split_identifier(identifier).ok_or(MALFORMED)?;
         let bits = outer.aligned_bits().ok_or(MALFORMED)?;
         let kind = match oid {
-            RSA if parameters == [5, 0] => Kind::Rsa(modulus(bits).ok_or(MALFORMED)?),
+            RSA if parameters == [5, 0] => KeyType::Rsa(modulus(bits).ok_or(MALFORMED)?),
             ECDSA => {
                 let curve = Der(parameters).oid().ok_or(MALFORMED)?;
                 let known = CURVES.iter().find(|(known, _)| *known == curve);
@@ -78,12 +78,12 @@ impl<'a> Key<'a> {
                 if bits.first() != Some(&4) || !signature::is_key(encoded) {
                     return Err(MALFORMED);
                 }
-                Kind::Ecdsa(*curve)
+                KeyType::Ecdsa(*curve)
             }
-            ED25519 if parameters.is_empty() && bits.len() == 32 => Kind::Ed25519,
+            ED25519 if parameters.is_empty() && bits.len() == 32 => KeyType::Ed25519,
             DSA => dsa(parameters, bits).ok_or(MALFORMED)?,
             RSA | ED25519 => return Err(MALFORMED),
-            _ => Kind::Unsupported,
+            _ => KeyType::Unsupported,
         };
         Ok(Self { encoded, kind })
     }
@@ -103,13 +103,13 @@ fn modulus(key: &[u8]) -> Option<usize> {
     (exponent > 0).then_some(modulus.len() * 8 - zeros)
 }
 
-fn dsa(parameters: &[u8], key: &[u8]) -> Option<Kind> {
+fn dsa(parameters: &[u8], key: &[u8]) -> Option<KeyType> {
     positive(&mut Der(key))?;
     let mut parameters = Der(parameters).read(der::SEQUENCE)?;
     for _ in 0..3 {
         positive(&mut parameters)?;
     }
-    Some(Kind::Unsupported)
+    Some(KeyType::Unsupported)
 }
 
 /// The bytes of an integer above zero, without leading zeros.

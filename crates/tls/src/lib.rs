@@ -30,11 +30,11 @@ mod signature;
 mod signing;
 mod uri;
 
-pub use certificate::{Certificate, Seconds};
+pub use certificate::{Certificate, MalformedCertificate, Seconds};
 pub use chain::Roots;
 pub use error::{Cause, VerifyError, format_time, verify_error};
 pub use extensions::Purpose;
-pub use files::{Certificates, authorities, certificates, private_key};
+pub use files::{Certificates, PemError, authorities, certificates, private_key};
 pub use handshake::{schemes, verify_tls12, verify_tls13};
 pub use name::Name;
 pub use names::AlternativeNames;

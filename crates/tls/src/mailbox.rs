@@ -17,7 +17,7 @@ impl Mailbox {
             None => plain_part(text.as_bytes())?,
         };
         let domain = std::str::from_utf8(domain.strip_prefix(b"@")?).ok()?;
-        let is_name = !domain.starts_with('.') && is_domain(domain, false);
+        let is_name = !domain.starts_with('.') && is_domain(domain);
         is_name.then(|| Self { local, domain: domain.to_ascii_lowercase() })
     }
 }

@@ -116,12 +116,17 @@ fn text(tag: u8, value: &[u8]) -> Option<String> {
 /// Decodes a BMPString, ignoring one trailing NUL.
 fn bmp_string(value: &[u8]) -> Option<String> {
     let (pairs, odd) = value.as_chunks::<2>();
+    if !odd.is_empty() {
+        return None;
+    }
+
     let pairs = pairs.strip_suffix(&[[0, 0]]).unwrap_or(pairs);
-    let letter = |pair: &[u8; 2]| {
-        let point = u32::from(u16::from_be_bytes(*pair));
-        char::from_u32(point).filter(|_| !matches!(point, 0xfdd0..=0xfdef | 0xfffe | 0xffff))
+    let letter = |pair: &[u8; 2]| match u16::from_be_bytes(*pair) {
+        // Unicode's noncharacters.
+        0xfdd0..=0xfdef | 0xfffe | 0xffff => None,
+        point => char::from_u32(point.into()),
     };
-    pairs.iter().map(letter).collect::<Option<String>>().filter(|_| odd.is_empty())
+    pairs.iter().map(letter).collect()
 }
 
 #[cfg(test)]

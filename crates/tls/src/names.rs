@@ -71,9 +71,9 @@ impl<'a> AlternativeNames<'a> {
             return self.addresses().any(|address| address == wanted.to_canonical());
         }
         let host = host.to_ascii_lowercase();
-        let host_is_valid = is_host(host.strip_suffix('.').unwrap_or(&host), false);
+        let host_is_valid = is_host(host.strip_suffix('.').unwrap_or(&host));
         self.dns.iter().any(|pattern| {
-            if host_is_valid && is_host(pattern, true) {
+            if host_is_valid && is_pattern(pattern) {
                 matches(pattern, &host)
             } else {
                 !matches!(*pattern, "" | ".") && pattern.eq_ignore_ascii_case(&host)
@@ -109,22 +109,23 @@ pub(crate) fn address(bytes: &[u8]) -> Option<IpAddr> {
     found.ok().map(|ip| ip.to_canonical())
 }
 
-/// Letters, digits, `-` (not first), `_`, in labels that are not empty; a pattern may have `*` for
-/// its first label, beside others.
-fn is_host(name: &str, is_pattern: bool) -> bool {
-    let label = |(at, label): (usize, &str)| {
-        if is_pattern && at == 0 && label == "*" {
-            return true;
-        }
-        let letter = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-        !label.is_empty() && !label.starts_with('-') && label.chars().all(letter)
-    };
-    name != "*" && name.split('.').enumerate().all(label)
+/// Letters, digits, `-` (not first), `_`, in labels that are not empty.
+fn is_host(name: &str) -> bool {
+    let is_letter = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let is_label =
+        |label: &str| !label.is_empty() && !label.starts_with('-') && label.chars().all(is_letter);
+    name.split('.').all(is_label)
+}
+
+/// A host, whose first label may be `*` if others follow.
+fn is_pattern(name: &str) -> bool {
+    is_host(name.strip_prefix("*.").unwrap_or(name))
 }
 
 fn matches(pattern: &str, host: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host);
-    let (mut patterns, mut labels) = (pattern.split('.'), host.split('.'));
+    let mut patterns = pattern.split('.');
+    let mut labels = host.split('.');
     let mut first = true;
     loop {
         match (patterns.next(), labels.next()) {

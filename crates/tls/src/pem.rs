@@ -43,7 +43,7 @@ pub struct Block {
 }
 
 /// A block that cannot be read.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MalformedBlock {
     /// The line of its `BEGIN`, from 1.
     pub line: usize,
@@ -69,7 +69,9 @@ impl Pem {
     #[must_use]
     pub fn parse(text: &[u8]) -> Self {
         let mut pem = Self::default();
-        let (mut from, mut line, mut counted) = (0, 1, 0);
+        let mut from = 0;
+        let mut line = 1;
+        let mut counted = 0;
         while let Some(begin) = next_begin(text, from) {
             line += line_ends(&text[counted..begin]);
             counted = begin;

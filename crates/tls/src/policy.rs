@@ -18,7 +18,9 @@ pub(crate) fn is_valid(chain: &[&Certificate<'_>]) -> bool {
     for (left, certificate) in below.iter().enumerate().rev() {
         let policies = &certificate.extensions.policies;
         let self_issued = certificate.is_self_issued();
-        valid = valid.filter(|_| !policies.own.is_empty());
+        if policies.own.is_empty() {
+            valid = None;
+        }
         if explicit == 0 && valid.is_none() {
             return false;
         }

@@ -24,7 +24,10 @@ impl Key {
         if key.is_none() {
             clear_errors();
         }
-        key.map(Self).filter(|_| input.len == 0)
+
+        // The key gets its owner first, so that it is freed if bytes are left over.
+        let key = Self(key?);
+        (input.len == 0).then_some(key)
     }
 }
 
@@ -98,7 +101,8 @@ impl PrivateKey {
         let mut key = unsafe { lc::EVP_parse_private_key(&raw mut input) };
         for kind in [lc::EVP_PKEY_RSA, lc::EVP_PKEY_EC] {
             if key.is_null() {
-                let (mut start, length) = (encoded.as_ptr(), encoded.len().try_into().ok()?);
+                let mut start = encoded.as_ptr();
+                let length = encoded.len().try_into().ok()?;
                 // SAFETY: `start` and `length` describe `encoded`. The key that is returned is ours
                 // to free.
                 key = unsafe { lc::d2i_PrivateKey(kind, ptr::null_mut(), &raw mut start, length) };
@@ -121,11 +125,14 @@ impl PrivateKey {
     }
 
     pub(crate) fn sign(&self, algorithm: Algorithm, message: &[u8]) -> Option<Vec<u8>> {
-        let (context, digest, key) = (Context::new()?, digest(algorithm)?, self.0.0.as_ptr());
+        let context = Context::new()?;
+        let digest = digest(algorithm)?;
+        let key = self.0.0.as_ptr();
         // SAFETY: the key is valid while `self` is borrowed.
         let max = unsafe { lc::EVP_PKEY_size(key) };
         let mut signature = vec![0; usize::try_from(max).ok()?];
-        let (mut length, mut options) = (signature.len(), ptr::null_mut());
+        let mut length = signature.len();
+        let mut options = ptr::null_mut();
         // SAFETY: key and context live until the end of this function. `options` belongs to the
         // context; it is set by the first call and used only if that succeeded. `length` says how
         // much room `signature` has.

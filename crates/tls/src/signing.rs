@@ -11,7 +11,7 @@ use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 use crate::algorithm::Algorithm;
 use crate::handshake::algorithm;
-use crate::key::{Key, Kind};
+use crate::key::{Key, KeyType};
 use crate::signature::PrivateKey;
 
 /// A key that rustls does not support.
@@ -19,7 +19,7 @@ use crate::signature::PrivateKey;
 struct LegacyKey {
     private: Arc<PrivateKey>,
     public: Arc<[u8]>,
-    kind: Kind,
+    kind: KeyType,
 }
 
 /// A [`LegacyKey`] with the negotiated signature scheme.
@@ -62,9 +62,9 @@ impl SigningKey for LegacyKey {
 
     fn algorithm(&self) -> SignatureAlgorithm {
         match self.kind {
-            Kind::Rsa(_) => SignatureAlgorithm::RSA,
-            Kind::Ecdsa(_) => SignatureAlgorithm::ECDSA,
-            Kind::Ed25519 | Kind::Unsupported => SignatureAlgorithm::ED25519,
+            KeyType::Rsa(_) => SignatureAlgorithm::RSA,
+            KeyType::Ecdsa(_) => SignatureAlgorithm::ECDSA,
+            KeyType::Ed25519 | KeyType::Unsupported => SignatureAlgorithm::ED25519,
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::domain::is_domain;
 
 /// Returns true if an ASCII URI is well-formed and its host, if any, is a valid domain.
 pub(crate) fn is_valid(uri: &str) -> bool {
-    authority(uri).is_some_and(|host| is_domain(&host, false))
+    authority(uri).is_some_and(|host| is_domain(&host))
 }
 
 /// The name of the host, in lower case, without its port; `None` if there is no host, or it is an
@@ -21,7 +21,7 @@ pub(crate) fn host(uri: &str) -> Option<String> {
         None => &host,
     };
     let is_address = name.starts_with('[') || name.parse::<std::net::IpAddr>().is_ok();
-    (!name.is_empty() && !is_address && is_domain(name, false)).then(|| name.to_owned())
+    (!name.is_empty() && !is_address && is_domain(name)).then(|| name.to_owned())
 }
 
 /// Host and port; empty where there is none, `None` if the URI is malformed.
@@ -37,8 +37,13 @@ fn authority(uri: &str) -> Option<String> {
         let is_plain = !segment.contains(':') && is_escaped(rest);
         return (!scheme.is_empty() || is_plain).then(String::new);
     }
-    let suffix = rest.strip_prefix("//").filter(|_| !scheme.is_empty() || !rest.starts_with("///"));
-    let Some(suffix) = suffix else { return is_escaped(rest).then(String::new) };
+
+    let may_have_host = !scheme.is_empty() || !rest.starts_with("///");
+    let suffix = match rest.strip_prefix("//") {
+        Some(suffix) if may_have_host => suffix,
+        _ => return is_escaped(rest).then(String::new),
+    };
+
     let (authority, path) = suffix.split_at(suffix.find('/').unwrap_or(suffix.len()));
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     let is_user = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:~!$&'()*+,;=%@".contains(&byte);
