@@ -117,6 +117,7 @@ impl<'a> Cursor<'a> {
                 return Err(Error::damaged(self.leaf.id, "reading failed before"));
             }
         }
+
         while self.next >= self.leaf.count {
             let Some((branch, taken)) = self.branches.last_mut() else {
                 self.state = State::Finished;
@@ -165,6 +166,7 @@ impl<'a> Cursor<'a> {
             self.leaf = page;
             return Ok(());
         }
+
         if page.count == 0 {
             return Err(Error::damaged(page.id, "a branch without elements"));
         }
@@ -172,6 +174,7 @@ impl<'a> Cursor<'a> {
             let what = format!("it is more than {MAX_DEPTH} branches deep");
             return Err(Error::damaged(page.id, what));
         }
+
         let taken = key.map_or(0, |key| page.child_of(key));
         self.branches.push((page, taken));
         self.descend(key)
@@ -182,6 +185,8 @@ impl<'a> Cursor<'a> {
         if self.visited > self.pages.meta().pages {
             return Err(Error::damaged(from, "pages refer to each other in a cycle"));
         }
+
+        // The last leaf's buffer is used again. Its number stays, for an error to name.
         let spare = std::mem::replace(&mut self.leaf, Page::empty(Vec::new()));
         let number = spare.id;
         let page = self.pages.read(id, from, spare.into_bytes());
@@ -199,6 +204,8 @@ impl<'a> Cursor<'a> {
             let what = format!("its first key is less than page {} says", branch.id);
             return Err(Error::damaged(page.id, what));
         }
+
+        // If this is the last child of its branch, the upper bound comes from a branch further up.
         let above = self.branches.iter().rev();
         let mut nexts = above.filter(|(branch, taken)| taken + 1 < branch.count);
         if let Some((above, taken)) = nexts.next()

@@ -36,6 +36,9 @@ impl Pages {
             // Its offset is the page size, which the first meta page would have told.
             Err(_) => find_second_meta(&file).map_err(failed)?,
         };
+
+        // bbolt writes the two in turns, so the newer valid one describes the last complete
+        // transaction.
         let (meta, other) = match (first, second) {
             (Ok(first), Ok(second)) if second.transaction > first.transaction => (second, None),
             (Ok(first), second) => (first, second.err()),
@@ -45,6 +48,7 @@ impl Pages {
                 return Err(Error::NotBolt(what));
             }
         };
+
         let needed = meta.pages * meta.page_size as u64;
         if length < needed {
             return Err(Error::CutOff { needed, length });
@@ -65,6 +69,7 @@ impl Pages {
         if id >= self.meta.pages {
             return Err(refers("which is behind the last"));
         }
+
         buffer.clear();
         self.fill(id, self.meta.page_size, &mut buffer)?;
         let header = Header::decode(&buffer);
@@ -75,16 +80,19 @@ impl Pages {
             let what = format!("it is neither leaf nor branch: flags {:#x}", header.flags);
             return Err(Error::damaged(id, what));
         };
+
         let pages = u64::from(header.overflow) + 1;
         let run = pages * self.meta.page_size as u64;
         if id + pages > self.meta.pages || run > MAX_RUN {
             let what = format!("it says that {} more pages belong to it", header.overflow);
             return Err(Error::damaged(id, what));
         }
+
         let fits = |used: u64| match used <= run {
             true => Ok(used as usize),
             false => Err(Error::damaged(id, format!("its elements take {used} bytes of {run}"))),
         };
+
         // Read, and allocate, only as much as the checked elements need.
         let table = fits(header.table_end() as u64)?;
         self.fill(id, table, &mut buffer)?;

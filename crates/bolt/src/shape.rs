@@ -11,12 +11,12 @@ const MIN_BRANCH: usize = 2;
 
 /// The actions when a page is full.
 pub(crate) trait Steps {
-    /// Ends the page of a level, where 0 are the leaves. It becomes page `id` and has `pages` pages
+    /// Ends the page at a height, where 0 are the leaves. It becomes page `id` and has `pages` pages
     /// with its overflow.
-    fn close(&mut self, level: usize, id: u64, pages: u64) -> io::Result<()>;
+    fn close(&mut self, height: usize, id: u64, pages: u64) -> io::Result<()>;
 
-    /// Adds the page that was closed last below `level` as an element there.
-    fn link(&mut self, level: usize);
+    /// Adds the page that was closed last below `height` as an element there.
+    fn link(&mut self, height: usize);
 }
 
 /// The first pass needs no actions.
@@ -28,9 +28,9 @@ impl Steps for () {
     fn link(&mut self, _: usize) {}
 }
 
-/// The open page of one level.
+/// The sizes of the open page at one height.
 #[derive(Debug)]
-struct Level {
+struct OpenSizes {
     count: usize,
     used: usize,
     /// The length of its first key, and of that of the page closed before.
@@ -38,7 +38,7 @@ struct Level {
     closed_key: usize,
 }
 
-impl Level {
+impl OpenSizes {
     const fn new() -> Self {
         Self { count: 0, used: PAGE_HEADER, first_key: 0, closed_key: 0 }
     }
@@ -46,26 +46,26 @@ impl Level {
     /// True if an element of `size` begins a new page: if it does not fit and at most a quarter of
     /// the page stays empty. So values of half a page share two or three pages, and only a larger
     /// one needs more than four.
-    const fn is_full(&self, page: usize, level: usize, size: usize) -> bool {
+    const fn is_full(&self, page: usize, height: usize, size: usize) -> bool {
         let room = self.used.div_ceil(page) * page;
-        let least = if level == 0 { 1 } else { MIN_BRANCH };
+        let least = if height == 0 { 1 } else { MIN_BRANCH };
         self.count >= least && self.used + size > room && room - self.used <= room / 4
     }
 }
 
-/// The tree of one bucket. It grows at its right edge and has one open page on each level.
+/// The tree of one bucket. It grows at its right edge and has one open page at each height.
 #[derive(Debug)]
 pub(crate) struct Shape {
     page: usize,
     /// The number of the next page.
     next: u64,
-    levels: Vec<Level>,
+    open: Vec<OpenSizes>,
 }
 
 impl Shape {
     /// A bucket whose first page has the number `next`.
     pub(crate) fn new(page: usize, next: u64) -> Self {
-        Self { page, next, levels: vec![Level::new()] }
+        Self { page, next, open: vec![OpenSizes::new()] }
     }
 
     /// The number of the next page.
@@ -73,23 +73,25 @@ impl Shape {
         self.next
     }
 
-    /// Reserves space for an element at `level`, which the caller then writes.
+    /// Reserves space for an element at `height`, which the caller then writes.
     pub(crate) fn add(
         &mut self,
-        level: usize,
+        height: usize,
         key: usize,
         value: usize,
         steps: &mut impl Steps,
     ) -> io::Result<()> {
-        if level == self.levels.len() {
-            self.levels.push(Level::new());
+        if height == self.open.len() {
+            self.open.push(OpenSizes::new());
         }
+
         let size = LEAF_ELEMENT + key + value;
-        if self.levels[level].is_full(self.page, level, size) {
-            self.close(level, steps)?;
-            self.link(level + 1, steps)?;
+        if self.open[height].is_full(self.page, height, size) {
+            self.close(height, steps)?;
+            self.link(height + 1, steps)?;
         }
-        let open = &mut self.levels[level];
+
+        let open = &mut self.open[height];
         if open.count == 0 {
             open.first_key = key;
         }
@@ -98,35 +100,36 @@ impl Shape {
         Ok(())
     }
 
-    fn link(&mut self, level: usize, steps: &mut impl Steps) -> io::Result<()> {
-        let key = self.levels[level - 1].closed_key;
-        self.add(level, key, 0, steps)?;
-        steps.link(level);
+    fn link(&mut self, height: usize, steps: &mut impl Steps) -> io::Result<()> {
+        let key = self.open[height - 1].closed_key;
+        self.add(height, key, 0, steps)?;
+        steps.link(height);
         Ok(())
     }
 
-    fn close(&mut self, level: usize, steps: &mut impl Steps) -> io::Result<u64> {
-        let full = &mut self.levels[level];
+    fn close(&mut self, height: usize, steps: &mut impl Steps) -> io::Result<u64> {
+        let full = &mut self.open[height];
         assert!(full.count <= usize::from(u16::MAX), "a page has less than 65536 elements");
+
         let id = self.next;
         let pages = full.used.div_ceil(self.page) as u64;
         let closed_key = full.first_key;
-        *full = Level { closed_key, ..Level::new() };
+        *full = OpenSizes { closed_key, ..OpenSizes::new() };
         self.next += pages;
-        steps.close(level, id, pages)?;
+        steps.close(height, id, pages)?;
         Ok(id)
     }
 
     /// Closes the open pages from the leaf up. Returns the root page.
     pub(crate) fn finish(&mut self, steps: &mut impl Steps) -> io::Result<u64> {
-        let mut level = 0;
+        let mut height = 0;
         loop {
-            let id = self.close(level, steps)?;
-            if level + 1 == self.levels.len() {
+            let id = self.close(height, steps)?;
+            if height + 1 == self.open.len() {
                 return Ok(id);
             }
-            level += 1;
-            self.link(level, steps)?;
+            height += 1;
+            self.link(height, steps)?;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Writes a database sequentially, with one page of each level in memory. The meta pages come first
+//! Writes a database sequentially, with one page at each height in memory. The meta pages come first
 //! but refer to the root, which comes last. So there are two passes: a [`Planner`] receives the
 //! sizes, then a [`Writer`] the bytes.
 
@@ -120,7 +120,7 @@ impl<W: Write> Writer<W> {
         }
         sink.write_all(&first)?;
 
-        let pages = OpenPages { page, sink, levels: Vec::new(), out: Vec::new() };
+        let pages = OpenPages { page, sink, open: Vec::new(), out: Vec::new() };
         Ok(Self { plan, buckets: Buckets::new(page, pages) })
     }
 
@@ -141,7 +141,7 @@ impl<W: Write> Writer<W> {
     /// If the keys of a page are not sorted.
     pub fn entry(&mut self, key: &[u8], value: &[&[u8]]) -> io::Result<()> {
         self.buckets.entry(key.len(), value.iter().map(|part| part.len()).sum())?;
-        self.buckets.steps.level(0).push(0, key, value);
+        self.buckets.steps.open_at(0).push(0, key, value);
         Ok(())
     }
 
@@ -232,12 +232,12 @@ impl Sink for () {
     fn bucket(&mut self, _: &[u8], _: u64) {}
 }
 
-/// The open page of each level, and the output for closed ones.
+/// The open page at each height, and the output for closed ones.
 #[derive(Debug)]
 struct OpenPages<W> {
     page: usize,
     sink: W,
-    levels: Vec<Open>,
+    open: Vec<Open>,
     out: Vec<u8>,
 }
 
@@ -246,7 +246,7 @@ struct OpenPages<W> {
 struct Open {
     elements: Vec<Element>,
     data: Vec<u8>,
-    /// The page that was closed before at this level.
+    /// The page that was closed before at this height.
     closed: Closed,
 }
 
@@ -280,8 +280,8 @@ impl Open {
     }
 
     /// Encodes the page as page `id` and clears it.
-    fn close(&mut self, level: usize, id: u64, pages: u64, out: &mut Vec<u8>) {
-        let flags = if level == 0 { LEAF } else { BRANCH };
+    fn close(&mut self, height: usize, id: u64, pages: u64, out: &mut Vec<u8>) {
+        let flags = if height == 0 { LEAF } else { BRANCH };
         out.extend_from_slice(&header(id, flags, self.elements.len(), pages));
 
         let mut left = self.elements.len() * LEAF_ELEMENT;
@@ -289,7 +289,7 @@ impl Open {
             // The distance from the element to its key.
             let pos = (left as u32).to_le_bytes();
             let [key_size, value_size] = [*key, *value].map(|size| (size as u32).to_le_bytes());
-            if level == 0 {
+            if height == 0 {
                 let parts = [(*tag as u32).to_le_bytes(), pos, key_size, value_size];
                 out.extend_from_slice(parts.as_flattened());
             } else {
@@ -310,19 +310,19 @@ impl Open {
 }
 
 impl<W> OpenPages<W> {
-    fn level(&mut self, level: usize) -> &mut Open {
-        if self.levels.len() <= level {
-            self.levels.resize_with(level + 1, Open::default);
+    fn open_at(&mut self, height: usize) -> &mut Open {
+        if self.open.len() <= height {
+            self.open.resize_with(height + 1, Open::default);
         }
-        &mut self.levels[level]
+        &mut self.open[height]
     }
 }
 
 impl<W: Write> Steps for OpenPages<W> {
-    fn close(&mut self, level: usize, id: u64, pages: u64) -> io::Result<()> {
+    fn close(&mut self, height: usize, id: u64, pages: u64) -> io::Result<()> {
         let mut out = std::mem::take(&mut self.out);
         out.clear();
-        self.level(level).close(level, id, pages, &mut out);
+        self.open_at(height).close(height, id, pages, &mut out);
 
         let whole = pages as usize * self.page;
         assert!(out.len() <= whole, "a page holds what was planned for it");
@@ -331,12 +331,12 @@ impl<W: Write> Steps for OpenPages<W> {
         self.sink.write_all(&self.out)
     }
 
-    fn link(&mut self, level: usize) {
-        let child = std::mem::take(&mut self.level(level - 1).closed);
-        self.level(level).push(child.id, &child.first_key, &[]);
+    fn link(&mut self, height: usize) {
+        let child = std::mem::take(&mut self.open_at(height - 1).closed);
+        self.open_at(height).push(child.id, &child.first_key, &[]);
 
         // It goes back so that its buffer is used again.
-        self.level(level - 1).closed = child;
+        self.open_at(height - 1).closed = child;
     }
 }
 
@@ -344,7 +344,7 @@ impl<W: Write> Sink for OpenPages<W> {
     fn bucket(&mut self, name: &[u8], root: u64) {
         let sequence = 0u64;
         let value = [root.to_le_bytes(), sequence.to_le_bytes()];
-        self.level(0).push(u64::from(IS_BUCKET), name, &[value.as_flattened()]);
+        self.open_at(0).push(u64::from(IS_BUCKET), name, &[value.as_flattened()]);
     }
 }
 

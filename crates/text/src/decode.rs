@@ -43,6 +43,7 @@ fn without_marks(bytes: Vec<u8>) -> Vec<u8> {
     if marks.is_empty() {
         return bytes;
     }
+
     let mut kept = Vec::with_capacity(bytes.len());
     let mut from = 0;
     for at in marks {

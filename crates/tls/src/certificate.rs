@@ -59,6 +59,7 @@ impl<'a> Certificate<'a> {
         if !input.is_empty() {
             return Err("trailing data");
         }
+
         let signed = outer.whole(der::SEQUENCE).ok_or("malformed certificate")?;
         let mut body = Der(signed).read(der::SEQUENCE).ok_or("malformed certificate")?;
         let version = version(&mut body).ok_or("invalid version")?;
@@ -66,12 +67,15 @@ impl<'a> Certificate<'a> {
         if serial.first().is_some_and(|first| first & 0x80 != 0) {
             return Err("negative serial number");
         }
+
+        // The algorithm is named twice, and only the inner name is signed.
         let inner = body.read(der::SEQUENCE).ok_or("malformed signature algorithm")?;
         let named = outer.read(der::SEQUENCE).ok_or("malformed signature algorithm")?;
         if inner.0 != named.0 {
             return Err("two different signature algorithms");
         }
         let algorithm = Algorithm::parse(inner).ok_or("malformed signature algorithm")?;
+
         let issuer = name(&mut body).ok_or("malformed issuer")?;
         let mut validity = body.read(der::SEQUENCE).ok_or("malformed validity")?;
         let not_before = validity.time().ok_or("malformed validity")?;
@@ -80,6 +84,7 @@ impl<'a> Certificate<'a> {
         let key = Key::parse(body.whole(der::SEQUENCE).ok_or("malformed public key")?)?;
         let extensions =
             if version > 1 { extensions(&mut body, version)? } else { Extensions::default() };
+
         let signature = outer.aligned_bits().ok_or("malformed signature")?;
         Ok(Self {
             whole: der,

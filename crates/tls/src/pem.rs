@@ -94,11 +94,13 @@ impl Block {
         let Some((label, body)) = split_label(&text[BEGIN.len()..end]) else {
             return (Err("has no dashes after its label"), end + END.len());
         };
+
         let suffix = &text[end + END.len()..];
         if !suffix.starts_with(label) || !suffix[label.len()..].starts_with(DASHES) {
             return (Err("has a different END label"), end + END.len());
         }
         let length = end + END.len() + label.len() + DASHES.len();
+
         let (headers, body) = split_headers(body);
         let bare: Vec<u8> =
             body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
@@ -108,6 +110,7 @@ impl Block {
             line,
             is_encrypted: find(headers, ENCRYPTED).is_some(),
         });
+
         let is_escaped = find(&bare, b"\\n").is_some();
         let why = if is_escaped {
             "has \\n where lines should end: write it with 'printf %b'"

@@ -44,6 +44,7 @@ impl Keepalive {
             if self.awaits_answer || !connection.is_established() {
                 return Err(Error::Timeout);
             }
+
             let Some(interval) = self.settings.keepalive_interval else { break };
             let now = Instant::now();
             let mut next = self.last_input + interval;

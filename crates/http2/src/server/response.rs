@@ -94,6 +94,7 @@ impl<B: Body> Sender<B> {
         if !std::mem::replace(&mut self.head_sent, true) {
             streams.send_head(key, *status, headers);
         }
+
         let mut allowance = TURN_BYTES;
         for parts in 0..TURN_PARTS {
             while !self.unsent.is_empty() {
