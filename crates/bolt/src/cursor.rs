@@ -3,7 +3,7 @@
 
 use crate::error::Error;
 use crate::layout::MAX_DEPTH;
-use crate::page::{PageKind, Page};
+use crate::page::{Page, PageKind};
 use crate::pages::{Pages, Root};
 
 /// A key and its value.

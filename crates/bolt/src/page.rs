@@ -76,7 +76,12 @@ impl Page {
 
     /// Checks the element table, which `bytes` must contain. Returns the number of bytes that the
     /// page uses, which may exceed the length of `bytes`.
-    pub(crate) fn measure(id: u64, kind: PageKind, count: usize, bytes: &[u8]) -> Result<u64, Error> {
+    pub(crate) fn measure(
+        id: u64,
+        kind: PageKind,
+        count: usize,
+        bytes: &[u8],
+    ) -> Result<u64, Error> {
         let mut end = (PAGE_HEADER + count * LEAF_ELEMENT) as u64;
         for nth in 0..count {
             let element = PAGE_HEADER + nth * LEAF_ELEMENT;
@@ -105,7 +110,12 @@ impl Page {
     }
 
     /// A page from `bytes`, which [`Page::measure`] has accepted and which are complete.
-    pub(crate) fn new(id: u64, kind: PageKind, count: usize, bytes: Vec<u8>) -> Result<Self, Error> {
+    pub(crate) fn new(
+        id: u64,
+        kind: PageKind,
+        count: usize,
+        bytes: Vec<u8>,
+    ) -> Result<Self, Error> {
         let page = Self { id, kind, count, bytes };
         for nth in 1..count {
             if page.key(nth - 1) >= page.key(nth) {
@@ -120,7 +130,9 @@ impl Page {
         let element = PAGE_HEADER + nth * LEAF_ELEMENT;
         let number = |at: usize| u32_at(&self.bytes, element + at) as usize;
         match self.kind {
-            PageKind::Leaf => Extent { from: element + number(4), key: number(8), value: number(12) },
+            PageKind::Leaf => {
+                Extent { from: element + number(4), key: number(8), value: number(12) }
+            }
             PageKind::Branch => Extent { from: element + number(0), key: number(4), value: 0 },
         }
     }

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use crate::error::Error;
 use crate::layout::{MAX_RUN, PAGE_HEADER, PAGE_SIZES};
 use crate::meta::Meta;
-use crate::page::{Header, PageKind, Page};
+use crate::page::{Header, Page, PageKind};
 
 /// An open file and its newest valid meta page.
 #[derive(Debug)]
@@ -120,7 +120,10 @@ impl Pages {
             return damaged("an inline bucket in it is shorter than a page header");
         }
         let header = Header::decode(&bytes);
-        if header.id != 0 || header.overflow != 0 || PageKind::of(header.flags) != Some(PageKind::Leaf) {
+        if header.id != 0
+            || header.overflow != 0
+            || PageKind::of(header.flags) != Some(PageKind::Leaf)
+        {
             return damaged("an inline bucket in it is not a leaf");
         }
         if header.table_end() > bytes.len() {

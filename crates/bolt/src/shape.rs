@@ -11,8 +11,8 @@ const MIN_BRANCH: usize = 2;
 
 /// The actions when a page is full.
 pub(crate) trait Steps {
-    /// Ends the page at a height, where 0 are the leaves. It becomes page `id` and has `pages` pages
-    /// with its overflow.
+    /// Ends the page at a height, where 0 are the leaves. It becomes page `id` and has `pages`
+    /// pages with its overflow.
     fn close(&mut self, height: usize, id: u64, pages: u64) -> io::Result<()>;
 
     /// Adds the page that was closed last below `height` as an element there.

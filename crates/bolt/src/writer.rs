@@ -1,6 +1,6 @@
-//! Writes a database sequentially, with one page at each height in memory. The meta pages come first
-//! but refer to the root, which comes last. So there are two passes: a [`Planner`] receives the
-//! sizes, then a [`Writer`] the bytes.
+//! Writes a database sequentially, with one page at each height in memory. The meta pages come
+//! first but refer to the root, which comes last. So there are two passes: a [`Planner`] receives
+//! the sizes, then a [`Writer`] the bytes.
 
 use std::io::{self, Write};
 

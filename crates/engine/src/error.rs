@@ -85,8 +85,7 @@ impl OpenError {
         if state.superseded().is_some() {
             return Err(Self::Superseded(state.slot()));
         }
-        state.undecided()
-            .map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
+        state.undecided().map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
     }
 }
 

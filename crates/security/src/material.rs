@@ -64,7 +64,8 @@ pub(super) fn identity(
     let leaf = chain.first().ok_or_else(|| cert.error("holds no certificate"))?.clone();
     let leaf = Certificate::parse(&leaf)
         .map_err(|error| cert.error(&format!("its certificate cannot be read: {error}")))?;
-    let signing = tls::private_key(&decoded(key, key_pem)?).map_err(|why| key.error(&why.to_string()))?;
+    let signing =
+        tls::private_key(&decoded(key, key_pem)?).map_err(|why| key.error(&why.to_string()))?;
     if signing.public_key().is_some_and(|public| public.as_ref() != leaf.public_key()) {
         return Err(format!("{key} is not the key of the certificate in {cert}"));
     }
@@ -118,7 +119,9 @@ pub(super) fn authorities(
     Ok(all)
 }
 
-fn authority(certificate: &CertificateDer<'static>) -> Result<Authority, tls::MalformedCertificate> {
+fn authority(
+    certificate: &CertificateDer<'static>,
+) -> Result<Authority, tls::MalformedCertificate> {
     let parsed = Certificate::parse(certificate)?;
     let (not_before, not_after) = parsed.validity();
     let subject = parsed.subject().to_string();

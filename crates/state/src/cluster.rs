@@ -382,7 +382,6 @@ impl Cluster {
     }
 }
 
-
 fn check_urls(urls: &[String]) -> Result<(), Refusal> {
     let long = urls.iter().any(|url| url.len() > Member::MAX_TEXT);
     if long || urls.len() > Member::MAX_URLS { Err(Refusal::MemberTooLarge) } else { Ok(()) }

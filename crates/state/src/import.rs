@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::auth::{UsersAndRoles, Auth, Tokens};
+use crate::auth::{Auth, Tokens, UsersAndRoles};
 use crate::command::{PasswordHash, Permission};
 use crate::ids::{AuthRevision, Epoch, LeaseId, ModRevision, Revision};
 use crate::mvcc::{KeyHash, KvRef, Layout, LoadError, Loader, Sizes};

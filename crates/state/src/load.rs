@@ -220,7 +220,9 @@ impl CheckpointLoader {
             BlockKind::Cluster => self.state.cluster = cluster::decode(&mut reader)?,
             BlockKind::Leases => self.leases(&mut reader)?,
             BlockKind::Records => self.records(&mut reader)?,
-            BlockKind::Files | BlockKind::Segment | BlockKind::Index => self.image(kind, &mut reader)?,
+            BlockKind::Files | BlockKind::Segment | BlockKind::Index => {
+                self.image(kind, &mut reader)?
+            }
             BlockKind::Trailer => self.trailer(&mut reader)?,
         }
         if reader.remaining() != 0 {

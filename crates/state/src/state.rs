@@ -23,8 +23,8 @@ use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, StoredValues, View};
 use crate::outcome::{Alarm, Outcome, Refusal, Reply};
 use crate::timeline::{Base, REVISION_LIMIT, Timeline};
-use crate::undecided::{Assumption, Undecided};
 use crate::txn;
+use crate::undecided::{Assumption, Undecided};
 
 /// The state after the journal's entries up to a slot. The same on every member at that
 /// slot.
@@ -58,8 +58,8 @@ impl State {
     /// that is taken before the next [`State::maintain`].
     ///
     /// # Panics
-    /// If an entry is skipped or repeated, or the state is [undecided](State::undecided) or [superseded](State::superseded). The
-    /// member must not continue then.
+    /// If an entry is skipped or repeated, or the state is [undecided](State::undecided) or
+    /// [superseded](State::superseded). The member must not continue then.
     pub fn apply(&mut self, slot: Slot, entry: &Entry) -> Vec<Outcome> {
         assert_eq!(self.undecided, None, "no entry follows one that was not applied in full");
         assert_eq!(self.superseded, None, "the entries of a timeline follow its base");
@@ -414,7 +414,6 @@ impl<'a> From<&'a mut State> for Layout<'a> {
     }
 }
 
-
 /// What remains of a state whose last entry has begun a timeline with a base. It has no keys, so
 /// that the memory need not hold two stores while the base is loaded.
 #[derive(Debug)]
@@ -465,7 +464,6 @@ impl Superseded {
         state
     }
 }
-
 
 /// Prints only slot, epoch and revision.
 impl fmt::Debug for State {

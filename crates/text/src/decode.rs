@@ -38,8 +38,10 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, Cause> 
 fn without_marks(bytes: Vec<u8>) -> Vec<u8> {
     let is_marked = |at: usize| at == 0 || matches!(bytes[at - 1], b'\n' | b'\r');
     let marks = bytes.windows(BYTE_ORDER_MARK.len()).enumerate();
-    let marks: Vec<usize> =
-        marks.filter(|(at, found)| *found == BYTE_ORDER_MARK && is_marked(*at)).map(|(at, _)| at).collect();
+    let marks: Vec<usize> = marks
+        .filter(|(at, found)| *found == BYTE_ORDER_MARK && is_marked(*at))
+        .map(|(at, _)| at)
+        .collect();
     if marks.is_empty() {
         return bytes;
     }

@@ -32,7 +32,10 @@ impl Roots {
     ///
     /// # Errors
     /// The certificate is malformed.
-    pub fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), MalformedCertificate> {
+    pub fn add(
+        &mut self,
+        certificate: CertificateDer<'static>,
+    ) -> Result<(), MalformedCertificate> {
         let subject = Certificate::parse(&certificate)?.subject.encoded().to_vec();
         if self.whole.insert(certificate.to_vec()) {
             self.by_subject.entry(subject).or_default().push(self.certificates.len());
@@ -178,7 +181,8 @@ impl Search<'_> {
         let named =
             |certificate: &&Certificate<'_>| certificate.subject.encoded() == last.issuer.encoded();
         for other in by_key_id(self.intermediates.iter().filter(named), last) {
-            if self.accepts_issuer(chain, other, Issuer::Intermediate) && self.extend(&[chain, &[other]].concat())
+            if self.accepts_issuer(chain, other, Issuer::Intermediate)
+                && self.extend(&[chain, &[other]].concat())
             {
                 return true;
             }

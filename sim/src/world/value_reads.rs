@@ -9,7 +9,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use state::{Command, CompareTarget, Entry, KeyTable, Layout, Op, Slot, State, Txn, ValueFile, ValueReadError};
+use state::{
+    Command, CompareTarget, Entry, KeyTable, Layout, Op, Slot, State, Txn, ValueFile,
+    ValueReadError,
+};
 
 /// The entries between two moves of the values to a file.
 const MOVE_EVERY: u64 = 32;

@@ -84,7 +84,8 @@ impl KeyBrowser {
         let (key, revision) = (range.key.clone(), view.resolve(call.revision())?);
         let read = move || {
             let value = view.get_at(&key, revision)?.ok_or(Refusal::KeyNotFound)?.value;
-            let value = value.try_read().map_err(|error| Status::new(Code::DataLoss, error.to_string()))?;
+            let value =
+                value.try_read().map_err(|error| Status::new(Code::DataLoss, error.to_string()))?;
             let shown = &value[..value.len().min(MAX_VALUE_BYTES)];
             let secret = secret::is_secret(&key, shown);
             let base64 = (!secret || call.flag("reveal")).then(|| STANDARD.encode(shown));

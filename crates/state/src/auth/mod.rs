@@ -4,13 +4,13 @@
 //! client knows.
 
 mod access;
-mod users_and_roles;
 mod range_permissions;
 mod store;
 mod tokens;
 mod user;
+mod users_and_roles;
 
-pub(crate) use users_and_roles::UsersAndRoles;
 pub use store::Auth;
 pub(crate) use tokens::Tokens;
 pub use user::{ROOT, User};
+pub(crate) use users_and_roles::UsersAndRoles;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::access::Access;
-use super::users_and_roles::UsersAndRoles;
 use super::tokens::Tokens;
 use super::user::{ROOT, User};
+use super::users_and_roles::UsersAndRoles;
 use crate::command::{AuthChange, Command, Identity, Permission, TokenDigest, Txn};
 use crate::ids::AuthRevision;
 use crate::lease::Leases;

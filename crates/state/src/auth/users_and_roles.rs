@@ -17,7 +17,8 @@ pub(crate) struct UsersAndRoles {
 }
 
 impl UsersAndRoles {
-    /// UsersAndRoles with these roles and no users. The permissions of each role must be sorted by key.
+    /// UsersAndRoles with these roles and no users. The permissions of each role must be sorted by
+    /// key.
     pub(crate) fn with_roles(roles: impl Iterator<Item = (Arc<str>, Role)>) -> Self {
         let roles = roles.map(|(name, role)| (name, Arc::new(role))).collect();
         Self { users: Arc::default(), roles: Arc::new(roles) }

@@ -36,7 +36,6 @@ impl RangeQuery {
     pub fn check(&self) -> Result<(), Refusal> {
         key_given(&self.range.key)
     }
-
 }
 
 impl Put {

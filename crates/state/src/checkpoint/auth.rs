@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::BufMut;
 
-use crate::auth::{UsersAndRoles, Auth, Tokens};
+use crate::auth::{Auth, Tokens, UsersAndRoles};
 use crate::codec::{DecodeError, Reader, fields, put_string, put_unsigned};
 use crate::command::PasswordHash;
 use crate::ids::AuthRevision;

@@ -83,7 +83,10 @@ fn checksum(head: &[u8], payload: &[u8]) -> u32 {
 
 /// Checks the block at the start of `bytes` and returns its kind and length. `None` if it is not
 /// complete yet. `offset` is its place in the checkpoint, for errors.
-pub(crate) fn first(bytes: &[u8], offset: usize) -> Result<Option<(BlockKind, usize)>, DecodeError> {
+pub(crate) fn first(
+    bytes: &[u8],
+    offset: usize,
+) -> Result<Option<(BlockKind, usize)>, DecodeError> {
     if bytes.len() < HEAD {
         return Ok(None);
     }

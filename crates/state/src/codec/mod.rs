@@ -174,7 +174,6 @@ impl<'a> Reader<'a> {
     }
 }
 
-
 /// Zigzag encoding, as in protobuf: small numbers of either sign are short.
 pub(crate) fn put_signed(out: &mut impl BufMut, value: i64) {
     put_unsigned(out, ((value << 1) ^ (value >> 63)) as u64);

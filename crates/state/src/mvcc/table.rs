@@ -133,7 +133,7 @@ impl KeyTable {
             if !width.holds(sub, capacity as u32) {
                 return Ok(None);
             }
-            
+
             appender.push(RelativeRevision { main, sub }, [header, &last_key[..shared], rest]);
             last_key = &buffer.record(row)[header.len()..];
             if record::is_leased(header) {

@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-
 use super::record::KvRef;
 use super::value::{DamagedValue, Value};
 use crate::outcome::KeyValue;
@@ -120,8 +119,7 @@ impl Turn {
             return cached.map(Cow::from).ok_or(Pause::TurnOver);
         }
 
-        kv.value.try_read().map_err(|error| Pause::Unreadable(Box::new(kv.damaged(&error)))))
-        })
+        kv.value.try_read().map_err(|error| Pause::Unreadable(Box::new(kv.damaged(&error))))
     }
 
     /// Reads the value of a record if its file is known to be damaged somewhere. That tells whether

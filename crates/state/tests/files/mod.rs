@@ -7,7 +7,10 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use state::{CheckpointLoader, IncrementalCheckpoint, KeyTable, Layout, Move, State, ValueFile, ValueReadError};
+use state::{
+    CheckpointLoader, IncrementalCheckpoint, KeyTable, Layout, Move, State, ValueFile,
+    ValueReadError,
+};
 
 struct MemoryFile {
     id: u64,

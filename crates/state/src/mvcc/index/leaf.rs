@@ -88,10 +88,8 @@ impl Leaf {
     }
 
     pub(super) fn get(&self, row: usize) -> IndexEntry {
-        let at = ModRevision {
-            main: Revision(self.mains[row]),
-            sub: self.subs[row].packed_sub() >> 1,
-        };
+        let at =
+            ModRevision { main: Revision(self.mains[row]), sub: self.subs[row].packed_sub() >> 1 };
         IndexEntry { at, tombstone: self.subs[row].is_tombstone() }
     }
 
@@ -129,8 +127,7 @@ impl Leaf {
         // Among many equal heads, the tag usually points to an existing key at once.
         if high - low > TAG_ATTEMPTS {
             let tag = Tag::of(key);
-            let mut tagged =
-                (low..high).filter(|row| self.subs[*row].has(tag)).take(TAG_ATTEMPTS);
+            let mut tagged = (low..high).filter(|row| self.subs[*row].has(tag)).take(TAG_ATTEMPTS);
             if let Some(row) = tagged.find(|row| self.key(*row, history) == key) {
                 return Ok(row);
             }

@@ -209,7 +209,13 @@ impl Index {
 
 /// Sets the entry of `key` below `node`. `is_rightmost` says that no node at its depth has greater
 /// keys.
-fn put(node: &mut Node, key: &[u8], entry: IndexEntry, history: &Segments, is_rightmost: bool) -> Put {
+fn put(
+    node: &mut Node,
+    key: &[u8],
+    entry: IndexEntry,
+    history: &Segments,
+    is_rightmost: bool,
+) -> Put {
     match node {
         Node::Leaf(leaf) => put_in_leaf(leaf, key, entry, history, is_rightmost),
         Node::Inner(inner) => put_in_inner(Arc::make_mut(inner), key, entry, history, is_rightmost),
