@@ -9,6 +9,7 @@ use backup::Retention;
 use object_journal::Address;
 
 use super::duration;
+use crate::error::ConfigError;
 
 const FORMS: &str =
     "use file:///FOLDER, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
@@ -24,20 +25,20 @@ pub enum ArchiveUrl {
 
 impl ArchiveUrl {
     /// An error shows only the scheme, because the rest may contain a password.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ConfigError> {
         match text.split_once("://") {
             Some(("file", path)) if path.starts_with('/') && path.len() > 1 => {
                 Ok(Self::Folder(PathBuf::from(path)))
             }
             Some(("file", _)) => {
-                Err("file://... needs an absolute path, as in file:///mnt/backup".to_owned())
+                Err("file://... needs an absolute path, as in file:///mnt/backup".into())
             }
             Some((scheme, _)) if Address::SCHEMES.contains(&scheme) => match Address::parse(text) {
                 Ok(address) => Ok(Self::Bucket(Box::new(address))),
-                Err(error) => Err(format!("{scheme}://...: {error}")),
+                Err(error) => Err(format!("{scheme}://...: {error}").into()),
             },
-            Some((scheme, _)) => Err(format!("{scheme}://... is not an archive: {FORMS}")),
-            None => Err(format!("an archive is a URL: {FORMS}")),
+            Some((scheme, _)) => Err(format!("{scheme}://... is not an archive: {FORMS}").into()),
+            None => Err(format!("an archive is a URL: {FORMS}").into()),
         }
     }
 }
@@ -125,7 +126,7 @@ mod tests {
             ("file:///", "needs an absolute path"),
             ("/mnt/s3cret", "is a URL"),
         ] {
-            let error = ArchiveUrl::parse(text).unwrap_err();
+            let error = ArchiveUrl::parse(text).unwrap_err().to_string();
             assert!(error.contains(words) && !error.contains("s3cret"), "{text}: {error}");
         }
     }

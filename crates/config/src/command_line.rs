@@ -65,7 +65,7 @@ pub fn from_process(
     let env: Vec<(OsString, OsString)> = env.into_iter().collect();
     match load(flags, &env, read) {
         Ok((config, notices)) => Parsed::Serve(Box::new(config), notices),
-        Err(why) => refuse(why),
+        Err(error) => refuse(error.to_string()),
     }
 }
 

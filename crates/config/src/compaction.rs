@@ -17,7 +17,7 @@ pub enum AutoCompaction {
 
 impl AutoCompaction {
     /// Reads the pair; a bare number is hours or revisions, whichever the mode counts.
-    pub fn parse(mode: &str, retention: &str) -> Result<Self, String> {
+    pub(crate) fn parse(mode: &str, retention: &str) -> Result<Self, String> {
         match mode {
             "periodic" | "revision" => {}
             "" => return Err("undefined auto-compaction-mode".to_owned()),

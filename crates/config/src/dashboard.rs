@@ -3,6 +3,7 @@
 use super::Listen;
 use super::flags::Flags;
 use super::url::{ListenAddress, Scheme, Url};
+use crate::error::ConfigError;
 
 /// Returns a server's dashboard URLs. If clients use TLS, a plaintext one needs a plaintext client
 /// URL that is reachable from the same places.
@@ -32,7 +33,7 @@ fn covers(client: &Url, dashboard: &Url) -> bool {
 }
 
 /// Parses the flag of a subcommand, which has no certificate and no users.
-pub fn command_dashboard(list: &str) -> Result<Vec<Listen>, String> {
+pub fn command_dashboard(list: &str) -> Result<Vec<Listen>, ConfigError> {
     let parse = |text| {
         let url = Url::parse(text)?;
         let address = url.listen_address()?;
@@ -40,7 +41,7 @@ pub fn command_dashboard(list: &str) -> Result<Vec<Listen>, String> {
         if !is_local || url.scheme() != Scheme::Http || url.port() == 0 {
             return Err("a subcommand has no TLS or users: use a URL like http://127.0.0.1:2382, \
                         and an SSH tunnel from another machine"
-                .to_owned());
+                .into());
         }
         Ok(Listen { url, address })
     };

@@ -1,5 +1,7 @@
 //! Go's duration syntax (`1m30s`, `-5ms`, `1.5h`), which etcd uses in flags and logs.
 
+use crate::error::ConfigError;
+
 /// A signed duration in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SignedDuration(pub(crate) i64);
@@ -61,8 +63,8 @@ const UNITS: [(&str, i64); 8] = [
 ];
 
 /// Accepts the same input as Go's `time.ParseDuration`.
-pub fn parse(text: &str) -> Result<SignedDuration, String> {
-    let invalid = || format!("invalid duration {text:?}");
+pub fn parse(text: &str) -> Result<SignedDuration, ConfigError> {
+    let invalid = || ConfigError::from(format!("invalid duration {text:?}"));
     let (negative, mut rest) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
         Some(b'+') => (false, &text[1..]),
@@ -84,10 +86,10 @@ pub fn parse(text: &str) -> Result<SignedDuration, String> {
             return Err(invalid());
         }
         if unit.is_empty() {
-            return Err(format!("missing unit in duration {text:?}"));
+            return Err(format!("missing unit in duration {text:?}").into());
         }
         let Some((_, scale)) = UNITS.iter().find(|(name, _)| *name == unit) else {
-            return Err(format!("unknown unit {unit:?} in duration {text:?}"));
+            return Err(format!("unknown unit {unit:?} in duration {text:?}").into());
         };
         total = total.saturating_add(scaled(number, *scale).ok_or_else(invalid)?);
         rest = next;
@@ -145,7 +147,7 @@ mod tests {
             ("1.2.3s", "invalid duration \"1.2.3s\""),
             ("9999999h", "invalid duration \"9999999h\""),
         ] {
-            assert_eq!(parse(text), Err(error.to_owned()));
+            assert_eq!(parse(text), Err(error.into()));
         }
     }
 

@@ -9,6 +9,7 @@ use percent_encoding::percent_decode_str;
 
 use super::node::{Document, Entry, Node};
 use super::{duration, json, node};
+use crate::error::ConfigError;
 
 const PROVIDERS: [&str; 5] = ["aesgcm", "aescbc", "secretbox", "kms", "identity"];
 /// The resource patterns that include Secrets.
@@ -19,17 +20,29 @@ const KMS_TIMEOUT: Duration = Duration::from_secs(3);
 /// One key or plugin of the file. It has no `Debug`, so that secrets stay out of logs.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ProviderConfig {
+    /// No encryption.
     Identity,
-    Key { kind: String, name: String, secret: Vec<u8> },
+    /// A key that stands in the file.
+    Key {
+        /// The provider under which it is listed, such as `aesgcm`.
+        kind: String,
+        /// The name by which stored data refers to it.
+        name: String,
+        /// The key itself.
+        secret: Vec<u8>,
+    },
+    /// A key that a plugin keeps.
     Kms(KmsConfig),
 }
 
 /// A KMS v2 plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KmsConfig {
+    /// The name by which stored data refers to it.
     pub name: String,
     /// A path, or `@` and the name of an abstract socket.
     pub socket: String,
+    /// The limit on one call.
     pub timeout: Duration,
 }
 
@@ -37,15 +50,15 @@ pub struct KmsConfig {
 ///
 /// The whole store has one write key. It comes from the first item of `resources` that encrypts
 /// Secrets, or else from the first that encrypts anything.
-pub fn parse(text: &str) -> Result<Vec<ProviderConfig>, String> {
+pub fn parse(text: &str) -> Result<Vec<ProviderConfig>, ConfigError> {
     let document = Document::parse(&json::without_comments(text))?;
     if let Some(line) = document.more {
-        return Err(format!("line {line}: a second document begins; keep only one"));
+        return Err(format!("line {line}: a second document begins; keep only one").into());
     }
     let root = Field { name: "the file", line: 1, value: &document.root };
     let kind = root.get("kind").and_then(|kind| kind.text().ok());
     if !matches!(kind.as_deref(), Some("EncryptionConfiguration" | "EncryptionConfig")) {
-        return Err("expected `kind: EncryptionConfiguration`, as for kube-apiserver".to_owned());
+        return Err("expected `kind: EncryptionConfiguration`, as for kube-apiserver".into());
     }
     root.allow(&["kind", "apiVersion", "metadata", "resources"])?;
     let mut groups = Vec::new();
@@ -61,7 +74,7 @@ pub fn parse(text: &str) -> Result<Vec<ProviderConfig>, String> {
         groups.push((has_secrets, providers));
     }
     groups.sort_by_key(|(has_secrets, of)| (of[0] == ProviderConfig::Identity, !has_secrets));
-    without_duplicates(groups.into_iter().flat_map(|(_, providers)| providers))
+    Ok(without_duplicates(groups.into_iter().flat_map(|(_, providers)| providers))?)
 }
 
 fn without_duplicates(

@@ -12,7 +12,7 @@ use super::node::{Document, Node, to_text};
 use super::notice::Notice;
 use super::table::{self, Flag};
 use super::url;
-use super::value::{Kind, Value};
+use super::value::{Value, ValueType};
 
 /// Keys inside a section, and the flags they stand for.
 const NESTED: &[(&str, &str)] = &[
@@ -156,30 +156,30 @@ fn hint(path: &str) -> String {
 }
 
 /// A key's value, or `None` where it is empty and the default stays.
-fn read_value(kind: Kind, node: &Node) -> Result<Option<Value>, String> {
+fn read_value(kind: ValueType, node: &Node) -> Result<Option<Value>, String> {
     let value = match (kind, node) {
         (_, Node::Null) => return Ok(None),
-        (Kind::Bool, Node::Bool(on)) => Value::Bool(*on),
-        (Kind::Bool, Node::Text(word)) => Value::Bool(yes_or_no(word)?),
-        (Kind::Duration, _) => {
+        (ValueType::Bool, Node::Bool(on)) => Value::Bool(*on),
+        (ValueType::Bool, Node::Text(word)) => Value::Bool(yes_or_no(word)?),
+        (ValueType::Duration, _) => {
             let nanos = integer(node).ok_or(
                 "a duration in a file is a whole number of nanoseconds (600000000000 is 10m)",
             )?;
             Value::Duration(SignedDuration(i64::try_from(nanos).map_err(|_| "value out of range")?))
         }
-        (Kind::Int | Kind::Uint | Kind::Uint32, _) => {
+        (ValueType::Int | ValueType::Uint | ValueType::Uint32, _) => {
             let number = integer(node).ok_or("expected a number, whole and without quotes")?;
             kind.parse(&number.to_string())?
         }
-        (Kind::Bool, _) => return Err("expected true or false".to_owned()),
-        (Kind::List | Kind::Set, Node::List(items)) => {
+        (ValueType::Bool, _) => return Err("expected true or false".to_owned()),
+        (ValueType::List | ValueType::Set, Node::List(items)) => {
             let items = items.iter().map(to_text).collect::<Result<Vec<_>, _>>()?;
             Value::List(items)
         }
-        (Kind::Urls | Kind::Origins | Kind::Set, _) if to_text(node)?.is_empty() => {
+        (ValueType::Urls | ValueType::Origins | ValueType::Set, _) if to_text(node)?.is_empty() => {
             return Ok(None);
         }
-        (Kind::Urls, _) => Value::Urls(url::parse_list(&to_text(node)?)?),
+        (ValueType::Urls, _) => Value::Urls(url::parse_list(&to_text(node)?)?),
         _ => kind.parse(&to_text(node)?)?,
     };
     Ok(Some(value))

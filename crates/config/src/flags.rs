@@ -12,7 +12,8 @@ use super::duration::SignedDuration;
 use super::notice::Notice;
 use super::table::{self, Flag};
 use super::url::Url;
-use super::value::{Kind, Value};
+use super::value::{Value, ValueType};
+use crate::error::ConfigError;
 
 /// The values of the flags that were set. Getters return the table's default for the others.
 #[derive(Debug, Default)]
@@ -66,7 +67,7 @@ impl Flags {
 
     /// Parses and sets a flag by its current, experimental or obsolete name. Only paths may be
     /// non-UTF-8.
-    pub fn set_os(&mut self, name: &str, value: &OsStr) -> Result<(), String> {
+    pub fn set_os(&mut self, name: &str, value: &OsStr) -> Result<(), ConfigError> {
         if let Some(flag) = table::find(name) {
             let value = flag.kind.parse_os(value)?;
             self.set(flag, value);
@@ -81,11 +82,11 @@ impl Flags {
     /// Sets a flag to a parsed value. Feature gates accumulate; other values replace.
     pub(crate) fn set(&mut self, flag: &'static Flag, value: Value) {
         match (flag.kind, value) {
-            (Kind::Urls, Value::Urls(urls)) if urls.is_empty() => {
+            (ValueType::Urls, Value::Urls(urls)) if urls.is_empty() => {
                 // An empty list leaves the default in place, and yet counts as given.
                 self.set.insert(flag.name, default(flag));
             }
-            (Kind::Gates, Value::Gates(more)) => {
+            (ValueType::Gates, Value::Gates(more)) => {
                 let mut all = self.gates(flag.name);
                 all.extend(more);
                 self.set.insert(flag.name, Value::Gates(all));
@@ -100,7 +101,7 @@ impl Flags {
         let (name, text) = match alias {
             Alias::Flag(name) => (name, text.to_owned()),
             Alias::Gate(gate) => {
-                let Value::Bool(on) = Kind::Bool.parse(text)? else { return Ok(()) };
+                let Value::Bool(on) = ValueType::Bool.parse(text)? else { return Ok(()) };
                 ("feature-gates", format!("{gate}={on}"))
             }
         };
@@ -136,7 +137,8 @@ impl Flags {
         self.set.remove(name)
     }
 
-    fn value(&self, name: &str) -> Value {
+    /// The value that was set, or the default.
+    pub(crate) fn value(&self, name: &str) -> Value {
         let typed = self.set.get(name).cloned();
         typed.or_else(|| table::find(name).map(default)).unwrap_or(Value::Bool(false))
     }
@@ -187,7 +189,7 @@ impl Flags {
 
 /// Returns a flag's default. A test checks that every default in the table parses.
 fn default(flag: &'static Flag) -> Value {
-    if flag.default.is_empty() && matches!(flag.kind, Kind::List | Kind::Set) {
+    if flag.default.is_empty() && matches!(flag.kind, ValueType::List | ValueType::Set) {
         return Value::List(Vec::new());
     }
     flag.kind.parse(flag.default).unwrap_or(Value::Bool(false))
@@ -198,17 +200,17 @@ fn positional(word: &OsStr) -> FlagError {
 }
 
 /// The kind of a flag by any of its names.
-fn kind_of(name: &str) -> Result<Kind, FlagError> {
+fn kind_of(name: &str) -> Result<ValueType, FlagError> {
     if let Some(flag) = table::find(name) {
         return Ok(flag.kind);
     }
     match aliases::alias(name) {
-        Some(Alias::Gate(_)) => return Ok(Kind::Bool),
+        Some(Alias::Gate(_)) => return Ok(ValueType::Bool),
         Some(Alias::Flag(current)) => return kind_of(current),
         None => {}
     }
     if table::OBSOLETE.contains(&name) {
-        return Ok(Kind::Ignored);
+        return Ok(ValueType::Ignored);
     }
     if matches!(name, "h" | "help") {
         return Err(FlagError::Help);
@@ -217,9 +219,9 @@ fn kind_of(name: &str) -> Result<Kind, FlagError> {
     Err(FlagError::Syntax(format!("flag provided but not defined: -{name}{hint}")))
 }
 
-fn invalid(kind: Kind, name: &str, value: &OsStr, why: &str) -> FlagError {
+fn invalid(kind: ValueType, name: &str, value: &OsStr, why: &ConfigError) -> FlagError {
     FlagError::Syntax(match kind {
-        Kind::Bool => format!("invalid boolean value {value:?} for -{name}: {why}"),
+        ValueType::Bool => format!("invalid boolean value {value:?} for -{name}: {why}"),
         _ => format!("invalid value {value:?} for flag -{name}: {why}"),
     })
 }

@@ -2,7 +2,7 @@
 
 use super::gates::GATES;
 use super::table::{self, Effect, Flag, SECTIONS};
-use super::value::Kind;
+use super::value::ValueType;
 
 /// The version of etcd that clients see.
 pub(crate) const ETCD_VERSION: &str = "3.7.1";
@@ -67,11 +67,11 @@ pub(crate) fn help(program: &str) -> String {
 
 fn entry(flag: &Flag) -> String {
     let default = match (flag.kind, flag.default) {
-        (Kind::Bool, "false") => String::new(),
+        (ValueType::Bool, "false") => String::new(),
         (_, default) => format!(" '{default}'"),
     };
     let mut text = format!("  --{}{default}\n    {}\n", flag.name, description(flag.effect));
-    if flag.kind == Kind::Gates {
+    if flag.kind == ValueType::Gates {
         for gate in GATES {
             text += &format!(
                 "    {}=true|false (default={}; no effect: {})\n",

@@ -13,6 +13,7 @@ mod dashboard;
 mod duration;
 pub mod encryption;
 mod environment;
+mod error;
 mod file;
 mod flags;
 mod gates;
@@ -50,6 +51,7 @@ pub use command_line::{Parsed, from_process, program_name};
 pub use compaction::AutoCompaction;
 pub use dashboard::command_dashboard;
 pub use duration::{go_duration, parse as parse_duration};
+pub use error::ConfigError;
 pub use flags::{FlagError, Flags};
 pub use identity::Identity;
 pub use journal::JournalPlace;
@@ -60,6 +62,7 @@ pub use members::{InitialClusterState, InitialMember, Membership};
 pub use memory::Values;
 pub use notice::Notice;
 pub use rotation::Rotation;
+pub use table::FlagValues;
 pub use tls::{AllowedClients, SelfSigned, Side, Tls, TlsVersions};
 pub use tracing::Tracing;
 pub use url::{ListenAddress, Scheme, Url};
@@ -90,8 +93,8 @@ pub struct KeepAlive {
 /// has no field; setting it produces a [`Notice`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// The member's name.
-    pub name: String,
+    /// The flags that need no check against others.
+    pub flags: FlagValues,
     /// Holds checkpoints, and the journal unless it is a shared one.
     pub data_dir: PathBuf,
     /// The journal backend.
@@ -110,8 +113,6 @@ pub struct Config {
     pub listen_metrics_urls: Vec<Listen>,
     /// Listeners for the dashboard.
     pub listen_dashboard_urls: Vec<Listen>,
-    /// Client URLs reported by MemberList.
-    pub advertise_client_urls: Vec<Url>,
     /// Peer URLs reported by MemberList.
     pub initial_advertise_peer_urls: Vec<Url>,
     /// `Existing` never creates a store.
@@ -127,8 +128,6 @@ pub struct Config {
     pub initial_cluster_token: String,
     /// Interval at which members compare state digests.
     pub digest_every: Duration,
-    /// The file with the keys for encryption at rest.
-    pub encryption_config: Option<PathBuf>,
     /// The highest journal feature level that this member announces. `--hold-level` lowers it.
     pub level: Level,
     /// `--hold-level` is set, so the operator wants to be able to go back to the previous version.
@@ -143,8 +142,6 @@ pub struct Config {
     pub values: Values,
     /// Maximum size of a request.
     pub max_request_bytes: ByteSize,
-    /// Maximum number of operations in a transaction.
-    pub max_txn_ops: u64,
     /// Maximum number of learners.
     pub max_learners: u64,
     /// Maximum number of open streams per connection.
@@ -162,34 +159,16 @@ pub struct Config {
     /// Minimum interval between pings of a client with open streams. Faster clients are
     /// disconnected.
     pub grpc_keepalive_min_time: Duration,
-    /// Host headers accepted on plaintext HTTP; `*` accepts any.
-    pub host_whitelist: Vec<String>,
-    /// Allowed CORS origins; `*` allows any.
-    pub cors: Vec<String>,
-    /// Serve the JSON gateway under `/v3/`.
-    pub enable_grpc_gateway: bool,
     /// Serve `/debug/pprof/`.
     pub enable_pprof: bool,
     /// `None` disables distributed tracing.
     pub tracing: Option<Tracing>,
-    /// Lock all memory against swapping.
-    pub memory_mlock: bool,
-    /// Never sync the file journal.
-    pub unsafe_no_fsync: bool,
-    /// Listen with SO_REUSEPORT.
-    pub socket_reuse_port: bool,
     /// `--metrics extensive`: the duration of every call is measured.
     pub metrics_extensive: bool,
-    /// Applies and reads that take longer are logged.
-    pub warning_apply_duration: Duration,
-    /// Requests that take longer are logged.
-    pub warning_unary_request_duration: Duration,
     /// The type of token that Authenticate issues.
     pub auth_token: AuthToken,
     /// Cost factor for password hashes.
     pub bcrypt_cost: u32,
-    /// The policy file of the audit log.
-    pub audit_policy: Option<PathBuf>,
     /// Client TLS settings, if any listener uses TLS.
     pub tls: Option<Tls>,
 }

@@ -10,6 +10,7 @@ use super::flags::Flags;
 use super::notice::Notice;
 use super::table::{self, CONFIG_FILE, Flag};
 use super::{Config, environment, file, resolve};
+use crate::error::ConfigError;
 
 /// Completes the command-line `flags` from `env` or the configuration file, and validates the
 /// result.
@@ -17,7 +18,7 @@ pub fn load(
     mut flags: Flags,
     env: &[(OsString, OsString)],
     read: impl FnOnce(&Path) -> Result<String, Cause>,
-) -> Result<(Config, Vec<Notice>), String> {
+) -> Result<(Config, Vec<Notice>), ConfigError> {
     let in_env = || environment::lookup(env, CONFIG_FILE).map(PathBuf::from);
     let path = flags.path(CONFIG_FILE).or_else(in_env);
     let from_file = path.is_some();

@@ -10,6 +10,7 @@ use engine::replication::Listing;
 use super::flags::{FlagError, Flags};
 use super::identity::{self, Identity};
 use super::url::{self, Url};
+use crate::error::ConfigError;
 
 /// etcd's default for `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
@@ -134,13 +135,13 @@ impl Bootstrap {
 }
 
 /// Derives the ids of a restored member from its bootstrap flags.
-pub fn restored_identity(arguments: &[OsString]) -> Result<Identity, String> {
+pub fn restored_identity(arguments: &[OsString]) -> Result<Identity, ConfigError> {
     let mut flags = Flags::default();
     flags.read_arguments(arguments).map_err(|error| match error {
         FlagError::Help => "--help has no value".to_owned(),
         FlagError::Syntax(why) | FlagError::Positional(why) => why,
     })?;
-    Bootstrap::resolve(&flags, &flags.text("name"), false).map(|member| member.identity)
+    Ok(Bootstrap::resolve(&flags, &flags.text("name"), false)?.identity)
 }
 
 fn check_discovery(flags: &Flags) -> Result<(), String> {

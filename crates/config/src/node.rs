@@ -3,6 +3,7 @@
 
 mod scalar;
 
+use crate::error::ConfigError;
 use std::collections::HashMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, ScanError, Tag};
@@ -12,28 +13,40 @@ pub(crate) use self::scalar::to_text;
 /// Maximum number of values in a document after aliases are expanded.
 const MAX_VALUES: usize = 100_000;
 
+/// A value of a YAML or JSON document.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Node {
+    /// `null`, `~` or nothing.
     Null,
+    /// True or false.
     Bool(bool),
+    /// A whole number.
     Int(i128),
+    /// Any other number.
     Float(f64),
+    /// A string.
     Text(String),
+    /// A sequence.
     List(Vec<Node>),
+    /// A mapping, in the order of the file. A repeated key stands twice.
     Map(Vec<Entry>),
 }
 
 /// One key of a map.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
+    /// The key, as text.
     pub key: String,
+    /// The line of the key, from 1.
     pub line: u64,
+    /// The value.
     pub value: Node,
 }
 
 /// The first document of a text.
 #[derive(Debug, PartialEq)]
 pub struct Document {
+    /// Its content.
     pub root: Node,
     /// The first line of content after the first document, which etcd ignores.
     pub more: Option<u64>,
@@ -42,7 +55,7 @@ pub struct Document {
 impl Node {
     /// Reads the first document; of equal keys both are kept, in order.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        Document::parse(text).map(|document| document.root)
+        Ok(Document::parse(text)?.root)
     }
 
     /// Counts this node and its descendants.
@@ -57,7 +70,7 @@ impl Node {
 
 impl Document {
     /// Reads the first document; an error names its line.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let options: Options = granit_parser::options! {
             emit_comments: false,
             bom_inside_document_as_content: true,

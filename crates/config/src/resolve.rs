@@ -7,14 +7,14 @@ use std::time::Duration;
 use state::Level;
 
 use super::archive::ArchiveSettings;
-use super::auth::{self, AuthToken};
+use super::auth;
 use super::compaction::AutoCompaction;
 use super::flags::Flags;
 use super::journal::JournalPlace;
 use super::log::LogSettings;
 use super::members::Bootstrap;
 use super::notice::Notice;
-use super::table::{self, Effect};
+use super::table::{self, Effect, FlagValues};
 use super::tls::{self, Tls};
 use super::tracing::Tracing;
 use super::url::Url;
@@ -36,74 +36,67 @@ const UNSET_MIN_TIME: Duration = Duration::from_secs(300);
 const NO_FSYNC: &str = "fsync is disabled: a power loss or system crash loses acknowledged writes and may corrupt the \
  data directory; use this only for tests";
 
-/// Client, HTTP-only and metrics listeners.
-type Listeners = [Vec<Listen>; 3];
+/// The listeners that clients reach, and their TLS settings.
+struct Listeners {
+    client: Vec<Listen>,
+    http_only: Vec<Listen>,
+    metrics: Vec<Listen>,
+    tls: Option<Tls>,
+}
 
 /// Validates all settings. With `from_file`, as in etcd, `--advertise-client-urls` keeps its
 /// default even if the listen URLs are set.
 pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Notice>), String> {
+    // Only the first fault is reported. These checks are in etcd's order, so that a command line
+    // with two faults gets the same message from both.
     let mut notices = Vec::new();
     let log = LogSettings::resolve(flags, &mut notices)?;
-    let (listeners, tls) = listeners(flags, from_file, &mut notices)?;
-    let min_lease_ttl = min_lease_ttl(flags)?;
+    let listeners = listeners(flags, from_file, &mut notices)?;
+    let min_lease_ttl_seconds = min_lease_ttl(flags)?;
     let journal = JournalPlace::parse(&flags.text("journal"))?;
     let member = Bootstrap::resolve(flags, &flags.text("name"), journal.is_shared())?;
     check_advertised(flags, from_file)?;
     gates::check(&flags.gates("feature-gates"))?;
     check_etcd_only_rules(flags)?;
-    let auth = (auth::token(flags, &mut notices)?, auth::bcrypt_cost(flags, &mut notices));
+    let auth_token = auth::token(flags, &mut notices)?;
+    let bcrypt_cost = auth::bcrypt_cost(flags, &mut notices);
+
     warn_about_risks(flags, &mut notices);
     note_ignored_flags(flags, journal.is_shared(), &mut notices);
+
+    // A file journal has no peers, so their certificates need not exist.
     let peer_tls = match journal {
         JournalPlace::File => None,
         _ => peers::resolve(flags, from_file, &data_dir(flags), &mut notices)?,
     };
-    let config = Config {
-        tls,
-        peer_tls,
-        journal,
-        ..build(flags, log, listeners, min_lease_ttl, member, auth)?
-    };
-    Ok((config, notices))
-}
 
-fn build(
-    flags: &Flags,
-    log: LogSettings,
-    [client, http, metrics]: Listeners,
-    min_lease_ttl_seconds: i64,
-    member: Bootstrap,
-    (auth_token, bcrypt_cost): (AuthToken, u32),
-) -> Result<Config, String> {
-    Ok(Config {
-        name: flags.text("name"),
+    let config = Config {
+        flags: FlagValues::read(|name| flags.value(name)),
         data_dir: data_dir(flags),
-        listen_client_urls: client,
-        listen_client_http_urls: http,
-        listen_metrics_urls: metrics,
+        listen_client_urls: listeners.client,
+        listen_client_http_urls: listeners.http_only,
+        listen_metrics_urls: listeners.metrics,
         listen_dashboard_urls: listen_addresses(dashboard::urls(flags)?)?,
-        advertise_client_urls: flags.urls("advertise-client-urls"),
-        journal: JournalPlace::File,
+        tls: listeners.tls,
+        journal,
         archive: archive(flags)?,
         listen_peer_urls: listen_addresses(flags.urls("listen-peer-urls"))?,
-        peer_tls: None,
+        peer_tls,
         initial_advertise_peer_urls: member.peer_urls,
         initial_cluster_state: member.state,
         identity: member.identity,
         membership: member.membership,
         initial_members: member.initial_members,
         initial_cluster_token: member.token,
-        encryption_config: flags.path("encryption-config"),
         digest_every: digest_every(flags),
         level: level(flags)?,
-        heartbeat_interval: Duration::from_millis(flags.uint("heartbeat-interval")),
         holds_level: flags.uint("hold-level") != 0,
+        heartbeat_interval: Duration::from_millis(flags.uint("heartbeat-interval")),
         election_timeout: Duration::from_millis(flags.uint("election-timeout")),
         quota_backend_bytes: quota(flags),
         values: super::memory::resolve(flags)?,
         max_request_bytes: ByteSize(flags.uint("max-request-bytes")),
         max_learners: u64::try_from(flags.int("max-learners")).unwrap_or(0),
-        max_txn_ops: flags.uint("max-txn-ops"),
         max_concurrent_streams: streams(flags),
         auto_compaction: auto_compaction(flags)?,
         watch_progress_notify_interval: progress_interval(flags),
@@ -113,26 +106,14 @@ fn build(
         grpc_keepalive_min_time: flags
             .positive("grpc-keepalive-min-time")
             .unwrap_or(UNSET_MIN_TIME),
-        host_whitelist: flags.list("host-whitelist"),
-        cors: flags.list("cors"),
-        enable_grpc_gateway: flags.switch("enable-grpc-gateway"),
         // As in etcd, debug logging also enables pprof.
         enable_pprof: flags.switch("enable-pprof") || flags.text("log-level") == "debug",
         tracing: Tracing::resolve(flags)?,
-        memory_mlock: flags.switch("memory-mlock"),
-        unsafe_no_fsync: flags.switch("unsafe-no-fsync"),
-        socket_reuse_port: flags.switch("socket-reuse-port"),
         metrics_extensive: flags.text("metrics") == "extensive",
-        // As in etcd, zero and less log every request.
-        warning_apply_duration: flags.positive("warning-apply-duration").unwrap_or_default(),
-        warning_unary_request_duration: flags
-            .positive("warning-unary-request-duration")
-            .unwrap_or_default(),
         auth_token,
         bcrypt_cost,
-        audit_policy: flags.path("audit-policy"),
-        tls: None,
-    })
+    };
+    Ok((config, notices))
 }
 
 fn archive(flags: &Flags) -> Result<Option<ArchiveSettings>, String> {
@@ -148,15 +129,21 @@ fn listeners(
     flags: &Flags,
     from_file: bool,
     notices: &mut Vec<Notice>,
-) -> Result<(Listeners, Option<Tls>), String> {
+) -> Result<Listeners, String> {
     let urls = ["listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"]
         .map(|name| flags.urls(name));
     // For TLS, the dashboard counts as an HTTP-only listener.
     let mut with_dashboard = urls.clone();
     with_dashboard[1].extend(dashboard::urls(flags)?);
     let tls = tls::resolve(flags, from_file, &with_dashboard, &data_dir(flags), notices)?;
-    let [client, http, metrics] = urls;
-    Ok(([listen_addresses(client)?, listen_addresses(http)?, listen_addresses(metrics)?], tls))
+
+    let [client, http_only, metrics] = urls;
+    Ok(Listeners {
+        client: listen_addresses(client)?,
+        http_only: listen_addresses(http_only)?,
+        metrics: listen_addresses(metrics)?,
+        tls,
+    })
 }
 
 fn data_dir(flags: &Flags) -> PathBuf {

@@ -68,18 +68,21 @@ fn about(notices: &[Notice]) -> Vec<&str> {
 fn defaults_match_etcd() {
     let (config, notices) = served(run(&[], &[], None));
     assert_eq!(about(&notices), ["data-dir"]);
-    assert_eq!((config.name.as_str(), config.data_dir), ("default", PathBuf::from("default.etcd")));
+    assert_eq!(
+        (config.flags.name.as_str(), config.data_dir),
+        ("default", PathBuf::from("default.etcd"))
+    );
     let tcp = ListenAddress::Tcp("127.0.0.1:2379".parse().unwrap());
     assert_eq!(config.listen_client_urls.len(), 1);
     assert_eq!(config.listen_client_urls[0].address, tcp);
     assert_eq!(config.listen_client_urls[0].url.as_str(), "http://localhost:2379");
-    assert_eq!(config.advertise_client_urls[0].as_str(), "http://localhost:2379");
+    assert_eq!(config.flags.advertise_client_urls[0].as_str(), "http://localhost:2379");
     assert!(config.listen_client_http_urls.is_empty() && config.listen_metrics_urls.is_empty());
     assert_eq!(config.identity.member_id, 0x8e9e_05c5_2164_694d);
     assert_eq!(config.identity.cluster_id, 0xcdf8_1819_4e3a_8c32);
     assert_eq!(config.quota_backend_bytes, Some(ByteSize(2 << 30)));
     assert_eq!(config.max_request_bytes, ByteSize(1_572_864));
-    assert_eq!((config.max_txn_ops, config.max_concurrent_streams), (128, u32::MAX));
+    assert_eq!((config.flags.max_txn_ops, config.max_concurrent_streams), (128, u32::MAX));
     assert_eq!(config.auto_compaction, AutoCompaction::Off);
     assert_eq!(config.watch_progress_notify_interval, Duration::from_secs(600));
     assert_eq!(config.min_lease_ttl_seconds, 2);
@@ -87,11 +90,11 @@ fn defaults_match_etcd() {
     assert_eq!(config.log.outputs, [LogOutput::Stderr]);
     let (interval, timeout) = (Duration::from_secs(7200), Duration::from_secs(20));
     assert_eq!(config.grpc_keepalive, Some(KeepAlive { interval, timeout }));
-    assert!(!config.socket_reuse_port);
+    assert!(!config.flags.socket_reuse_port);
     assert_eq!(config.auth_token, AuthToken::Simple { ttl: Duration::from_secs(300) });
     assert_eq!(config.bcrypt_cost, 10);
     assert_eq!(config.grpc_keepalive_min_time, Duration::from_secs(5));
-    assert!(!config.enable_pprof && !config.memory_mlock && !config.unsafe_no_fsync);
+    assert!(!config.enable_pprof && !config.flags.memory_mlock && !config.flags.unsafe_no_fsync);
     assert_eq!((config.tracing, config.log.rotation), (None, None));
 }
 
@@ -116,14 +119,14 @@ fn token_ttl_is_in_seconds_and_zero_is_the_default() {
 
 #[test]
 fn arguments_follow_the_syntax_of_go() {
-    let short = |args: &[&str]| config(args).socket_reuse_port;
+    let short = |args: &[&str]| config(args).flags.socket_reuse_port;
     assert!(short(&["-socket-reuse-port"]) && short(&["--socket-reuse-port"]));
     assert!(short(&["--socket-reuse-port=T"]) && !short(&["--socket-reuse-port=false"]));
     assert!(!short(&["--socket-reuse-port", "--socket-reuse-port=0"]));
     for args in [&["-name=a=b"][..], &["--name", "a=b"], &["--name=x", "-name", "a=b", "--"]] {
-        assert_eq!(config(args).name, "a=b");
+        assert_eq!(config(args).flags.name, "a=b");
     }
-    assert_eq!(config(&["--name", "--data-dir", "--data-dir=d"]).name, "--data-dir");
+    assert_eq!(config(&["--name", "--data-dir", "--data-dir=d"]).flags.name, "--data-dir");
     for (args, code, message) in [
         (&["--nope=1"][..], 2, "flag provided but not defined: -nope"),
         (
@@ -224,7 +227,7 @@ fn addresses_are_resolved_and_each_bound_once() {
     assert_eq!(bound, [tcp("127.0.0.1:1"), tcp("[::]:2"), socket]);
     assert_eq!(config.listen_metrics_urls[0].address, tcp("0.0.0.0:3"));
     assert_eq!(config.listen_client_http_urls[0].address, tcp("127.0.0.1:4"));
-    assert_eq!(config.advertise_client_urls[0].as_str(), "https://proxy.example:443");
+    assert_eq!(config.flags.advertise_client_urls[0].as_str(), "https://proxy.example:443");
 }
 
 #[test]
@@ -271,17 +274,20 @@ fn ignored_flag_gives_one_notice_with_the_reason() {
     }
     let names = config(&["--host-whitelist=b,a", "--cors=http://a:1"]);
     assert_eq!(
-        (names.host_whitelist, names.cors),
+        (names.flags.host_whitelist, names.flags.cors),
         (vec!["a".into(), "b".into()], vec!["http://a:1".into()])
     );
     let defaults = config(&[]);
-    assert_eq!((defaults.host_whitelist, defaults.cors), (vec!["*".into()], vec!["*".into()]));
+    assert_eq!(
+        (defaults.flags.host_whitelist, defaults.flags.cors),
+        (vec!["*".into()], vec!["*".into()])
+    );
     let parse = |args: &[&str]| served(run(args, &[], None)).0;
     let extensive = parse(&["--metrics=extensive", "--warning-apply-duration=-1s"]);
-    assert!(extensive.metrics_extensive && extensive.warning_apply_duration.is_zero());
+    assert!(extensive.metrics_extensive && extensive.flags.warning_apply_duration.is_zero());
     let basic = parse(&["--metrics=x", "--warning-unary-request-duration=1s"]);
-    assert!(!basic.metrics_extensive && basic.warning_apply_duration.as_millis() == 100);
-    assert_eq!(basic.warning_unary_request_duration.as_secs(), 1);
+    assert!(!basic.metrics_extensive && basic.flags.warning_apply_duration.as_millis() == 100);
+    assert_eq!(basic.flags.warning_unary_request_duration.as_secs(), 1);
     let notices = notices_for("--metrics=x");
     assert_eq!((about(&notices), notices[0].is_warning), (vec!["metrics"], true));
 }

@@ -1,5 +1,6 @@
 //! URLs as etcd's flags allow them: a scheme and an address, nothing else.
 
+use crate::error::ConfigError;
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -44,6 +45,8 @@ impl Scheme {
         matches!(self, Self::Https | Self::Unixs)
     }
 
+    /// Returns true for the schemes of Unix sockets.
+    #[must_use]
     pub fn is_unix(self) -> bool {
         matches!(self, Self::Unix | Self::Unixs)
     }
@@ -51,7 +54,7 @@ impl Scheme {
 
 impl Url {
     /// Parses one URL, with etcd's error messages.
-    pub fn parse(input: &str) -> Result<Self, String> {
+    pub fn parse(input: &str) -> Result<Self, ConfigError> {
         let input = input.trim();
         let (prefix, rest) = input.split_once(':').unwrap_or(("", input));
         let prefix = prefix.to_ascii_lowercase();
@@ -63,7 +66,9 @@ impl Url {
             "unix" => Scheme::Unix,
             "unixs" => Scheme::Unixs,
             _ => {
-                return Err(format!("URL scheme must be http, https, unix, or unixs: {input}"));
+                return Err(
+                    format!("URL scheme must be http, https, unix, or unixs: {input}").into()
+                );
             }
         };
         if scheme.is_unix() {
@@ -71,7 +76,7 @@ impl Url {
             // directory.
             let path = authority.unwrap_or(rest);
             if path.is_empty() {
-                return Err(format!("URL names no socket file: {input}"));
+                return Err(format!("URL names no socket file: {input}").into());
             }
             let host = percent_decode_str(path).decode_utf8().map_or(path.into(), Cow::into_owned);
             return Ok(Self { text, scheme, host, port: 0 });
@@ -113,12 +118,14 @@ impl Url {
         rest.strip_prefix("//").unwrap_or(rest)
     }
 
+    /// Returns true unless the URL names a Unix socket.
+    #[must_use]
     pub fn is_tcp(&self) -> bool {
         !self.scheme.is_unix()
     }
 
     /// Returns the address to bind. The host must be an IP address or `localhost`.
-    pub fn listen_address(&self) -> Result<ListenAddress, String> {
+    pub fn listen_address(&self) -> Result<ListenAddress, ConfigError> {
         if self.scheme.is_unix() {
             return Ok(ListenAddress::Unix(PathBuf::from(&self.host)));
         }
@@ -228,6 +235,6 @@ mod tests {
             assert_eq!(parse_list(text).unwrap()[0].as_str(), text);
         }
         let refused = bind("http://example.org:1").unwrap_err();
-        assert_eq!(refused, "expected IP in URL for binding (http://example.org:1)");
+        assert_eq!(refused.to_string(), "expected IP in URL for binding (http://example.org:1)");
     }
 }

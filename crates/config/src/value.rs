@@ -11,7 +11,7 @@ use super::url::{self, Url};
 
 /// The type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ValueType {
     Bool,
     Int,
     Uint,
@@ -51,7 +51,7 @@ pub(crate) enum Value {
     Gates(BTreeMap<String, bool>),
 }
 
-impl Kind {
+impl ValueType {
     /// Returns true if the flag may appear without a value.
     pub(crate) fn is_switch(self) -> bool {
         matches!(self, Self::Bool | Self::Ignored)
@@ -116,7 +116,7 @@ fn split(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Kind, Value};
+    use super::{Value, ValueType};
 
     #[test]
     fn numbers_are_read_as_go_reads_them() {
@@ -129,28 +129,28 @@ mod tests {
             ("1_0", 10),
             ("0_7", 7),
         ] {
-            assert_eq!(Kind::Uint.parse(text), Ok(Value::Uint(number)), "{text}");
+            assert_eq!(ValueType::Uint.parse(text), Ok(Value::Uint(number)), "{text}");
         }
-        assert_eq!(Kind::Int.parse("-5"), Ok(Value::Int(-5)));
-        assert_eq!(Kind::Int.parse("-9223372036854775808"), Ok(Value::Int(i64::MIN)));
+        assert_eq!(ValueType::Int.parse("-5"), Ok(Value::Int(-5)));
+        assert_eq!(ValueType::Int.parse("-9223372036854775808"), Ok(Value::Int(i64::MIN)));
         for text in ["", "abc", "-1", "_1", "1__0", "1_", "0x", "1.5", "١", "+1"] {
             assert_eq!(
-                Kind::Uint.parse(text),
+                ValueType::Uint.parse(text),
                 Err("expected a non-negative integer".to_owned()),
                 "{text}"
             );
         }
         let large = "18446744073709551616";
-        assert_eq!(Kind::Uint.parse(large), Err("value out of range".to_owned()));
+        assert_eq!(ValueType::Uint.parse(large), Err("value out of range".to_owned()));
         let error = "value out of range";
-        assert_eq!(Kind::Uint32.parse("4294967296"), Err(error.to_owned()));
+        assert_eq!(ValueType::Uint32.parse("4294967296"), Err(error.to_owned()));
     }
 
     #[test]
     fn sets_are_sorted_and_lists_keep_their_order() {
         let list = |words: &[&str]| Value::List(words.iter().map(|w| (*w).to_owned()).collect());
-        assert_eq!(Kind::Set.parse("b,a,b"), Ok(list(&["a", "b"])));
-        assert_eq!(Kind::List.parse("b,a"), Ok(list(&["b", "a"])));
-        assert_eq!(Kind::Origins.parse("*"), Ok(list(&["*"])));
+        assert_eq!(ValueType::Set.parse("b,a,b"), Ok(list(&["a", "b"])));
+        assert_eq!(ValueType::List.parse("b,a"), Ok(list(&["b", "a"])));
+        assert_eq!(ValueType::Origins.parse("*"), Ok(list(&["*"])));
     }
 }

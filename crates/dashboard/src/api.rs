@@ -53,7 +53,7 @@ impl Dashboard {
         }
         Some(Arc::new(Self {
             services: services.clone(),
-            hosts: config.host_whitelist.clone(),
+            hosts: config.flags.host_whitelist.clone(),
             dialer,
             encryption,
             series: Mutex::new(Series::new(services)),

@@ -42,10 +42,10 @@ pub(super) async fn gather(config: &Config, running: Option<Running<'_>>) -> Fac
         files.ok().and_then(Result::ok).unwrap_or_else(|| (Err(timed_out()), Vec::new()));
     let late = || format!("{}: check the network, and the database's load and locks", timed_out());
     Facts {
-        name: config.name.clone(),
+        name: config.flags.name.clone(),
         now: now_ms() / 1000,
         has_archive: config.archive.is_some(),
-        unsafe_no_fsync: config.unsafe_no_fsync,
+        unsafe_no_fsync: config.flags.unsafe_no_fsync,
         disk,
         certificates,
         journal: journal.unwrap_or_else(|_| Journal::StoreError(late())),
@@ -123,7 +123,7 @@ async fn journal(config: &Config, running: bool) -> Journal {
             let options = postgres_journal::Options {
                 log: config.initial_cluster_token.clone(),
                 cluster: format!("{:x}", config.identity.cluster_id),
-                unsafe_no_fsync: config.unsafe_no_fsync,
+                unsafe_no_fsync: config.flags.unsafe_no_fsync,
                 ..postgres_journal::Options::default()
             };
             // A running member makes this comparison itself, and stops if it fails.

@@ -130,7 +130,7 @@ fn parse_repair(
     }
     match config::load(flags, env, read) {
         Ok((config, _)) => Invocation::Repair(Box::new(repair::Options { keep, config })),
-        Err(message) => Invocation::Refuse { exit_code: 1, message },
+        Err(error) => Invocation::Refuse { exit_code: 1, message: error.to_string() },
     }
 }
 

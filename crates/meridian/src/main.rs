@@ -160,7 +160,7 @@ fn run(config: &Config, notices: &[Notice], shutdown: Shutdown) -> ExitCode {
     for notice in notices {
         notice.log();
     }
-    if config.memory_mlock
+    if config.flags.memory_mlock
         && let Err(error) = observe::process::lock_memory()
     {
         tracing::error!(

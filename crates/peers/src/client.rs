@@ -134,7 +134,7 @@ async fn open_any(
             Ok(parsed) => {
                 timeout(limit, open(&dialer, &parsed, hello.clone(), &peer, timing)).await
             }
-            Err(why) => Ok(Err(why)),
+            Err(why) => Ok(Err(why.to_string())),
         };
         match opened {
             Ok(Ok(connection)) => return Ok(connection),

@@ -98,7 +98,7 @@ pub async fn start_with_keys(
     on_recovery: impl FnOnce(),
 ) -> Result<Member, MemberError> {
     let disk: Arc<dyn Disk> =
-        if config.unsafe_no_fsync { Arc::new(UnsyncedDisk) } else { Arc::new(RealDisk) };
+        if config.flags.unsafe_no_fsync { Arc::new(UnsyncedDisk) } else { Arc::new(RealDisk) };
     start_behind_lobby(disk, config, keys, on_recovery).await
 }
 
@@ -148,7 +148,7 @@ async fn load_keys<'a>(
         return Ok(keys);
     }
     lobby.waits_for(WaitsFor::Keys);
-    let path = config.encryption_config.clone();
+    let path = config.flags.encryption_config.clone();
     let loaded = unblock(move || keys::load(path.as_deref())).await;
     Ok(keys.insert(loaded.flatten().map_err(StartError)?))
 }
@@ -203,7 +203,7 @@ async fn assemble(
         listeners: Vec::new(),
         settings: settings(config),
         access: access(config),
-        gateway: config.enable_grpc_gateway,
+        gateway: config.flags.enable_grpc_gateway,
     })
     .await?;
     member.serving.peers = member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
@@ -358,7 +358,7 @@ pub async fn restore_target(
     config: &Config,
     keys: &Encryption,
 ) -> Result<EmptyJournal, StartError> {
-    let store = Arc::new(StoreMetrics::new(config.warning_apply_duration));
+    let store = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
     let opened = backend::open(config, Context::of_command(store)).await?;
     let objects = opened.objects.expect("a shared journal stores objects");
     EmptyJournal::check(opened.journal, objects, keys).await.map_err(|error| StartError(error.0))
@@ -368,8 +368,8 @@ fn identity(config: &Config, ids: Ids) -> Identity {
     Identity {
         cluster_id: ids.cluster_id,
         member_id: ids.member_id,
-        name: config.name.clone(),
-        client_urls: texts(&config.advertise_client_urls),
+        name: config.flags.name.clone(),
+        client_urls: texts(&config.flags.advertise_client_urls),
         peer_urls: texts(&config.initial_advertise_peer_urls),
     }
 }
@@ -386,24 +386,24 @@ fn authentication(config: &Config) -> Result<Authentication, StartError> {
 }
 
 fn access(config: &Config) -> Access {
-    Access::new(&config.host_whitelist, &config.cors).with_profiles(config.enable_pprof)
+    Access::new(&config.flags.host_whitelist, &config.flags.cors).with_profiles(config.enable_pprof)
 }
 
 fn limits(config: &Config) -> Limits {
     let clamp = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
     Limits {
         max_request_bytes: clamp(config.max_request_bytes.0),
-        max_txn_ops: clamp(config.max_txn_ops),
+        max_txn_ops: clamp(config.flags.max_txn_ops),
         max_learners: config.max_learners,
         min_lease_ttl: config.min_lease_ttl_seconds,
-        warn_request_after: config.warning_unary_request_duration,
+        warn_request_after: config.flags.warning_unary_request_duration,
     }
 }
 
 fn metrics_settings(config: &Config) -> Settings {
     Settings {
         extensive: config.metrics_extensive,
-        warn_apply_after: config.warning_apply_duration,
+        warn_apply_after: config.flags.warning_apply_duration,
     }
 }
 

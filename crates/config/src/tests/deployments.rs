@@ -110,7 +110,7 @@ fn accepts_the_arguments_of_the_etcd_e2e_framework() {
         "--log-level=debug",
     ];
     let (config, notices) = served(run(&args, &[("GOFAIL_HTTP", "127.0.0.1:1")], None));
-    assert_eq!(config.name, "TestPut-test-0");
+    assert_eq!(config.flags.name, "TestPut-test-0");
     assert_eq!(config.auto_compaction, AutoCompaction::Periodic(Duration::from_secs(1)));
     assert_eq!(config.log.level, LogLevel::Debug);
     assert_eq!(notices.len(), 7);

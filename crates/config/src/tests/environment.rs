@@ -6,7 +6,7 @@ use super::*;
 fn environment_variables_set_flags() {
     let env = [("ETCD_NAME", "a"), ("ETCD_DATA_DIR", "/d"), ("HOME", "/h"), ("ETCD_METRICS", "")];
     let (config, notices) = served(run(&["--max-txn-ops=9"], &env, None));
-    assert_eq!((config.name.as_str(), config.max_txn_ops), ("a", 9));
+    assert_eq!((config.flags.name.as_str(), config.flags.max_txn_ops), ("a", 9));
     assert_eq!(config.data_dir, PathBuf::from("/d"));
     assert_eq!(about(&notices), ["ETCD_DATA_DIR", "ETCD_NAME"]);
 

@@ -102,9 +102,9 @@ fn the_sample_that_etcd_ships_is_understood() {
 #[test]
 fn accepts_json_and_the_last_duplicate_key_wins() {
     let (config, _) = read("{\"name\": \"a\",\n \"NAME\": \"b\", \"max-txn-ops\": 7}");
-    assert_eq!((config.name.as_str(), config.max_txn_ops), ("b", 7));
+    assert_eq!((config.flags.name.as_str(), config.flags.max_txn_ops), ("b", 7));
     let (config, notices) = read("# name: a\n");
-    assert_eq!((config.name.as_str(), notices[0].is_warning), ("default", true));
+    assert_eq!((config.flags.name.as_str(), notices[0].is_warning), ("default", true));
     assert_eq!(notices[0].text, "the file holds no settings: every flag has its default");
 }
 
@@ -119,15 +119,15 @@ fn values_have_the_types_that_etcd_gives_them() {
     );
     assert_eq!(config.watch_progress_notify_interval, Duration::from_secs(5));
     assert_eq!(config.auto_compaction, AutoCompaction::Revision(1000));
-    assert!(config.socket_reuse_port);
-    assert_eq!((config.name.as_str(), config.quota_backend_bytes), ("7", None));
+    assert!(config.flags.socket_reuse_port);
+    assert_eq!((config.flags.name.as_str(), config.quota_backend_bytes), ("7", None));
     assert_eq!(config.max_request_bytes, ByteSize(10));
-    assert_eq!(config.host_whitelist, ["a", "b"]);
+    assert_eq!(config.flags.host_whitelist, ["a", "b"]);
     let expected = ["unsafe-no-fsync", "socket-reuse-address"];
     let actual = about(&notices);
     assert_eq!(actual, ["/c.yml", "data-dir", expected[0], expected[1], "feature-gates AllAlpha"]);
     assert_eq!(config.log.outputs, [LogOutput::Stdout, LogOutput::File("/l".into())]);
-    assert_eq!(config.advertise_client_urls[0].as_str(), "http://localhost:2379");
+    assert_eq!(config.flags.advertise_client_urls[0].as_str(), "http://localhost:2379");
 }
 
 /// Helm writes large numbers this way.
@@ -140,7 +140,7 @@ fn numbers_may_have_an_exponent() {
     assert_eq!(config.quota_backend_bytes, Some(ByteSize(8 << 30)));
     let keepalive = config.grpc_keepalive.map(|keepalive| keepalive.timeout);
     assert_eq!(keepalive, Some(Duration::from_secs(40)));
-    assert_eq!((config.max_txn_ops, config.max_request_bytes), (1, ByteSize(1000)));
+    assert_eq!((config.flags.max_txn_ops, config.max_request_bytes), (1, ByteSize(1000)));
     assert_eq!(config.initial_cluster_token, "12e4567");
     assert_eq!(
         notices[0].text,
@@ -213,7 +213,7 @@ fn file_overrides_flags_and_environment() {
     let env = [("ETCD_CONFIG_FILE", "/c.yml"), ("ETCD_NAME", "env"), ("ETCD_NOPE", "x")];
     let args = ["--name=typed", "--data-dir=typed", "--cert-file=x"];
     let (config, notices) = served(run(&args, &env, Some(("/c.yml", "name: file"))));
-    assert_eq!(config.name, "file");
+    assert_eq!(config.flags.name, "file");
     assert_eq!(config.data_dir.to_str(), Some("file.etcd"));
     assert_eq!(about(&notices), ["/c.yml", "data-dir"]);
     assert!(notices[0].text.ends_with("; ignored: cert-file, data-dir, name"));
@@ -226,7 +226,7 @@ fn journal_flag_is_honored_with_a_file_unless_given_twice() {
     let (line, env) =
         (["--config-file=/c.yml", "--journal=cql://h"], [("MERIDIAN_JOURNAL", "s3:b")]);
     let alone = &line[..1];
-    assert_eq!(served(run(alone, &[], in_file)).0.name, "default");
+    assert_eq!(served(run(alone, &[], in_file)).0.flags.name, "default");
     assert!(refusal(run(&line, &[], none)).1.starts_with("--journal=cql"));
     assert!(refusal(run(alone, &env, none)).1.starts_with("--journal=s3"));
     for twice in [run(&line, &env, none), run(&line, &[], in_file), run(alone, &env, in_file)] {
@@ -239,8 +239,8 @@ fn own_flags_are_honored_with_a_file_that_does_not_set_them() {
     let args = ["--config-file=/c.yml", "--encryption-config=/keys"];
     let env = [("MERIDIAN_HOLD_LEVEL", "1")];
     let (config, _) = served(run(&args, &env, Some(("/c.yml", "name: a"))));
-    assert_eq!((config.encryption_config, config.level.0), (Some("/keys".into()), 1));
+    assert_eq!((config.flags.encryption_config, config.level.0), (Some("/keys".into()), 1));
     let (config, notices) = served(run(&args, &[], Some(("/c.yml", "encryption-config: /other"))));
-    assert_eq!(config.encryption_config, Some("/other".into()));
+    assert_eq!(config.flags.encryption_config, Some("/other".into()));
     assert!(notices[0].text.ends_with("; ignored: encryption-config"));
 }

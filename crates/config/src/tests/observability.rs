@@ -137,8 +137,8 @@ fn parses_keepalive_mlock_and_fsync_flags() {
     let min = |arg: &str| config(&[arg]).grpc_keepalive_min_time.as_secs();
     assert_eq!(min("--grpc-keepalive-min-time=1s"), 1);
     assert_eq!(min("--grpc-keepalive-min-time=0s"), 300, "the default of grpc-go");
-    assert!(config(&["--memory-mlock"]).memory_mlock);
-    assert!(config(&["--unsafe-no-fsync"]).unsafe_no_fsync);
+    assert!(config(&["--memory-mlock"]).flags.memory_mlock);
+    assert!(config(&["--unsafe-no-fsync"]).flags.unsafe_no_fsync);
     let notices = notices_for("--unsafe-no-fsync");
     assert!(notices[0].is_warning && notices[0].text.starts_with("fsync is disabled"));
 }

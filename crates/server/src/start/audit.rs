@@ -9,7 +9,7 @@ use services::Method;
 
 /// Called before anything is created, so that an invalid policy leaves no files behind.
 pub(super) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {
-    let Some(path) = &config.audit_policy else { return Ok(None) };
+    let Some(path) = &config.flags.audit_policy else { return Ok(None) };
     let methods: Vec<_> = Method::ALL.iter().map(|method| method.audit_name()).collect();
     Policy::load(path, &methods).map(Some).map_err(StartError)
 }

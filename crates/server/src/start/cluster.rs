@@ -44,9 +44,9 @@ pub(super) fn options(
     };
     let local = LocalMember {
         member: store.member.map(MemberId),
-        name: config.name.clone(),
+        name: config.flags.name.clone(),
         peer_urls: texts(&config.initial_advertise_peer_urls),
-        client_urls: texts(&config.advertise_client_urls),
+        client_urls: texts(&config.flags.advertise_client_urls),
         version: VERSION,
     };
     let initial_members = config.initial_members.iter().map(|member| FoundingMember {

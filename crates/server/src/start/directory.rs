@@ -147,6 +147,7 @@ pub(super) fn save_ids(config: &Config, ids: Ids) -> Result<(), StartError> {
     write(&file, &text).map_err(|error| failed(&file, &error))
 }
 
+/// Returns true if the text of an identity file says that the journal is a shared one.
 pub fn is_shared(identity: &str) -> bool {
     identity.lines().any(|line| line == SHARED)
 }
@@ -200,6 +201,8 @@ fn restrict(dir: &Path) -> io::Result<()> {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
 }
 
+/// Durably writes the identity file of a member with a file journal, and keeps etcd from starting
+/// in its directory.
 pub fn write_identity(file: &Path, ids: Ids) -> io::Result<()> {
     write(file, &text(ids, false))?;
     file.parent().into_iter().for_each(keep_etcd_out);
@@ -232,6 +235,7 @@ pub(super) fn write(file: &Path, text: &str) -> io::Result<()> {
     file.parent().map_or(Ok(()), |dir| fs::File::open(dir)?.sync_all())
 }
 
+/// Reads the text of an identity file. Returns `None` if it is damaged.
 pub fn parse_identity(text: &str) -> Option<Ids> {
     let line = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let number = |name: &str| u64::from_str_radix(line(name)?.trim(), 16).ok();

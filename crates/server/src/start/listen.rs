@@ -214,7 +214,7 @@ fn bind_tcp(config: &Config, address: SocketAddr) -> io::Result<Socket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     // Go's listeners, and so etcd's, always set SO_REUSEADDR.
     socket.set_reuseaddr(true)?;
-    socket.set_reuseport(config.socket_reuse_port)?;
+    socket.set_reuseport(config.flags.socket_reuse_port)?;
     socket.bind(address)?;
     socket.listen(BACKLOG).map(Socket::Tcp)
 }

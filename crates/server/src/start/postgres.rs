@@ -17,7 +17,7 @@ pub(super) async fn open(
     let options = postgres_journal::Options {
         log: config.initial_cluster_token.clone(),
         cluster: format!("{:x}", config.identity.cluster_id),
-        unsafe_no_fsync: config.unsafe_no_fsync,
+        unsafe_no_fsync: config.flags.unsafe_no_fsync,
         appends_from: Some(context.commit_runtime),
         failure: context.failure,
         ..postgres_journal::Options::default()

@@ -40,7 +40,7 @@ impl Encrypted {
         archive: Option<&BoundArchive>,
     ) -> Option<RotationTask> {
         let Self { encryption, journal, objects } = self;
-        let path = config.encryption_config.clone()?;
+        let path = config.flags.encryption_config.clone()?;
         let checkpoints = CheckpointKeys::new(config.data_dir.join("checkpoints"), objects.clone());
         let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
         let archive = archive.map(BoundArchive::keys);

@@ -27,7 +27,7 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
         return Err(StartError(why.to_owned()));
     }
     let lock = directory::open_shared(config)?.lock;
-    let keys = keys::load(config.encryption_config.as_deref()).map_err(StartError)?;
+    let keys = keys::load(config.flags.encryption_config.as_deref()).map_err(StartError)?;
 
     let store = shared_store(config, &keys).await?;
     check_directory(config, &store).await?;
@@ -37,7 +37,7 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
 
 /// Opens the shared journal that `config` names.
 pub async fn shared_store(config: &Config, keys: &Encryption) -> Result<SharedStore, StartError> {
-    let metrics = Arc::new(StoreMetrics::new(config.warning_apply_duration));
+    let metrics = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
     let opened = backend::open(config, Context::of_command(metrics)).await?;
 
     // Members may run, and may lack the first key of this command's list. They can read the key of

@@ -243,7 +243,7 @@ impl Start<'_> {
             objects: Arc::clone(&self.objects),
             local: LocalMember {
                 member: known.map(MemberId),
-                name: config.name.clone(),
+                name: config.flags.name.clone(),
                 peer_urls: vec![peer_url(spec.node)],
                 client_urls: vec![client_url(spec.node)],
                 version: VERSION,

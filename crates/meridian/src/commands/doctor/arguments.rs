@@ -98,7 +98,7 @@ impl Arguments {
                 return Err(format!("{why}; only server flags follow --local"));
             }
         }
-        let config = config::load(flags, env, read).map(|(config, _)| config);
+        let config = config::load(flags, env, read).map(|(config, _)| config).map_err(String::from);
         Ok(Some(Self { target: Target::Local(Box::new(config)), json }))
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use backup::Selection;
 
 use crate::commands::selection;
-use config::{ArchiveUrl, Config, Flags, Identity, Listen, restored_identity};
+use config::{ArchiveUrl, Config, ConfigError, Flags, Identity, Listen, restored_identity};
 
 /// The store that a restore reads.
 #[derive(Clone, Debug, PartialEq)]
@@ -128,8 +128,9 @@ impl Options {
         raw.check_replace(journal.as_ref()).map_err(Refused::Wrong)?;
         // The members of a shared journal get their identities when they start.
         let identity_flags = if journal.is_some() { &[] } else { raw.identity.as_slice() };
-        let identity = restored_identity(identity_flags).map_err(Refused::Wrong)?;
-        let default_identity = restored_identity(&[]).map_err(Refused::Wrong)?;
+        let wrong_setting = |error: ConfigError| Refused::Wrong(error.to_string());
+        let identity = restored_identity(identity_flags).map_err(wrong_setting)?;
+        let default_identity = restored_identity(&[]).map_err(wrong_setting)?;
         let name = raw.name.as_deref().unwrap_or("default");
         let data_dir = raw.data_dir.filter(|dir| !dir.is_empty());
         Ok(Self {
@@ -282,7 +283,8 @@ impl RawArguments {
             "encryption-config" => self.encryption_config = Some(value.to_owned()),
             "bump-revision" => self.bump = Some(number()?),
             "listen-dashboard-urls" => {
-                self.dashboard = config::command_dashboard(text?).map_err(|why| wrong(&why))?
+                self.dashboard =
+                    config::command_dashboard(text?).map_err(|why| wrong(&why.to_string()))?
             }
             "archive" => self.archive = Some(text?.to_owned()),
             "journal" => self.journal = Some(text?.to_owned()),
