@@ -4,6 +4,7 @@
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
+use basics::human_size;
 use config::Listen;
 use dashboard::CommandPage;
 use observe::jobs::{Estimate, Jobs, Unit};
@@ -92,10 +93,11 @@ impl<'a> Lines<'a> {
 }
 
 fn line(what: &str, estimate: &Estimate, begun: Instant, now: Instant) -> String {
-    let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-    let (done, total) = (mebibytes(estimate.done), mebibytes(estimate.total));
-    let rate = done / (now - begun).as_secs_f64().max(0.001);
-    format!("{what}: {} ({done:.1} of {total:.1} MiB, {rate:.0} MiB/s)", summary(estimate, now))
+    let seconds = (now - begun).as_secs_f64().max(0.001);
+    let rate = human_size((estimate.done as f64 / seconds) as u64);
+    let done = human_size(estimate.done);
+    let total = human_size(estimate.total);
+    format!("{what}: {} ({done} of {total}, {rate}/s)", summary(estimate, now))
 }
 
 /// The percentage and, once it is known, the time left.
@@ -125,7 +127,7 @@ mod tests {
         let now = begun + Duration::from_secs(10);
         estimate.update(begun, 0, 200 << 20);
         estimate.update(now, 20 << 20, 200 << 20);
-        let expected = "reading: 10 %, 1 min 30 s left (20.0 of 200.0 MiB, 2 MiB/s)";
+        let expected = "reading: 10 %, 1 min 30 s left (21 MB of 210 MB, 2.1 MB/s)";
         assert_eq!(line("reading", &estimate, begun, now), expected);
     }
 

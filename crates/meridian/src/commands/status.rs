@@ -86,7 +86,7 @@ fn summary(ready: &str, series: &Series) -> String {
     let number = |name: &str| series.get(name).map(|value| format!("{value}"));
     let size = series
         .get("etcd_mvcc_db_total_size_in_bytes")
-        .map(|bytes| format!("{:.1} MB", bytes / 1e6));
+        .map(|bytes| basics::human_size(bytes as u64));
     for (what, value) in [
         ("revision", number("etcd_debugging_mvcc_current_revision")),
         ("keys", number("etcd_debugging_mvcc_keys_total")),

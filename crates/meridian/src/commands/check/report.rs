@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use basics::human_size;
 use offline::check::{Report, Severity};
 
 /// The report.
@@ -20,7 +21,7 @@ fn write(out: &mut String, dir: &Path, report: &Report) -> std::fmt::Result {
         writeln!(
             out,
             "checkpoint at slot {slot}: revision {revision}, {}",
-            size(checkpoint.bytes)
+            human_size(checkpoint.bytes)
         )?;
     }
     journal(out, report)?;
@@ -50,8 +51,8 @@ fn journal(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(
         out,
         "journal: {files} files of {}, of which {} are written; slots {} to {last}; log {log}",
-        size(bytes),
-        size(frames),
+        human_size(bytes),
+        human_size(frames),
         oldest.slots.0,
     )?;
     match &report.sealed {
@@ -86,11 +87,4 @@ fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
         writeln!(out, "{} entries of deposed leaders have no effect", reached.void)?;
     }
     Ok(())
-}
-
-fn size(bytes: u64) -> String {
-    if bytes < 1 << 20 {
-        return format!("{bytes} bytes");
-    }
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }

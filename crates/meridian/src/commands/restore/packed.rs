@@ -135,10 +135,10 @@ impl Output<'_> {
             }
             self.file.write_all(&piece).map_err(|error| {
                 StoreError(format!(
-                    "cannot unpack {} into {}: {error} after {} MiB",
+                    "cannot unpack {} into {}: {error} after {}",
                     self.source.display(),
                     self.folder.display(),
-                    self.bytes >> 20
+                    basics::human_size(self.bytes)
                 ))
             })?;
             progress();
