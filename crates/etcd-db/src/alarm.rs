@@ -22,7 +22,8 @@ pub(crate) fn encode(alarm: &Alarm) -> Vec<u8> {
 
 /// Returns `None` for an unknown alarm type.
 pub fn decode(key: &[u8]) -> Result<Option<Alarm>, Malformed> {
-    let (mut member, mut alarm) = (MemberId(0), None);
+    let mut member = MemberId(0);
+    let mut alarm = None;
     for field in Fields::of(key) {
         let (number, field) = field?;
         match (number, field.number()) {

@@ -65,6 +65,7 @@ fn text(bytes: &[u8]) -> Result<String, Malformed> {
     Ok(text.to_owned())
 }
 
+/// Decodes one entry of `authUsers`.
 pub fn decode_user(key: &[u8], value: &[u8]) -> Result<ImportedUser, Malformed> {
     let mut user = ImportedUser { name: text(key)?, ..ImportedUser::default() };
     for field in Fields::of(value) {
@@ -91,7 +92,8 @@ pub fn decode_user(key: &[u8], value: &[u8]) -> Result<ImportedUser, Malformed> 
 
 /// Returns the role's name and permissions.
 pub fn decode_role(key: &[u8], value: &[u8]) -> Result<(String, Vec<Permission>), Malformed> {
-    let (name, mut permissions) = (text(key)?, Vec::new());
+    let name = text(key)?;
+    let mut permissions = Vec::new();
     for field in Fields::of(value) {
         let (number, field) = field?;
         match number {

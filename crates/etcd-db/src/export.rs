@@ -1,5 +1,8 @@
-//! Streams a checkpoint as an etcd database. A first pass over the records computes sizes and a
-//! second writes them. Memory use is one page per tree level.
+//! Streams a checkpoint as an etcd database.
+//!
+//! A bbolt file begins with pages that refer to later ones, and a snapshot is sent as a stream, so
+//! the layout has to be known before the first byte. A first pass over the records therefore
+//! computes sizes, and a second writes them. Memory use is one page per tree level.
 
 use std::io::{self, Write};
 
@@ -103,24 +106,30 @@ impl<W: Write> Pass for Writer<W> {
     }
 }
 
-/// Feeds all buckets and entries to `pass` in key order.
+/// Feeds all buckets and entries to `pass` in key order. Both passes go through here, so they
+/// cannot disagree about the layout.
 fn visit(checkpoint: &Checkpoint, member: &Member, pass: &mut impl Pass) -> io::Result<()> {
     let mut alarms: Vec<Pair> =
         checkpoint.alarms().iter().map(|active| (alarm::encode(active), Vec::new())).collect();
     alarms.sort_unstable();
     pass.pairs(bucket::ALARM, alarms)?;
+
     let empty = Auth::default();
     visit_auth(checkpoint.auth().unwrap_or(&empty), pass)?;
+
     pass.pairs(bucket::CLUSTER, member::encode_cluster(checkpoint.cluster()))?;
     visit_keys(checkpoint, pass)?;
     let leases = lease::in_order(checkpoint.leases());
     pass.pairs(bucket::LEASE, leases.map(|(id, ttl)| lease::encode(id, ttl)))?;
+
     let members = member::members(checkpoint.cluster(), member);
     pass.pairs(bucket::MEMBERS, member::encode_members(&members))?;
     pass.pairs(bucket::MEMBERS_REMOVED, member::encode_removed(checkpoint.cluster()))?;
+
     let compacted = checkpoint.view().compact_revision();
     // A compaction is always exported as finished: records that it has yet to remove are omitted.
-    let (slot, epoch) = (checkpoint.slot(), checkpoint.epoch());
+    let slot = checkpoint.slot();
+    let epoch = checkpoint.epoch();
     let meta = Meta { slot, epoch, compacted, scheduled: compacted };
     pass.pairs(bucket::META, meta.encode(&members, version(checkpoint)))
 }

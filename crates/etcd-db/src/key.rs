@@ -32,8 +32,17 @@ impl RevisionKey {
     }
 }
 
-/// Returns the revision and the tombstone flag of a bucket key.
-pub fn decode_revision(key: &[u8]) -> Result<(ModRevision, bool), Malformed> {
+/// What a key of the bucket tells about its record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordKey {
+    /// The record's revision.
+    pub at: ModRevision,
+    /// True if it is a deletion.
+    pub tombstone: bool,
+}
+
+/// Decodes a key of the bucket.
+pub fn decode_revision(key: &[u8]) -> Result<RecordKey, Malformed> {
     let tombstone = match key.len() {
         REVISION => false,
         len if len == REVISION + 1 && key[REVISION] == TOMBSTONE => true,
@@ -42,22 +51,25 @@ pub fn decode_revision(key: &[u8]) -> Result<(ModRevision, bool), Malformed> {
     if key[SEPARATOR] != b'_' {
         return Err(Malformed("the key is not a revision: no '_' between its numbers"));
     }
+
     let number = |from: usize| {
         let mut bytes = [0; 8];
         bytes.copy_from_slice(&key[from..from + 8]);
         u64::from_be_bytes(bytes)
     };
-    let (main, sub) = (i64::try_from(number(0)), u32::try_from(number(SEPARATOR + 1)));
+    let main = i64::try_from(number(0));
+    let sub = u32::try_from(number(SEPARATOR + 1));
     let (Ok(main), Ok(sub)) = (main, sub) else {
         return Err(Malformed("the key is not a revision: a number out of range"));
     };
-    Ok((ModRevision { main: Revision(main), sub }, tombstone))
+    Ok(RecordKey { at: ModRevision { main: Revision(main), sub }, tombstone })
 }
 
 /// The bytes of an encoded `KeyValue` that surround its key and value, so that those need no copy.
 #[derive(Debug, Default)]
 pub(crate) struct Message {
     around: Vec<u8>,
+    /// The offsets in `around` at which the key and the value belong.
     before: usize,
     between: usize,
 }
@@ -152,7 +164,7 @@ pub(crate) fn encode_main(revision: Revision) -> Vec<u8> {
 
 /// The inverse of [`encode_main`]. Returns `None` for an invalid value.
 pub(crate) fn decode_main(value: &[u8]) -> Option<Revision> {
-    decode_revision(value).ok().filter(|(_, tombstone)| !tombstone).map(|(at, _)| at.main)
+    decode_revision(value).ok().filter(|key| !key.tombstone).map(|key| key.at.main)
 }
 
 /// Encodes a complete bucket entry.

@@ -1,6 +1,10 @@
 //! The byte-exact schema of etcd 3.7's database. Each file encodes a group of buckets for
-//! [`Export`] and decodes it for [`restore`](crate::restore). The `bolt` crate handles the file
-//! format.
+//! [`Export`] and decodes it for a restore, which is in the crate `offline`. The crate `bolt`
+//! handles the file format.
+//!
+//! The bytes have to be etcd's own, not merely equivalent ones: etcd computes HashKV over the
+//! stored records, so a snapshot restored into etcd would otherwise hash differently from its
+//! source.
 
 pub mod alarm;
 pub mod auth;
@@ -22,15 +26,23 @@ pub const STORAGE_VERSION: ClusterVersion = ClusterVersion { major: 3, minor: 7 
 
 /// The names of the buckets, in their order in the file.
 pub mod bucket {
+    /// The active alarms.
     pub const ALARM: &[u8] = b"alarm";
+    /// Whether authentication is on, and its revision.
     pub const AUTH: &[u8] = b"auth";
+    /// The roles, by name.
     pub const AUTH_ROLES: &[u8] = b"authRoles";
+    /// The users, by name.
     pub const AUTH_USERS: &[u8] = b"authUsers";
     pub(crate) const CLUSTER: &[u8] = b"cluster";
+    /// All versions of all keys, by revision.
     pub const KEY: &[u8] = b"key";
+    /// The leases, by id.
     pub const LEASE: &[u8] = b"lease";
+    /// The members, by id.
     pub const MEMBERS: &[u8] = b"members";
     pub(crate) const MEMBERS_REMOVED: &[u8] = b"members_removed";
+    /// The Raft index, the compacted revision and the version of the schema.
     pub const META: &[u8] = b"meta";
 }
 
@@ -43,6 +55,8 @@ impl fmt::Display for Malformed {
         f.write_str(self.0)
     }
 }
+
+impl std::error::Error for Malformed {}
 
 impl From<protobuf::Malformed> for Malformed {
     fn from(_: protobuf::Malformed) -> Self {

@@ -94,7 +94,10 @@ pub(crate) fn encode_cluster(cluster: &Cluster) -> Vec<Pair> {
 pub fn decode_voter(key: &[u8], value: &[u8]) -> Option<u64> {
     // Without spaces, as Go writes it.
     let is_learner = value.windows(LEARNER.len()).any(|part| part == LEARNER);
-    let id = std::str::from_utf8(key).ok().filter(|_| !is_learner)?;
+    if is_learner {
+        return None;
+    }
+    let id = std::str::from_utf8(key).ok()?;
     u64::from_str_radix(id, 16).ok()
 }
 

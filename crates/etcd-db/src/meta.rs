@@ -1,4 +1,4 @@
-//! The `meta` bucket: log slot, compaction revisions, voters and storage version.
+//! The `meta` bucket: Raft index and term, compaction revisions, voters and storage version.
 
 use state::{ClusterVersion, Epoch, Revision, Slot};
 
@@ -9,10 +9,11 @@ pub(crate) const CONF_STATE: &[u8] = b"confState";
 pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 pub(crate) const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
+/// The key of the schema's version.
 pub const VERSION: &[u8] = b"storageVersion";
 pub(crate) const TERM: &[u8] = b"term";
 
-/// The log slot and compaction state of a store.
+/// The place of a store in its log, and the state of its compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     /// etcd's consistent index.
@@ -39,7 +40,7 @@ impl Default for Meta {
 
 impl Meta {
     /// The epoch in which a restored store begins. etcd before 3.5 stores no term, but epoch 0 has
-    /// to stay the mark of a journal that begins with the empty state.
+    /// to stay the sign of a journal that begins with the empty state.
     pub fn restored_epoch(&self) -> Epoch {
         self.epoch.max(Epoch(1))
     }
@@ -82,7 +83,8 @@ fn conf_state(members: &[Member]) -> String {
         let ids = members.iter().filter(|member| member.learner == learner);
         ids.map(|member| member.id.to_string()).collect::<Vec<_>>().join(",")
     };
-    let (voters, learners) = (ids(false), ids(true));
+    let voters = ids(false);
+    let learners = ids(true);
     let learners =
         if learners.is_empty() { learners } else { format!(",\"learners\":[{learners}]") };
     format!("{{\"voters\":[{voters}]{learners},\"auto_leave\":false}}")

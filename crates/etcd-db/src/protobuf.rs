@@ -1,11 +1,13 @@
 //! The subset of the protobuf wire format that etcd's files need. The reader skips unknown fields
 //! and rejects malformed input. The writer omits empty and zero fields, as proto3 does.
 
+use basics::varint;
+
 /// Writes a varint field unless it is 0.
 pub(crate) fn put_number(out: &mut Vec<u8>, field: u8, number: i64) {
     if number != 0 {
         out.push(field << 3);
-        put_varint(out, number as u64);
+        varint::put(out, number as u64);
     }
 }
 
@@ -25,30 +27,27 @@ pub(crate) fn put_message(out: &mut Vec<u8>, field: u8, message: &[u8]) {
 /// Writes the tag and length of a length-delimited field.
 pub(crate) fn put_length(out: &mut Vec<u8>, field: u8, length: usize) {
     out.push(field << 3 | 2);
-    put_varint(out, length as u64);
-}
-
-fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
+    varint::put(out, length as u64);
 }
 
 /// The value of a field. Fixed-width values are not needed and are discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Value<'a> {
+    /// A varint. A negative number is in two's complement.
     Number(u64),
+    /// Bytes, a string or a nested message.
     Bytes(&'a [u8]),
+    /// A value of four or eight bytes.
     Fixed,
 }
 
 impl<'a> Value<'a> {
+    /// The number; 0 for a value of another type, as for a missing field.
     pub fn number(self) -> u64 {
         if let Self::Number(number) = self { number } else { 0 }
     }
 
+    /// The bytes; empty for a value of another type, as for a missing field.
     pub fn bytes(self) -> &'a [u8] {
         if let Self::Bytes(bytes) = self { bytes } else { &[] }
     }
@@ -62,6 +61,7 @@ pub struct Malformed;
 pub struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
+    /// Begins at the first field of `message`.
     pub const fn of(message: &'a [u8]) -> Self {
         Self(message)
     }
@@ -87,6 +87,7 @@ impl<'a> Fields<'a> {
     }
 
     fn field(&mut self) -> Result<(u64, Value<'a>), Malformed> {
+        // A tag has the field's number, and in its lowest three bits the wire type.
         let tag = self.varint()?;
         let value = match tag & 7 {
             0 => Value::Number(self.varint()?),

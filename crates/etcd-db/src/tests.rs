@@ -122,7 +122,7 @@ fn export_round_trips() {
 }
 
 fn version<'a>(key: &[u8], value: &'a [u8]) -> Result<KvRef<'a>, Malformed> {
-    let (at, tombstone) = key::decode_revision(key)?;
+    let key::RecordKey { at, tombstone } = key::decode_revision(key)?;
     key::decode(at, tombstone, value)
 }
 

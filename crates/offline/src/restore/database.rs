@@ -62,6 +62,7 @@ impl Database {
             }
             Err(TryLockError::Error(error)) => return Err(io(error)),
         }
+
         let lock = file.try_clone().map_err(io)?;
         let reader = Reader::new(file).map_err(|error| refused(path, &error))?;
         let mut database = Self {
@@ -102,6 +103,7 @@ impl Database {
                 path.display()
             )));
         }
+
         let refused = |error| refused(path, &error);
         let bucket = self.reader.bucket(bucket::META).map_err(refused)?;
         // The version comes first, because a newer schema may encode everything else differently.
@@ -110,6 +112,7 @@ impl Database {
         {
             check_version(path, &version)?;
         }
+
         let mut meta = Meta::default();
         self.each(bucket::META, |key, value, page| {
             meta.decode(key, value).map_err(|Malformed(what)| self.damaged(page, what))
@@ -171,7 +174,7 @@ impl Database {
         self.damaged(page, &error.to_string())
     }
 
-    /// Reads the whole database. The state is positioned before the first entry of a journal.
+    /// Reads the whole database. The state is at slot 0, ready for a new journal.
     ///
     /// # Errors
     /// A page or a record is damaged.
@@ -257,13 +260,20 @@ impl Database {
         notes: &mut Vec<String>,
         progress: Progress<'_>,
     ) -> Result<Revision, StoreError> {
-        let (mut last, mut keyless, mut done) = (Revision(0), 0, 0);
-        let (mut batch, mut values) = (Records::default(), ValueFolder::temporary());
+        let mut last = Revision(0);
+        let mut keyless = 0;
+        let mut done = 0;
+        let mut batch = Records::default();
+        let mut values = ValueFolder::temporary();
+
         self.each(bucket::KEY, |key, value, page| {
             let at = key::decode_revision(key);
-            let (at, tombstone) = at.map_err(|why| self.malformed(page, "a record", why))?;
+            let key::RecordKey { at, tombstone } =
+                at.map_err(|why| self.malformed(page, "a record", why))?;
             last = at.main;
             done += (key.len() + value.len()) as u64;
+            // `etcdutl snapshot restore --bump-revision` leaves such a record. Only its revision
+            // counts.
             if value.is_empty() {
                 keyless += 1;
                 return Ok(());
@@ -276,6 +286,7 @@ impl Database {
             }
             Ok(())
         })?;
+
         self.load_batch(import, &mut batch)?;
         note_keyless(keyless, notes);
         Ok(last)
@@ -297,9 +308,17 @@ impl Database {
 #[derive(Default)]
 struct Records {
     bytes: BytesMut,
-    parts: Vec<(ModRevision, bool, usize)>,
+    parts: Vec<Part>,
     /// The page of the first record.
     page: u64,
+}
+
+/// One record of a batch.
+struct Part {
+    at: ModRevision,
+    tombstone: bool,
+    /// The offset after it in [`Records::bytes`].
+    end: usize,
 }
 
 impl Records {
@@ -308,17 +327,18 @@ impl Records {
             self.page = page;
         }
         self.bytes.extend_from_slice(value);
-        self.parts.push((at, tombstone, self.bytes.len()));
+        self.parts.push(Part { at, tombstone, end: self.bytes.len() });
     }
 
     fn is_full(&self) -> bool {
         self.parts.len() >= BATCH_RECORDS || self.bytes.len() >= BATCH_BYTES
     }
 
+    /// Decodes the batch. An error has the revision of the malformed record.
     fn read(&self) -> Result<Vec<KvRef<'_>>, (ModRevision, Malformed)> {
         let mut begin = 0;
         let mut records = Vec::with_capacity(self.parts.len());
-        for (at, tombstone, end) in &self.parts {
+        for Part { at, tombstone, end } in &self.parts {
             let record = key::decode(*at, *tombstone, &self.bytes[begin..*end]);
             records.push(record.map_err(|why| (*at, why))?);
             begin = *end;
@@ -335,8 +355,8 @@ impl Records {
 fn note_keyless(records: u64, notes: &mut Vec<String>) {
     if records > 0 {
         notes.push(format!(
-            "{records} records without a key were left out; `--bump-revision` has made them in that \
-             etcd, whose HashKV counts them"
+            "{records} records without a key were left out; `--bump-revision` has made them in \
+             that etcd, whose HashKV counts them"
         ));
     }
 }

@@ -45,19 +45,26 @@ impl From<StreamError> for Stop {
     }
 }
 
+/// Writes the checkpoint of `database` to `destination`. Returns `None` if it has to be loaded
+/// instead; the unfinished file is then deleted.
 pub(super) fn transcribe(
     database: &Database,
     destination: &Destination,
     progress: Progress<'_>,
 ) -> Result<Option<Transcribed>, StoreError> {
+    // All but the records is small, and is imported as usual. It gives the checkpoint's first
+    // blocks.
     let (import, mut notes) = database.load_all_but_records()?;
     let finished =
         import.finish(newest(database)?, database.meta.scheduled, database.meta.restored_epoch());
     let (rest, _) = finished.map_err(|error| database.invalid(0, error))?;
+
     let hashes = [unforeseeable_hash(), unforeseeable_hash()];
     let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);
     let file = destination.parallel(rest.slot())?;
+    // A failed write shows again at the next block.
     transcript.first_blocks().all(|block| file.write(block));
+
     let done = transcribe_records(database, &mut transcript, &file, &mut notes, progress);
     let ended = done.and_then(|()| {
         let (blocks, digest, missing_leases) = transcript.finish()?;
@@ -65,6 +72,7 @@ pub(super) fn transcribe(
         note_missing_leases(missing_leases, &mut notes);
         Ok(digest)
     });
+
     match ended {
         Ok(digest) => {
             let bytes = destination.finish_writing(file)?;
@@ -86,7 +94,7 @@ fn newest(database: &Database) -> Result<Revision, StoreError> {
     cursor.seek(AFTER_LAST).map_err(|error| refused(&database.path, &error))?;
     let Some(last) = cursor.before() else { return Ok(Revision(0)) };
     let at = key::decode_revision(last.key);
-    at.map(|(at, _)| at.main).map_err(|why| database.malformed(cursor.page(), "a record", why))
+    at.map(|key| key.at.main).map_err(|why| database.malformed(cursor.page(), "a record", why))
 }
 
 fn transcribe_records(
@@ -96,7 +104,8 @@ fn transcribe_records(
     notes: &mut Vec<String>,
     progress: Progress<'_>,
 ) -> Result<(), Stop> {
-    let (mut done, mut keyless) = (0, 0);
+    let mut done = 0;
+    let mut keyless = 0;
     database.each_until::<Stop>(bucket::KEY, |key, value, page| {
         done += (key.len() + value.len()) as u64;
         let Some(kv) = record(database, key, value, page)? else {
@@ -116,6 +125,7 @@ fn transcribe_records(
     Ok(())
 }
 
+/// Gives `transcript` the records once more, for as long as it asks for them.
 fn second_pass(database: &Database, transcript: &mut StreamedCheckpoint) -> Result<(), StoreError> {
     let Some(mut cursor) = database.cursor(bucket::KEY)? else { return Ok(()) };
     loop {
@@ -140,7 +150,8 @@ fn record<'a>(
     page: u64,
 ) -> Result<Option<KvRef<'a>>, StoreError> {
     let at = key::decode_revision(key);
-    let (at, tombstone) = at.map_err(|why| database.malformed(page, "a record", why))?;
+    let key::RecordKey { at, tombstone } =
+        at.map_err(|why| database.malformed(page, "a record", why))?;
     if value.is_empty() {
         return Ok(None);
     }
