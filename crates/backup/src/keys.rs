@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use encryption::ArchiveKeys;
+use encryption::rotation::{KeyExpiries, StorageError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
@@ -14,9 +15,6 @@ use crate::error::Error;
 use crate::name::Name;
 use crate::retention::Retention;
 use crate::store::Store;
-
-/// The name of each key, and when its last object expires if that is known.
-type Keys = BTreeMap<String, Option<SystemTime>>;
 
 /// Finds the keys in use by listing the archive. It works on any member.
 pub struct KeyInventory {
@@ -33,23 +31,25 @@ impl KeyInventory {
 }
 
 impl ArchiveKeys for KeyInventory {
-    fn keys(&self) -> BoxFuture<'_, Result<Keys, String>> {
-        let (store, retention) = (self.store.clone(), self.retention);
+    fn keys(&self) -> BoxFuture<'_, Result<KeyExpiries, StorageError>> {
+        let store = self.store.clone();
+        let retention = self.retention;
         async move {
             // Listing a folder blocks.
             let task = tokio::task::spawn_blocking(move || {
                 Handle::current().block_on(list(&store, retention))
             });
-            task.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+            task.await.map_err(StorageError::new)?.map_err(StorageError::new)
         }
         .boxed()
     }
 }
 
-async fn list(store: &Store, retention: Retention) -> Result<Keys, Error> {
+async fn list(store: &Store, retention: Retention) -> Result<KeyExpiries, Error> {
     let catalog = store.catalog().await?;
+    // Names come in order, so the last object of each key is the one that stays in the map.
     let last_objects: BTreeMap<_, _> = catalog.names().map(|name| (name.key, name)).collect();
-    let mut keys = Keys::new();
+    let mut keys = KeyExpiries::new();
     for (key, last) in last_objects {
         keys.insert(store.key_name(key).await?, expiry(&catalog, last, retention));
     }

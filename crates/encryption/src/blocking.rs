@@ -1,9 +1,29 @@
 //! Keeps slow work, such as a call to a KMS, from stalling the caller's executor.
 
 use std::task::Poll;
-use std::thread;
+use std::{fmt, io, thread};
 
 use futures::channel::oneshot;
+
+/// The reason why [`unblock`] has no result.
+#[derive(Debug)]
+pub enum ThreadError {
+    /// The thread could not be started, so the work has not begun.
+    NotStarted(io::Error),
+    /// The work has panicked.
+    Panicked,
+}
+
+impl fmt::Display for ThreadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotStarted(error) => write!(f, "cannot start a thread to load keys: {error}"),
+            Self::Panicked => f.write_str("the thread that loads keys has panicked"),
+        }
+    }
+}
+
+impl std::error::Error for ThreadError {}
 
 /// Runs `work` on a new thread. Works on any executor and does not delay its shutdown.
 ///
@@ -11,13 +31,13 @@ use futures::channel::oneshot;
 /// If the thread cannot be started, or panics.
 pub async fn unblock<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, String> {
+) -> Result<T, ThreadError> {
     let (sender, result) = oneshot::channel();
     thread::Builder::new()
         .name("keys".to_owned())
         .spawn(move || drop(sender.send(work())))
-        .map_err(|error| format!("cannot start a thread to load keys: {error}"))?;
-    result.await.map_err(|_| "the thread that loads keys has panicked".to_owned())
+        .map_err(ThreadError::NotStarted)?;
+    result.await.map_err(|_| ThreadError::Panicked)
 }
 
 /// Lets the executor run its other tasks once.

@@ -23,6 +23,7 @@ impl<'a> Header<'a> {
 
     pub(crate) fn parse(header: &'a [u8]) -> Result<Self, Error> {
         let (envelope, rest) = Envelope::split(header)?;
+        // The last four words are the salt.
         let ([slot, link, _, _, _, _], []) = rest.as_chunks() else {
             return Err(Error::malformed());
         };

@@ -1,4 +1,9 @@
 //! Data keys, their stored form, and the AES keys that are derived from them.
+//!
+//! GCM gives up both secrecy and authenticity if one key is used twice with the same IV. So a data
+//! key encrypts nothing itself. Each checkpoint, value file and object gets an AES key of its own
+//! from a random salt, and can then number its blocks. Entries are too small to pay for that: they
+//! have random IVs, and share a key with a limited range of slots.
 
 use std::sync::Arc;
 
@@ -100,7 +105,13 @@ pub(crate) struct DataKey {
     pub(crate) reference: Vec<u8>,
     secret: Prk,
     /// The cipher of the range of slots that was used last.
-    entry_cipher: Mutex<Option<(u64, Arc<Cipher>)>>,
+    entry_cipher: Mutex<Option<EntryCipher>>,
+}
+
+/// The cipher of the entries in one range of [`SLOTS_PER_KEY`] slots.
+struct EntryCipher {
+    range: u64,
+    cipher: Arc<Cipher>,
 }
 
 impl DataKey {
@@ -118,6 +129,7 @@ impl DataKey {
         }
     }
 
+    /// Derives the AES key for `purpose` and `salt`. The same arguments give the same key.
     pub(crate) fn cipher(&self, purpose: &str, salt: &[u8]) -> Cipher {
         Cipher::derive(&self.secret, &[purpose.as_bytes(), salt])
     }
@@ -125,9 +137,11 @@ impl DataKey {
     pub(crate) fn entry_cipher(&self, slot: Slot) -> Arc<Cipher> {
         let range = slot.0 / SLOTS_PER_KEY;
         let mut cached = self.entry_cipher.lock();
-        cached.take_if(|(other, _)| *other != range);
-        let derive = || (range, Arc::new(self.cipher("entry", &range.to_le_bytes())));
-        Arc::clone(&cached.get_or_insert_with(derive).1)
+        cached.take_if(|cached| cached.range != range);
+
+        let derive =
+            || EntryCipher { range, cipher: Arc::new(self.cipher("entry", &range.to_le_bytes())) };
+        Arc::clone(&cached.get_or_insert_with(derive).cipher)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::blocks::{BlockCipher, Header};
 use crate::data_key::Envelope;
 use crate::error::Error;
 use crate::provider::{IDENTITY, Provider};
-use crate::values::ValueCipher;
+use crate::values::{ValueCipher, ValueOpener};
 use crate::wrapper::{EncryptedJournal, StoreKeys};
 use crate::write_key::{OBJECT_MAGIC, WriteKey, open_object};
 
@@ -24,12 +24,16 @@ pub struct Encryption {
     pub(crate) checkpoint: Arc<CheckpointProgress>,
 }
 
-/// The link between a rotation and the engine's checkpoints.
+/// The link between a rotation and the engine's checkpoints. It only steers the work and shows its
+/// progress. Whether a key is still needed is decided from stored headers alone.
 #[derive(Default)]
 pub(crate) struct CheckpointProgress {
+    /// A rotation waits for the next checkpoint to begin.
     pub(crate) requested: AtomicBool,
+    /// A checkpoint is being written, of which `bytes` are done.
     pub(crate) running: AtomicBool,
     pub(crate) bytes: AtomicU64,
+    /// The size of the value files that have another key than the write key.
     pub(crate) values_to_rewrite: AtomicU64,
 }
 
@@ -55,13 +59,16 @@ impl Encryption {
     /// The same keys for a store with another history, such as the source of a restore.
     #[must_use]
     pub fn for_other_store(&self) -> Self {
-        let (enabled, keyring) = (self.keys.enabled, Arc::clone(&self.keys.keyring));
+        let enabled = self.keys.enabled;
+        let keyring = Arc::clone(&self.keys.keyring);
         let keys = StoreKeys { enabled, keyring, ..StoreKeys::default() };
         Self { keys: Arc::new(keys), checkpoint: Arc::default() }
     }
 
-    /// Continues with the key of the newest data that recovery reads, which the other members of
-    /// a cluster can read too. A [`Rotation`](crate::rotation::Rotation) changes it later.
+    /// Continues with the key of the newest data that recovery reads, which the other members of a
+    /// cluster can read too. They may not have this member's own first key yet, and its claim of an
+    /// epoch must not be an entry that they cannot decrypt. A
+    /// [`Rotation`](crate::rotation::Rotation) changes the key later.
     pub fn adopt_stored_key(&self) {
         self.keys.adopting.store(self.keys.enabled, Relaxed);
     }
@@ -102,16 +109,15 @@ impl Encryption {
     ///
     /// # Errors
     /// If the key is not available, or the header is damaged.
-    pub fn open_values(
-        &self,
-        file: u64,
-        header: &[u8],
-    ) -> Result<(String, Option<ValueCipher>), Error> {
+    pub fn open_values(&self, file: u64, header: &[u8]) -> Result<ValueOpener, Error> {
         if header.is_empty() {
-            return self.keys.keyring.check_clear_text().map(|()| (IDENTITY.to_owned(), None));
+            self.keys.keyring.check_clear_text()?;
+            return Ok(ValueOpener { key: IDENTITY.to_owned(), cipher: None });
         }
+
         let key = self.keys.keyring.data_key(Envelope::split(header)?.0)?;
-        Ok((key.key_name.clone(), Some(ValueCipher::new(&key, header, file))))
+        let cipher = ValueCipher::new(&key, header, file);
+        Ok(ValueOpener { key: key.key_name.clone(), cipher: Some(cipher) })
     }
 
     /// Tells a rotation the bytes of value files that do not have the write key yet.
@@ -131,16 +137,19 @@ impl Encryption {
         self.checkpoint.running.load(Relaxed).then(|| self.checkpoint.bytes.load(Relaxed))
     }
 
-    /// Begins the checkpoint at `slot`. Keep the result until every copy of it is stored.
+    /// Begins the checkpoint at `slot`. Keep the result until every copy of it is stored, because
+    /// it holds the [`WriteKey`].
     #[must_use]
     pub fn seal_checkpoint(&self, slot: Slot) -> CheckpointSealer {
-        let (key, progress) = (self.write_key(), Arc::clone(&self.checkpoint));
+        let key = self.write_key();
+        let progress = Arc::clone(&self.checkpoint);
         progress.bytes.store(0, Relaxed);
         progress.running.store(true, Relaxed);
         progress.requested.store(false, Relaxed);
+
         let cipher = key.0.as_ref().map(|key| {
             let header = Header::encode(key, slot, self.keys.history.lock().get(slot));
-            (BlockCipher::new(key, &header), header)
+            CheckpointCipher { blocks: BlockCipher::new(key, &header), header }
         });
         CheckpointSealer { cipher, buffer: Vec::new(), progress, _key: key }
     }
@@ -156,9 +165,13 @@ impl Encryption {
             self.keys.note_read(None);
             return Ok(None);
         };
+
         let header = Header::parse(encoded)?;
         let key = self.keys.keyring.data_key(header.envelope)?;
         let cipher = BlockCipher::new(&key, encoded);
+
+        // The entries after the checkpoint name the one at its slot, which may be trimmed by now.
+        // So the checkpoint's link stands in for it.
         self.keys.history.lock().insert(header.slot, header.link);
         self.keys.note_read(Some(key));
         Ok(Some(cipher))
@@ -167,26 +180,32 @@ impl Encryption {
 
 /// Encrypts the blocks of one checkpoint in order, or passes them through for clear text.
 pub struct CheckpointSealer {
-    /// The cipher and the header.
-    cipher: Option<(BlockCipher, Vec<u8>)>,
+    /// `None` for clear text.
+    cipher: Option<CheckpointCipher>,
     buffer: Vec<u8>,
     progress: Arc<CheckpointProgress>,
+    /// Keeps the key counted as in use.
     _key: Arc<WriteKey>,
+}
+
+struct CheckpointCipher {
+    blocks: BlockCipher,
+    header: Vec<u8>,
 }
 
 impl CheckpointSealer {
     /// The bytes to store before the first block; `None` for clear text.
     #[must_use]
     pub fn header(&self) -> Option<&[u8]> {
-        self.cipher.as_ref().map(|(_, header)| header.as_slice())
+        self.cipher.as_ref().map(|cipher| cipher.header.as_slice())
     }
 
     /// The bytes to store for the next block.
     pub fn seal<'a>(&'a mut self, block: &'a [u8]) -> &'a [u8] {
         self.progress.bytes.fetch_add(block.len() as u64, Relaxed);
-        let Some((cipher, _)) = &mut self.cipher else { return block };
+        let Some(cipher) = &mut self.cipher else { return block };
         self.buffer.clear();
-        cipher.seal(block, &mut self.buffer);
+        cipher.blocks.seal(block, &mut self.buffer);
         &self.buffer
     }
 }

@@ -24,24 +24,32 @@ pub(crate) fn link_of(Nonce(nonce): Nonce) -> Link {
 }
 
 /// The committed entries that this process has seen most recently, in a ring indexed by slot.
-pub(crate) struct History(Vec<(Slot, Link)>);
+pub(crate) struct History(Vec<Seen>);
+
+#[derive(Clone, Copy)]
+struct Seen {
+    slot: Slot,
+    link: Link,
+}
 
 impl Default for History {
     fn default() -> Self {
-        Self(vec![(Slot(0), UNKNOWN); CAPACITY])
+        Self(vec![Seen { slot: Slot(0), link: UNKNOWN }; CAPACITY])
     }
 }
 
 impl History {
     pub(crate) fn insert(&mut self, slot: Slot, link: Link) {
-        self.0[slot.0 as usize % CAPACITY] = (slot, link);
+        self.0[slot.0 as usize % CAPACITY] = Seen { slot, link };
     }
 
     pub(crate) fn get(&self, slot: Slot) -> Link {
-        let (found, link) = self.0[slot.0 as usize % CAPACITY];
-        if found == slot { link } else { UNKNOWN }
+        let seen = self.0[slot.0 as usize % CAPACITY];
+        if seen.slot == slot { seen.link } else { UNKNOWN }
     }
 
+    /// The links for a new entry at `slot`. A predecessor that is still in flight stays unknown,
+    /// because another entry may yet take its slot.
     pub(crate) fn links_before(&self, slot: Slot) -> Links {
         let mut links = Links::default();
         for (link, earlier) in links.as_chunks_mut().0.iter_mut().zip(predecessors(slot)) {

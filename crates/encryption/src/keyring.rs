@@ -22,14 +22,18 @@ pub(crate) struct Keyring(Mutex<Keys>);
 
 #[derive(Default)]
 struct Keys {
+    /// As in the file: the first one wraps new data keys.
     providers: Vec<Provider>,
-    /// Providers that were removed from the file. They still read until no data needs them.
+    /// Providers that were removed from the file. They still read until no data needs them, so that
+    /// a running member can finish a rotation whose old key was taken out too early.
     removed: Vec<Provider>,
     /// Most recently used first.
     cache: VecDeque<Arc<DataKey>>,
+    /// The data key that this process wants to write with; `None` for clear text.
     proposal: Option<Arc<DataKey>>,
     settling: Settling,
     write_key: Arc<WriteKey>,
+    /// Weak, so that each tells whether a writer still holds it.
     earlier_write_keys: Vec<Weak<WriteKey>>,
 }
 
@@ -77,6 +81,9 @@ impl Keyring {
         }
 
         let proposal = first.generate()?;
+
+        // Otherwise the proposal would never have the wanted name, and each step would make
+        // another.
         if let Some(DataKey { key_name, .. }) = &proposal
             && *key_name != wanted
         {
@@ -138,9 +145,11 @@ impl Keyring {
         if let Some(key) = self.cached(envelope) {
             return Ok(key);
         }
-        let (keyring, encoded) = (Arc::clone(self), envelope.encoded.to_vec());
+
+        let keyring = Arc::clone(self);
+        let encoded = envelope.encoded.to_vec();
         let load = move || keyring.data_key(Envelope::split(&encoded)?.0);
-        crate::blocking::unblock(load).await.map_err(Error::Key)?
+        crate::blocking::unblock(load).await.map_err(|error| Error::Key(error.to_string()))?
     }
 
     /// Fails if clear text must not be read. Anyone with access to the storage could have made it.
@@ -152,11 +161,13 @@ impl Keyring {
         Arc::clone(&self.0.lock().write_key)
     }
 
+    /// Makes `key` the one for new data. Writes that are under way keep theirs.
     pub(crate) fn set_write_key(&self, key: Option<Arc<DataKey>>) {
         let mut keys = self.0.lock();
         if keys.write_key.0.as_ref().map(Arc::as_ptr) == key.as_ref().map(Arc::as_ptr) {
             return;
         }
+
         let earlier = Arc::downgrade(&keys.write_key);
         keys.write_key = Arc::new(WriteKey(key));
         keys.earlier_write_keys.push(earlier);
@@ -171,12 +182,14 @@ impl Keyring {
     }
 
     fn insert(&self, key: DataKey) -> Arc<DataKey> {
-        let (key, cache) = (Arc::new(key), &mut self.0.lock().cache);
+        let key = Arc::new(key);
+        let cache = &mut self.0.lock().cache;
         cache.push_front(Arc::clone(&key));
         cache.truncate(MAX_CACHED);
         key
     }
 
+    /// The provider for `key_name`. Without any configuration, clear text is all that can be read.
     fn provider_of(&self, key_name: &str) -> Result<Provider, Error> {
         let keys = self.0.lock();
         if keys.providers.is_empty() && key_name == IDENTITY {

@@ -5,6 +5,11 @@
 //! from it, and each carries the wrapped data key, its *envelope*. So each can be read with the
 //! provider alone, and the provider is called once per data key, never for a request. Only entries
 //! share an envelope, if it is large (`anchor.rs`).
+//!
+//! [`Encryption`] is the handle for all of that. `provider`, `data_key` and `keyring` have the
+//! keys; `entry`, `blocks`, `values` and `write_key` the four formats; `wrapper` encrypts a
+//! journal, and `history` ties its entries to one another. [`rotation`] changes the key of a
+//! running cluster, and tells when the old one may be destroyed.
 
 mod anchor;
 mod blocking;
@@ -23,13 +28,13 @@ mod wrapper;
 mod write_key;
 
 pub use anchor::ANCHOR_REACH;
-pub use blocking::unblock;
+pub use blocking::{ThreadError, unblock};
 pub use blocks::{BlockCipher, key_of_header};
 pub use error::Error;
 pub use handle::{CheckpointSealer, Encryption};
-pub use provider::{FileKey, IDENTITY, Kms, Provider};
+pub use provider::{FileKey, IDENTITY, Kms, KmsError, Provider, Wrapped};
 pub use rotation::ArchiveKeys;
-pub use values::ValueCipher;
+pub use values::{ValueCipher, ValueOpener, ValueSealer};
 pub use write_key::WriteKey;
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Providers: the keys that the operator manages, which wrap data keys.
 
+use std::fmt;
 use std::sync::Arc;
 
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
@@ -16,14 +17,43 @@ pub trait Kms: Send + Sync + 'static {
     fn name(&self) -> &str;
 
     /// The id of the key that the service encrypts with now.
-    fn key_id(&self) -> Result<String, String>;
+    ///
+    /// # Errors
+    /// If the service cannot be reached, or reports that it is not healthy.
+    fn key_id(&self) -> Result<String, KmsError>;
 
-    /// Encrypts `secret`. Returns the id of the key and the argument for [`Kms::decrypt`].
-    fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String>;
+    /// Encrypts `secret`.
+    ///
+    /// # Errors
+    /// If the service cannot be reached, or refuses.
+    fn encrypt(&self, secret: &[u8]) -> Result<Wrapped, KmsError>;
 
-    /// Reverses [`Kms::encrypt`].
-    fn decrypt(&self, key_id: &str, wrapped: &[u8]) -> Result<Vec<u8>, String>;
+    /// Reverses [`Kms::encrypt`], given the two fields of its result.
+    ///
+    /// # Errors
+    /// If the service cannot be reached or refuses, or `wrapped` is damaged.
+    fn decrypt(&self, key_id: &str, wrapped: &[u8]) -> Result<Vec<u8>, KmsError>;
 }
+
+/// A secret that a [`Kms`] has encrypted.
+pub struct Wrapped {
+    /// The id of the key that it has used.
+    pub key_id: String,
+    /// All that it needs besides that id to decrypt the secret.
+    pub bytes: Vec<u8>,
+}
+
+/// A failed call to a [`Kms`], with its cause. [`Error::Key`] adds the key's name and the remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KmsError(pub String);
+
+impl fmt::Display for KmsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for KmsError {}
 
 /// A key from the configuration file. Its name ends with a fingerprint of the secret, so a changed
 /// secret is another key, and a wrong secret is not mistaken for damage.
@@ -64,6 +94,7 @@ impl Provider {
         }
     }
 
+    /// True if this provider is the one to ask for the key of that name.
     pub(crate) fn provides(&self, key_name: &str) -> bool {
         match self {
             Self::Identity => key_name == IDENTITY,
@@ -75,7 +106,7 @@ impl Provider {
     /// The name of the key that would wrap a new data key. Calls the KMS.
     pub(crate) fn current_key(&self) -> Result<String, Error> {
         let Self::Kms(kms) = self else { return Ok(self.name()) };
-        let id = kms.key_id().map_err(|why| kms_failed(&self.name(), &why))?;
+        let id = kms.key_id().map_err(|why| kms_failed(&self.name(), why))?;
         Ok(format!("{}:{id}", self.name()))
     }
 
@@ -84,6 +115,7 @@ impl Provider {
         let mut secret = [0; 32];
         aws_lc_rs::rand::fill(&mut secret)
             .map_err(|_| Error::Key("the system provides no random numbers".to_owned()))?;
+
         let encoded = match self {
             Self::Identity => return Ok(None),
             Self::File(key) => {
@@ -93,13 +125,15 @@ impl Provider {
                 Envelope::encode(&key.name, &wrapped)?
             }
             Self::Kms(kms) => {
-                let (id, wrapped) =
-                    kms.encrypt(&secret).map_err(|why| kms_failed(&self.name(), &why))?;
-                Envelope::encode(&format!("{}:{id}", self.name()), &wrapped)?
+                let Wrapped { key_id, bytes } =
+                    kms.encrypt(&secret).map_err(|why| kms_failed(&self.name(), why))?;
+                Envelope::encode(&format!("{}:{key_id}", self.name()), &bytes)?
             }
         };
+
         let (envelope, _) = Envelope::split(&encoded)?;
-        // A KMS that may encrypt but not decrypt would otherwise be noticed at the next start.
+        // A KMS that may encrypt but not decrypt would otherwise be noticed only at the next start,
+        // when the store has been written with a key that nobody can unwrap.
         if self.unwrap_secret(envelope)? != secret {
             return Err(kms_failed(envelope.key_name, "Decrypt does not reverse Encrypt"));
         }
@@ -117,7 +151,7 @@ impl Provider {
                 .ok_or_else(|| Error::not_authentic(key_name)),
             Self::Kms(kms) => {
                 let id = key_id(&**kms, key_name).ok_or_else(Error::malformed)?;
-                kms.decrypt(id, wrapped).map_err(|why| kms_failed(key_name, &why))
+                kms.decrypt(id, wrapped).map_err(|why| kms_failed(key_name, why))
             }
         }
     }
@@ -127,7 +161,7 @@ fn key_id<'a>(kms: &dyn Kms, key_name: &'a str) -> Option<&'a str> {
     key_name.strip_prefix("kms:")?.strip_prefix(kms.name())?.strip_prefix(':')
 }
 
-fn kms_failed(key_name: &str, why: &str) -> Error {
+fn kms_failed(key_name: &str, why: impl fmt::Display) -> Error {
     Error::Key(format!(
         "key {key_name} is not available: {why}; check that the plugin runs and may use the key"
     ))

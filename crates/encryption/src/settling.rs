@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// The time for which the second change must last. It grows fourfold with each change.
 const FIRST_WAIT: Duration = Duration::from_secs(15);
-/// The least time for a key that was left before, which is the mark of a faulty plugin.
+/// The least time for a key that was left before, which is the sign of a faulty plugin.
 const RETURN_WAIT: Duration = Duration::from_secs(10 * 60);
 const MAX_WAIT: Duration = Duration::from_secs(60 * 60);
 /// Changes count for this long.
@@ -43,6 +43,7 @@ impl Settling {
         let since =
             self.candidate.get_or_insert_with(|| Change { key: key.to_owned(), at: now }).at;
 
+        // The first change within `MEMORY` is followed at once.
         let Some(earlier) = self.followed.len().checked_sub(1) else { return Duration::ZERO };
         let is_return = self.followed.iter().any(|change| change.key == key);
         let first = if is_return { RETURN_WAIT } else { FIRST_WAIT };

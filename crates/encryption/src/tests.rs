@@ -8,7 +8,7 @@ use futures::future::{BoxFuture, FutureExt, ready};
 use journal::{Append, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 use parking_lot::Mutex;
 
-use crate::{Encryption, Error, Kms, Provider};
+use crate::{Encryption, Error, Kms, KmsError, Provider, Wrapped};
 
 const VALUE: Bytes = Bytes::from_static(b"a known value");
 
@@ -29,13 +29,13 @@ impl Kms for AnnotatingKms {
     fn name(&self) -> &'static str {
         "annotating"
     }
-    fn key_id(&self) -> Result<String, String> {
+    fn key_id(&self) -> Result<String, KmsError> {
         Ok("1".to_owned())
     }
-    fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String> {
-        Ok((self.key_id()?, [&[0; ANNOTATION_BYTES], secret].concat()))
+    fn encrypt(&self, secret: &[u8]) -> Result<Wrapped, KmsError> {
+        Ok(Wrapped { key_id: self.key_id()?, bytes: [&[0; ANNOTATION_BYTES], secret].concat() })
     }
-    fn decrypt(&self, _: &str, wrapped: &[u8]) -> Result<Vec<u8>, String> {
+    fn decrypt(&self, _: &str, wrapped: &[u8]) -> Result<Vec<u8>, KmsError> {
         Ok(wrapped[ANNOTATION_BYTES..].to_vec())
     }
 }

@@ -23,7 +23,8 @@ impl ValueCipher {
         Self(Cipher::derive(&Salt::new(HKDF_SHA256, &[]).extract(&secret), &[b"temporary"]))
     }
 
-    /// Appends the encrypted block to `out`. No offset may be used twice.
+    /// Appends the encrypted block to `out`. The offset is its IV, so no offset may ever be used
+    /// for two different contents.
     pub fn seal(&self, offset: u32, clear: &[u8], out: &mut Vec<u8>) {
         self.0.seal(iv(offset), &[], clear, out);
     }
@@ -33,6 +34,22 @@ impl ValueCipher {
     pub fn open(&self, offset: u32, block: &mut [u8]) -> bool {
         self.0.open_in_place(iv(offset), &[], block).is_some()
     }
+}
+
+/// What it takes to write a new value file.
+pub struct ValueSealer {
+    /// The bytes to store at its start; empty for clear text.
+    pub header: Vec<u8>,
+    /// `None` for clear text.
+    pub cipher: Option<ValueCipher>,
+}
+
+/// What it takes to read a value file.
+pub struct ValueOpener {
+    /// The name of the key that it needs.
+    pub key: String,
+    /// `None` for clear text.
+    pub cipher: Option<ValueCipher>,
 }
 
 fn iv(offset: u32) -> Iv {

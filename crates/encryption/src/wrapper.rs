@@ -1,4 +1,9 @@
 //! A journal that encrypts the entries of another one.
+//!
+//! The journal's contract lets a caller repeat an append only with the same bytes, and encryption
+//! gives other bytes each time. So the encrypted entry is kept until its outcome is known. So is
+//! its write key, because an append that has timed out can still land, and a rotation must not call
+//! that key unused before then.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,6 +29,7 @@ const MAX_PENDING: usize = 256;
 /// The state that the journal and the checkpoints of one store share.
 #[derive(Default)]
 pub(crate) struct StoreKeys {
+    /// There is an `--encryption-config`, even if it only has `identity`.
     pub(crate) enabled: bool,
     pub(crate) keyring: Arc<Keyring>,
     pub(crate) history: Mutex<History>,
@@ -43,8 +49,8 @@ impl StoreKeys {
     }
 }
 
-/// An append whose outcome is not known yet. A retry sends the same bytes even if the write key
-/// has changed: a backend may assemble a long entry from the chunks of several attempts.
+/// An append whose outcome is not known yet. A retry sends the same bytes even if the write key has
+/// changed: a backend may assemble a long entry from the chunks of several attempts.
 struct Pending {
     stored: Record,
     form: Form,
@@ -72,6 +78,7 @@ impl EncryptedJournal {
         sent.find(|sent| (sent.slot, sent.nonce) == (slot, nonce)).map(|sent| sent.body.clone())
     }
 
+    /// Encrypts a new append, and keeps it as pending.
     fn encrypt(&self, mut record: Record) -> Body {
         let key = self.keys.keyring.write_key();
         let mut form = Form::Plain;
@@ -80,12 +87,15 @@ impl EncryptedJournal {
             let links = self.keys.history.lock().links_before(record.slot);
             record.body = entry::seal(key, &record, &links, form);
         }
-        let (body, mut pending) = (record.body.clone(), self.pending.lock());
+
+        let body = record.body.clone();
+        let mut pending = self.pending.lock();
         pending.truncate(MAX_PENDING - 1);
         pending.push_front(Pending { stored: record, form, key: Some(key) });
         body
     }
 
+    /// Notes that `slot` holds the entry with `nonce`, whoever has appended it.
     fn note_committed(&self, slot: Slot, nonce: Nonce) {
         self.keys.history.lock().insert(slot, link_of(nonce));
         self.pending.lock().retain_mut(|append| {
@@ -95,6 +105,10 @@ impl EncryptedJournal {
             {
                 self.keys.anchors.lock().note_committed(key.id, slot, append.form);
             }
+
+            // Slots fill in order and never change, so no append to this slot or an earlier one can
+            // land any more, and its key is free. Its bytes stay for a while, since the caller may
+            // still retry it to learn the outcome.
             append.key.take_if(|_| append.stored.slot <= slot);
             slot.0.saturating_sub(append.stored.slot.0) < MAX_PENDING as u64
         });
@@ -120,12 +134,14 @@ impl EncryptedJournal {
         };
         let body = sealed.open(&key).map_err(failed)?;
 
+        // The links are compared only now that they are known to be authentic.
         if let Some(earlier) = self.keys.history.lock().conflict(slot, sealed.links) {
             return Err(failed(Error::Damaged(format!(
                 "it does not follow the entry or checkpoint at slot {earlier}: one of the two was \
                  rolled back or comes from another store"
             ))));
         }
+
         self.keys.note_read(Some(key));
         record.body = body;
         Ok(())
@@ -155,6 +171,8 @@ impl EncryptedJournal {
         let text = format!("cannot read the entry at slot {slot}: {error}");
         match error {
             Error::Damaged(_) => JournalError::Damaged(format!("{text}; restore from a backup")),
+            // A running member tries again, since the KMS may return or the key be added to the
+            // file. A start fails at once and names the key.
             Error::Key(_) if self.keys.serving.load(Relaxed) => JournalError::Unavailable(text),
             Error::Key(_) => JournalError::Encrypted(text),
         }
@@ -201,7 +219,9 @@ impl Journal for EncryptedJournal {
     }
 
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
-        if let Some(nonce) = nonce.filter(|_| self.keys.enabled) {
+        if self.keys.enabled
+            && let Some(nonce) = nonce
+        {
             self.note_committed(slot, nonce);
         }
         self.inner.remember(slot, nonce);

@@ -7,15 +7,18 @@ use bytes::Bytes;
 use crate::data_key::{DataKey, Iv};
 use crate::error::Error;
 use crate::provider::IDENTITY;
-use crate::values::ValueCipher;
+use crate::values::{ValueCipher, ValueSealer};
 
 /// The first bytes of an encrypted object.
 pub(crate) const OBJECT_MAGIC: &[u8] = b"MRDNENC1";
 
 type Salt = [u8; 32];
 
-/// The data key for new data, or none for clear text. Hold it until the data is stored and no
-/// longer: a rotation counts the key as in use while a reference exists.
+/// The data key for new data, or none for clear text.
+///
+/// Hold it until the data is stored, and no longer. A rotation counts the key as in use while a
+/// reference exists, and afterwards only if it finds a stored header with it. Data that is stored
+/// after the reference was dropped could have a key that the operator was told to destroy.
 #[derive(Default)]
 pub struct WriteKey(pub(crate) Option<Arc<DataKey>>);
 
@@ -26,13 +29,13 @@ impl WriteKey {
         self.0.as_ref().map_or(IDENTITY, |key| &key.key_name)
     }
 
-    /// The header and cipher of a new value file. Clear text has an empty header.
+    /// The header and cipher of a new value file.
     #[must_use]
-    pub fn seal_values(&self, file: u64) -> (Vec<u8>, Option<ValueCipher>) {
-        let Some(key) = &self.0 else { return (Vec::new(), None) };
+    pub fn seal_values(&self, file: u64) -> ValueSealer {
+        let Some(key) = &self.0 else { return ValueSealer { header: Vec::new(), cipher: None } };
         let header = [&key.envelope[..], &rand::random::<Salt>()].concat();
         let cipher = ValueCipher::new(key, &header, file);
-        (header, Some(cipher))
+        ValueSealer { header, cipher: Some(cipher) }
     }
 
     /// Encrypts an object, which then opens only with the same `context`. Each call gives other

@@ -300,7 +300,7 @@ pub async fn recover(
 /// The slot of the newest checkpoint in `folder`; 0 if there is none.
 fn newest_checkpoint_slot(folder: Option<&Path>) -> Slot {
     let newest = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten());
-    newest.and_then(|path| checkpoint::position_of(&path)).unwrap_or_default()
+    newest.and_then(|path| checkpoint::slot_of(&path)).unwrap_or_default()
 }
 
 /// Applies all entries after a checkpoint. `applied` is called with each and the state after it.

@@ -1,6 +1,11 @@
 //! Repairs a shared journal whose database has lost entries. The database's state is compared with
 //! that of a stopped member, and the operator chooses the one with which a new
 //! [timeline](crate::timeline) begins.
+//!
+//! The two cannot be merged: the database may have gone on and given the lost revisions to other
+//! writes. Nor may the store simply continue with either, because clients have cached what the
+//! other side had. So even keeping the database's state begins a timeline, above the revisions of
+//! both sides, and every client lists again.
 
 use std::path::Path;
 
@@ -51,7 +56,7 @@ pub enum MemberSide {
     },
     /// It holds only the slot of the last one. A member saves its state when it notices a loss, so
     /// this one has stopped before.
-    Mark {
+    SlotOnly {
         /// That slot.
         applied: Slot,
         /// Whether the database has that entry; `None` if it was trimmed or its nonce is not known.
@@ -97,8 +102,11 @@ impl Repair {
     /// # Errors
     /// [`StoreError`] if one of the two cannot be read.
     pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
-        let mark = checkpoint::read_applied(folder);
-        let member = applied_state(folder, mark, &store.encryption.for_other_store())?;
+        let last = checkpoint::read_applied(folder);
+        let member = applied_state(folder, last, &store.encryption.for_other_store())?;
+
+        // Every revision of a timeline is above all earlier ones, so a state below the last
+        // repair's first revision is from before it.
         let last_repair = repaired::last(&*store.objects).await;
         let last_repair = last_repair.map_err(|error| StoreError(error.to_string()))?;
         let is_repaired = member.as_ref().is_some_and(|state| Some(state.revision()) < last_repair);
@@ -107,15 +115,15 @@ impl Repair {
         let database = OpenStore::open(store, &folder.join(SCRATCH)).await?;
 
         let theirs = database.state().view();
-        let member_side = match (&member, mark) {
+        let member_side = match (&member, last) {
             (Some(state), _) => MemberSide::Whole {
                 side: side(state),
                 common: common(&theirs, &state.view()),
                 difference: Difference::between(&theirs, &state.view()),
             },
-            (None, Some(mark)) => MemberSide::Mark {
-                applied: mark.slot,
-                is_in_database: holds(&*journal, mark).await?,
+            (None, Some(last)) => MemberSide::SlotOnly {
+                applied: last.slot,
+                is_in_database: holds(&*journal, last).await?,
             },
             (None, None) => MemberSide::Empty,
         };
@@ -137,8 +145,11 @@ impl Repair {
     /// [`StoreError`] if the member's state is to be kept but is not whole or is from before
     /// another repair, if the database's is empty, or if the database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
+        // Whichever side is kept, the member's clients may have seen this revision.
         let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
         let content = match keep {
+            // An empty journal is far more often a wrong address than a store that has lost
+            // everything.
             Keep::Database if self.comparison.database.slot == Slot(0) => {
                 return Err(empty());
             }
@@ -157,22 +168,24 @@ impl Repair {
 /// The state after the last entry that the member has applied, if a file has it.
 ///
 /// That is the copy which the member kept when it noticed the loss, or a checkpoint after which it
-/// applied nothing.
+/// applied nothing. An older checkpoint will not do: the operator would be told that the member's
+/// state is kept, and lose the acknowledged writes after it.
 fn applied_state(
     folder: &Path,
-    mark: Option<Mark>,
+    last: Option<Mark>,
     encryption: &Encryption,
 ) -> Result<Option<State>, StoreError> {
-    // Without a mark, nothing tells whether the member has applied more after its checkpoint.
-    let own = mark.map(|_| folder.to_owned());
+    // Without that record, nothing tells whether the member has applied more after its checkpoint.
+    let own = last.map(|_| folder.to_owned());
     let mut files = Vec::new();
     for folder in own.into_iter().chain([folder.join(PRESERVED)]) {
         let listing = checkpoint::list(&folder).map_err(|error| StoreError::io(&folder, &error))?;
         files.extend(listing.checkpoints);
     }
-    let applied = mark.map(|mark| mark.slot);
-    files.retain(|path| checkpoint::position_of(path) >= applied);
-    files.sort_by_key(|path| checkpoint::position_of(path));
+
+    let applied = last.map(|last| last.slot);
+    files.retain(|path| checkpoint::slot_of(path) >= applied);
+    files.sort_by_key(|path| checkpoint::slot_of(path));
 
     for path in files.iter().rev() {
         let state = checkpoint::read(path, encryption)?;
@@ -187,9 +200,9 @@ fn applied_state(
 
 fn already_repaired() -> StoreError {
     StoreError(
-        "nothing has changed, because the cluster has been repaired already: just start this member. \
-         To give up all that was written since and go back to this member's state, run `meridian \
-         restore --replace` on the file in checkpoints/lost of its data directory"
+        "nothing has changed, because the cluster has been repaired already: just start this \
+         member. To give up all that was written since and go back to this member's state, run \
+         `meridian restore --replace` on the file in checkpoints/lost of its data directory"
             .to_owned(),
     )
 }
@@ -216,11 +229,11 @@ fn side(state: &State) -> Side {
     Side { slot: state.slot(), revision: state.revision(), keys: state.view().len() as u64 }
 }
 
-/// Whether the journal has the entry of `mark`, if that can be told.
-async fn holds(journal: &dyn Journal, mark: Mark) -> Result<Option<bool>, StoreError> {
-    match journal.read(mark.slot, 1).await {
+/// Whether the journal has the entry `last`, if that can be told.
+async fn holds(journal: &dyn Journal, last: Mark) -> Result<Option<bool>, StoreError> {
+    match journal.read(last.slot, 1).await {
         Ok(records) => Ok(match records.first() {
-            Some(record) => mark.nonce.map(|nonce| nonce == record.nonce),
+            Some(record) => last.nonce.map(|nonce| nonce == record.nonce),
             None => Some(false),
         }),
         Err(JournalError::Trimmed { .. }) => Ok(None),

@@ -4,6 +4,12 @@
 //! revision, and history is compacted just far enough that no request can ask for a lost value.
 //! Both are ordinary entries of the journal, so watchers, caches and the archive learn of them as
 //! of any other change.
+//!
+//! It is harder if the replay itself needs a lost value, for a comparison or a put with
+//! `ignore_value`. What that command did the first time is then unknown, and so is everything after
+//! it. The operator supplies an [`Assumption`], and its result may differ from what clients have
+//! seen. So that result replaces the history as a checkpoint, above every revision that the old one
+//! can have reached.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -96,6 +102,8 @@ impl Salvage {
             loss: Loss::default(),
         };
 
+        // Each replay is tried only if the one before leaves a need: first as the files are, then
+        // with the spare copies written back, then with the assumption.
         salvage.replay(None).await.map_err(beyond_salvage)?;
         if spare::repair(&salvage.folder, encryption, &salvage.state.view()) > 0 {
             salvage.replay(None).await?;
@@ -109,6 +117,7 @@ impl Salvage {
         Ok(salvage)
     }
 
+    /// Builds the state anew from the checkpoint and the journal.
     async fn replay(&mut self, assumption: Option<Assumption>) -> Result<(), OpenError> {
         // The memory may not hold two states.
         self.state = State::new();
@@ -132,13 +141,16 @@ impl Salvage {
         Ok(())
     }
 
+    /// Reads all values, and works out what has to be deleted and compacted.
     fn find_loss(&mut self) -> Result<(), StoreError> {
         let view = self.state.view();
         let stored = StoredValues::of(&view);
         for value in stored.damaged() {
+            // A read that has failed for lack of a descriptor must not cost a key.
             if !stored.retained(value.at).is_some_and(|kv| self.failed_reads.is_damage(&kv)) {
                 return Err(StoreError(format!("{value}; raise the limit of open files")));
             }
+            // An old version is out of reach once the revision that replaced it is compacted.
             match stored.replaced_at(&value.key, value.at) {
                 Some(replaced) => {
                     self.loss.compact = self.loss.compact.max(Some(replaced));
@@ -148,11 +160,15 @@ impl Salvage {
             }
         }
 
+        // Under an assumption, a put with `ignore_value` has written an empty value in place of the
+        // lost one. A key that still has it must not be served with it.
         let emptied = self.state.take_assumption().map(|assumed| assumed.emptied);
         let is_empty = |key: &Bytes| view.get(key).is_some_and(|kv| kv.value.is_empty());
         let rewritten: BTreeSet<Bytes> = emptied.into_iter().flatten().filter(is_empty).collect();
         self.loss.rewritten = rewritten.into_iter().collect();
 
+        // The deletions turn the current values into old ones, so the compaction goes up to the
+        // last of them.
         let deletions = self.deletions().len() as i64;
         if self.loss.undecided.is_some() {
             self.loss.compact = Some(Revision(self.unused.0 + deletions));
@@ -189,11 +205,13 @@ impl Salvage {
         if self.loss.undecided.is_some() {
             self.replace_history(revision).await?;
         } else {
+            // The deletions come first: a compaction never removes the current value of a key.
             for command in self.deletions() {
                 self.commit(vec![command]).await?;
             }
             self.commit(vec![self.as_server(Command::Compact { revision })]).await?;
         }
+
         // A start that still finds the file only reads some values once more.
         drop(std::fs::remove_file(self.folder.join(DAMAGED)));
         Ok(())
@@ -203,7 +221,8 @@ impl Salvage {
     /// which all is compacted, because the revisions up to it may have had other contents.
     async fn replace_history(&mut self, revision: Revision) -> Result<(), StoreError> {
         // The deletions follow from the assumption, so they go into the checkpoint only. An empty
-        // entry takes their slot, in a segment of its own so that all before it can be trimmed.
+        // entry takes their slot, in a segment of its own so that all before it can be trimmed. If
+        // the command ends here, that entry has changed nothing.
         let slot = self.state.slot().next();
         let mut entry = Entry {
             epoch: self.state.epoch(),

@@ -1,4 +1,8 @@
 //! Begins a timeline by appending to a shared journal directly, whether members run or not.
+//!
+//! The command takes part like any member: it wins a slot or loses it, so it needs no lock and no
+//! leader. The append is the one step that changes the store. All before it can be left lying, and
+//! all after it only helps members to follow, so an interrupted command is simply run again.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -99,14 +103,19 @@ impl OpenStore {
         let known = content.iter().chain([&self.state]).map(State::revision);
         let highest = known.fold(highest_known, Revision::max);
         let chosen = state::first_revision(self.store.clock.wall(), highest);
-        let (first, objects) = (chosen.revision, Arc::clone(&self.store.objects));
+        let first = chosen.revision;
+        let objects = Arc::clone(&self.store.objects);
 
+        // A shared checkpoint of lost entries has to go before their slots are filled again, after
+        // which nothing would tell it from a valid one.
         checkpoint::remove_beyond_end(&*self.store.journal, &*objects).await.map_err(failed)?;
+
+        // The base comes before the entry, since no member gets past the entry without it.
         if let Some(content) = &content {
             let bases = Bases::new(&self.scratch, Some(objects), &self.store.encryption);
             let pinned = content.checkpoint();
             let stored = encryption::unblock(move || bases.store(first, &pinned)).await;
-            stored.flatten().map_err(failed)?;
+            stored.map_err(failed)?.map_err(failed)?;
         }
 
         let timeline = Timeline { first, base: content.as_ref().map(|_| Base::Everything) };
@@ -121,9 +130,12 @@ impl OpenStore {
         let SharedStore { journal, clock, .. } = &self.store;
         let deadline = clock.monotonic() + CONTEST;
         while clock.monotonic() < deadline {
+            // Catch up first if a leader has appended meanwhile.
             if tail(&**journal).await?.0 > self.state.slot().0 + 1 {
-                let (state, values) = (std::mem::take(&mut self.state), ValueFolder::temporary());
-                let (written, mut ignore) = (Written::default(), |_: &_, _: &_, _: &_| {});
+                let state = std::mem::take(&mut self.state);
+                let values = ValueFolder::temporary();
+                let written = Written::default();
+                let mut ignore = |_: &_, _: &_, _: &_| {};
                 let replay =
                     recover::replay(&**journal, state, values, written, Level::NEWEST, &mut ignore);
                 self.state = replay.await.map_err(failed)?.state;
@@ -136,6 +148,7 @@ impl OpenStore {
             match appended.await.map_err(failed)?.as_deref() {
                 Some([outcome]) if outcome.result.is_ok() => return Ok(before),
                 Some(_) => return Err(failed("another timeline has begun meanwhile")),
+                // Another entry has taken the slot.
                 None => {}
             }
         }
@@ -165,9 +178,12 @@ impl OpenStore {
             replaced.map_err(unfinished)?;
         }
 
+        // This timeline already answers for whatever the database has lost, so members need not
+        // begin another one for its present incarnation.
         if let Some(present) = database.as_ref().and_then(|database| database.incarnation()) {
             incarnation::record(&**objects, present).await.map_err(unfinished)?;
         }
+
         repaired::announce(&**objects, timeline.first).await.map_err(unfinished)
     }
 }
@@ -186,6 +202,7 @@ fn failed(error: impl std::fmt::Display) -> StoreError {
 
 fn unfinished(error: impl std::fmt::Display) -> StoreError {
     StoreError(format!(
-        "the new timeline has begun, but not all members can join it yet: {error}; run the command again"
+        "the new timeline has begun, but not all members can join it yet: {error}; run the command \
+         again"
     ))
 }

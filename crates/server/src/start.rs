@@ -150,7 +150,7 @@ async fn load_keys<'a>(
     lobby.waits_for(WaitsFor::Keys);
     let path = config.flags.encryption_config.clone();
     let loaded = unblock(move || keys::load(path.as_deref())).await;
-    Ok(keys.insert(loaded.flatten().map_err(StartError)?))
+    Ok(keys.insert(loaded.map_err(|error| error.to_string()).flatten().map_err(StartError)?))
 }
 
 /// Steps that write to disk come last, so that a wrong setting leaves no files behind.

@@ -21,8 +21,11 @@ pub(super) struct Report {
     pub(super) data_keys: BTreeSet<Vec<u8>>,
     /// The fingerprints of the members' data keys that it holds in memory.
     unwrapped: BTreeSet<String>,
+    /// The names of its write key, and of earlier ones that a write still holds.
     pub(super) writing: BTreeSet<String>,
+    /// The keys of its checkpoints and value files.
     pub(super) checkpoints: BTreeSet<String>,
+    /// The keys of the states that it has kept for `meridian repair`.
     pub(super) preserved: BTreeSet<String>,
     /// It agrees to entries with anchors. The reports of versions that cannot read them lack this.
     pub(super) accepts_anchors: bool,
@@ -99,6 +102,7 @@ pub(super) fn obstacle(wanted: &str, peers: &[Peer]) -> Option<String> {
         Some(Report { wants, .. }) => (wants != wanted)
             .then(|| format!("the first key of member {name} is {wants}, not {wanted}")),
     });
+
     let reports = || peers.iter().filter_map(|peer| Some((&peer.name, peer.report.as_ref()?)));
     configuration.or_else(|| {
         let proposals = reports().filter_map(|(_, report)| report.proposal.clone()).collect();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use journal::{Journal, JournalError, Slot};
 
+use super::store::StorageError;
 use crate::blocking::yield_now;
 use crate::entry::{Form, Sealed};
 use crate::provider::IDENTITY;
@@ -17,7 +18,9 @@ const MAX_READS: usize = 128;
 /// entries appended in between have one of those keys.
 pub(super) struct JournalScan {
     journal: Arc<dyn Journal>,
+    /// The journal is in a database, not in files.
     shared: bool,
+    /// The scan has read the slots before `next`, and has to read those before `end`.
     next: Slot,
     end: Slot,
     /// The members' write keys when `end` was read.
@@ -46,12 +49,17 @@ impl JournalScan {
     pub(super) async fn keys(
         &mut self,
         writing: Option<&BTreeSet<String>>,
-    ) -> Result<Option<BTreeSet<String>>, String> {
-        let failed = |error| format!("cannot find the keys that the journal needs: {error}");
+    ) -> Result<Option<BTreeSet<String>>, StorageError> {
+        let failed = |error| {
+            StorageError::new(format!("cannot find the keys that the journal needs: {error}"))
+        };
         let Some(writing) = writing else {
             self.writing = None;
             return Ok(None);
         };
+
+        // Entries before the change may have a key that is no longer among `writing`. The tail is
+        // read after the reports, so all of them are below it.
         if self.writing.as_ref() != Some(writing) {
             self.end = self.journal.tail().await.map_err(failed)?;
             self.writing = Some(writing.clone());
@@ -59,12 +67,15 @@ impl JournalScan {
         if !self.read_on().await.map_err(failed)? {
             return Ok(None);
         }
+
+        // Trims go from the oldest entry on, so a key is gone with its newest entry.
         let mut keys = BTreeSet::new();
         for (key, slot) in self.newest.clone() {
             if writing.contains(&key) {
                 continue;
             }
-            // A database keeps the row before the first readable slot.
+            // A database keeps the row before the first readable slot, so there the entry is gone
+            // only when the one after it is trimmed too.
             match self.journal.read(if self.shared { slot.next() } else { slot }, 1).await {
                 Err(JournalError::Trimmed { .. }) => drop(self.newest.remove(&key)),
                 Err(error) => return Err(failed(error)),
@@ -90,6 +101,7 @@ impl JournalScan {
                 Ok(records) if records.is_empty() => break,
                 records => records?,
             };
+
             for record in &records {
                 let damaged = |why| JournalError::Damaged(format!("slot {}: {why}", record.slot));
                 let sealed = Sealed::parse(record).map_err(damaged)?;

@@ -69,6 +69,7 @@ pub enum Place {
 }
 
 impl Place {
+    /// True if the rotation itself frees this place of an old key, and so waits for it.
     pub(super) const fn is_rewritten(&self) -> bool {
         !matches!(self, Self::Preserved(_) | Self::Archive(_))
     }
@@ -79,6 +80,8 @@ impl Place {
 pub(super) struct Needs(BTreeMap<String, BTreeSet<Place>>);
 
 impl Needs {
+    /// What the members' reports tell. A key that a member only wants counts as written, since it
+    /// may switch to it at any time.
     pub(super) fn of(peers: &[Peer]) -> Self {
         let mut needs = Self::default();
         for Peer { name, report } in peers {
@@ -120,12 +123,17 @@ impl Status {
         self.keys.iter().filter(|_| !matches!(self.phase, Phase::Checking | Phase::Waiting(_)))
     }
 
+    /// Takes over the result of a complete examination.
     pub(super) fn update_keys(&mut self, Needs(needs): Needs, providers: &[Provider]) {
         let now = SystemTime::now();
         let since = |name: &String| match self.keys.get(name) {
             Some(KeyState::Unused(since)) => *since,
             _ => now,
         };
+
+        // Unused are the keys that were listed before and have left the configuration, the most
+        // recent first, and the configured ones that nothing needs. The first provider never is,
+        // because it is the one to write with.
         let is_provider = |name: &String| providers.iter().any(|p| p.name() == *name);
         let retired = self.keys.keys().filter(|key| !needs.contains_key(*key) && !is_provider(key));
         let mut retired: Vec<_> = retired.cloned().collect();
@@ -133,6 +141,7 @@ impl Status {
         let idle = providers.iter().skip(1).filter(|p| !needs.keys().any(|key| p.provides(key)));
         let unused = retired.into_iter().rev().take(MAX_UNUSED).chain(idle.map(Provider::name));
         self.keys = unused.map(|key| (key.clone(), KeyState::Unused(since(&key)))).collect();
+
         for (key, places) in needs {
             if !providers.iter().any(|provider| provider.provides(&key)) {
                 self.problems.push(format!("key {key} is in use but not in --encryption-config"));

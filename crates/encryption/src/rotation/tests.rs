@@ -9,14 +9,14 @@ use journal::{MemoryJournal, MemoryObjects, Nonce, Slot};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::{IDENTITY, Kms};
+use crate::{IDENTITY, Kms, KmsError, Wrapped};
 
 /// The names of the keys that one place needs.
 #[derive(Clone, Default)]
 struct Keys(Arc<Mutex<BTreeSet<String>>>);
 
 impl ArchiveKeys for Keys {
-    fn keys(&self) -> BoxFuture<'_, Result<BTreeMap<String, Option<SystemTime>>, String>> {
+    fn keys(&self) -> BoxFuture<'_, Result<KeyExpiries, StorageError>> {
         ready(Ok(self.0.lock().iter().map(|key| (key.clone(), None)).collect())).boxed()
     }
 }
@@ -41,16 +41,16 @@ impl Store for Member {
         let started = [(0, "a".to_owned()), (1, "b".to_owned())].into();
         Membership { local: self.id, started, is_leader: self.id == 0, ..Membership::default() }
     }
-    fn local_keys(&self) -> Result<BTreeSet<String>, String> {
+    fn local_keys(&self) -> Result<BTreeSet<String>, StorageError> {
         Ok(self.cluster.local[self.id as usize].0.lock().clone())
     }
-    fn preserved_keys(&self) -> Result<BTreeSet<String>, String> {
+    fn preserved_keys(&self) -> Result<BTreeSet<String>, StorageError> {
         Ok(BTreeSet::new())
     }
-    fn shared_keys(&mut self) -> BoxFuture<'_, Result<BTreeSet<String>, String>> {
+    fn shared_keys(&mut self) -> BoxFuture<'_, Result<BTreeSet<String>, StorageError>> {
         ready(Ok(self.cluster.shared.0.lock().clone())).boxed()
     }
-    fn append_empty(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn append_empty(&self) -> BoxFuture<'_, Result<(), StorageError>> {
         async {
             let tail = self.journal.tail().await.expect("in memory");
             self.journal.append(tail, Nonce(rand::random()), "entry".into()).await;
@@ -146,13 +146,13 @@ impl Kms for FakeKms {
     fn name(&self) -> &'static str {
         "fake"
     }
-    fn key_id(&self) -> Result<String, String> {
-        if self.down.load(Relaxed) { Err("down".to_owned()) } else { Ok("1".to_owned()) }
+    fn key_id(&self) -> Result<String, KmsError> {
+        if self.down.load(Relaxed) { Err(KmsError("down".to_owned())) } else { Ok("1".to_owned()) }
     }
-    fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String> {
-        Ok((self.key_id()?, secret.to_vec()))
+    fn encrypt(&self, secret: &[u8]) -> Result<Wrapped, KmsError> {
+        Ok(Wrapped { key_id: self.key_id()?, bytes: secret.to_vec() })
     }
-    fn decrypt(&self, _: &str, wrapped: &[u8]) -> Result<Vec<u8>, String> {
+    fn decrypt(&self, _: &str, wrapped: &[u8]) -> Result<Vec<u8>, KmsError> {
         self.key_id().map(|_| wrapped.to_vec())
     }
 }

@@ -1,5 +1,9 @@
 //! Records the last applied entry beside the checkpoints. Recovery compares it with the journal, so
 //! a database that lost entries is detected across a restart.
+//!
+//! A checkpoint alone would not do: it is often far behind, and the lost entries are the newest.
+//! The record is written after the entry was applied, so it can lag, but never claims an entry that
+//! the journal has not committed.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -31,9 +35,11 @@ impl AppliedFile {
     /// Records `mark` durably, unless a later entry is already recorded.
     pub(crate) fn write(&self, mark: Mark) {
         let mut written = self.written.lock();
+        // Each write has a thread of its own, so an older one can get the lock after a newer one.
         if mark.slot <= *written {
             return;
         }
+
         match write(&self.folder, mark) {
             Ok(()) => *written = mark.slot,
             Err(error) => {
@@ -44,6 +50,7 @@ impl AppliedFile {
     }
 }
 
+/// Replaces the file, or on a full disk overwrites it in place.
 fn write(folder: &Path, mark: Mark) -> io::Result<()> {
     match replace(folder, mark) {
         Err(error) if is_full(&error) => overwrite(folder, mark).map_err(|_| error),
@@ -60,6 +67,7 @@ fn overwrite(folder: &Path, mark: Mark) -> io::Result<()> {
     file.sync_all()
 }
 
+/// Syncs before the rename, so that a crash leaves either the old record or the new one.
 fn replace(folder: &Path, mark: Mark) -> io::Result<()> {
     RealDisk.create_dir(folder)?;
     let (path, new) = (folder.join(NAME), folder.join("applied.new"));
@@ -103,6 +111,7 @@ fn parse(text: &str) -> Option<Mark> {
     let line = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let nonce = u128::from_str_radix(line("nonce ")?, 16).ok().map(Nonce);
     let mark = Mark { slot: Slot(line("slot ")?.parse().ok()?), nonce };
+    // Writing the text again tests its checksum and its exact form at once.
     (self::text(mark) == text).then_some(mark)
 }
 

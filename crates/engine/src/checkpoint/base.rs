@@ -1,8 +1,13 @@
 //! The base of a timeline: the checkpoint whose content replaces the store's.
 //!
-//! A base is stored first, and has no effect until an entry names it. Each member that reaches that
-//! entry makes an ordinary checkpoint from the base and what it keeps of its own state. So a
-//! timeline begins with one append, and whoever asked for it may be interrupted at any point.
+//! A rollback or a repair gives the store a content that no entry could hold. So that content is
+//! stored first, as the base, and has no effect until an entry names it. Each member that reaches
+//! that entry makes an ordinary checkpoint from the base and what it keeps of its own state.
+//!
+//! A timeline thus begins with one append, and whoever asked for it may be interrupted at any
+//! point: before the append there is only an unused base, and after it every member finds all that
+//! it needs. In a cluster the base stays until the leader has shared a checkpoint from after the
+//! entry, which serves in its place.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,6 +19,7 @@ use journal::file::{Disk, RealDisk};
 use journal::{Objects, Slot};
 use state::{Checkpoint, Revision, Superseded};
 
+use super::error::SaveError;
 use super::file::{self, Room};
 use super::parallel::write_at_once;
 use super::{reader, shared};
@@ -44,18 +50,23 @@ impl Bases {
     }
 
     /// Makes `content` the base of the timeline that begins at `first`. Blocks.
-    pub fn store(&self, first: Revision, content: &Checkpoint) -> Result<(), String> {
+    ///
+    /// The base is durable on return. Only then may the entry that names it be appended, because no
+    /// member gets past that entry without it.
+    pub fn store(&self, first: Revision, content: &Checkpoint) -> Result<(), SaveError> {
         let mut sealer = self.encryption.seal_checkpoint(Slot(0));
         let Some(objects) = &self.objects else {
-            let (folder, chunks) = (folder(&self.checkpoints), content.try_chunks());
+            let folder = folder(&self.checkpoints);
+            let chunks = content.try_chunks();
             let written =
                 file::write(&folder, number(first), chunks, &mut sealer, &Room::default());
-            return written.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
+            return written.map(drop).map_err(|error| SaveError::Base { folder, error });
         };
 
+        // An existing object is an error here, unlike for a shared checkpoint: it may be the base
+        // of another rollback, with another content.
         let name = shared::base_name(first);
-        let upload =
-            |pieces| async { objects.put(&name, pieces).await.map_err(|it| it.to_string()) };
+        let upload = |pieces| async { Ok(objects.put(&name, pieces).await?) };
         shared::encode_during(upload, content, &mut sealer, &AtomicBool::new(false))
     }
 
@@ -91,18 +102,22 @@ pub(crate) async fn install(
     encryption: &Encryption,
     values: &ValueFolder,
 ) -> Result<(), OpenError> {
-    let (first, slot) = (superseded.timeline().first, superseded.slot());
-    let (folder, reserve) = (folder(checkpoints), values.reserve());
+    let first = superseded.timeline().first;
+    let slot = superseded.slot();
+    let folder = folder(checkpoints);
+    let reserve = values.reserve();
     tracing::info!(position = %slot, revision = %first, "loading the state of a new timeline");
 
     if let Some(objects) = objects {
         // A leader deletes the base once it has shared a checkpoint of the timeline, which may
-        // happen at any moment.
+        // happen at any moment. So this looks for such a checkpoint before the download, and again
+        // if the download fails. Only if there is still none is the base really missing.
         let before = Slot(slot.0 - 1);
         let fetch_later = || shared::fetch(objects, checkpoints, before, reserve);
         if fetch_later().await? {
             return Ok(());
         }
+
         let name = shared::base_name(first);
         match shared::download(objects, &name, &folder, number(first), &Room::default()).await {
             Ok(true) => {}
@@ -119,6 +134,8 @@ pub(crate) async fn install(
         loaded => loaded?.state,
     };
 
+    // The old checkpoints go only once the new one is durable. After a crash in between, recovery
+    // loads the newer; after a crash before it, recovery reaches the entry again.
     let state = superseded.continue_with(base);
     let written = write_at_once(checkpoints, &state.checkpoint(), &mut |_| {}, encryption);
     written.and_then(|_| file::remove_before(checkpoints, slot, reserve)).map_err(no_room)
@@ -148,7 +165,7 @@ fn unusable(slot: Slot, why: &str) -> OpenError {
 
 fn no_room(error: io::Error) -> OpenError {
     OpenError::Io(format!(
-        "cannot save the state of a new timeline in the data directory: {error}; make room there and \
-         start again"
+        "cannot save the state of a new timeline in the data directory: {error}; make room there \
+         and start again"
     ))
 }

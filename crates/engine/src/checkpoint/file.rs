@@ -1,6 +1,8 @@
 //! Writes and lists checkpoint files. `docs/format.md` describes the format.
 //!
-//! A file with its final name is complete: it is renamed only after it was synced.
+//! A file with its final name is complete: it is renamed only after it was synced. Recovery can
+//! therefore take the newest name without asking whether its write had ended, and a wrong checksum
+//! in such a file always means damage.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -40,15 +42,24 @@ pub(crate) struct Room {
     pub(super) bytes: u64,
 }
 
-/// Writes a checkpoint durably to `folder`. Returns the file's size and the time of the final sync.
+/// A checkpoint file that is durable under its final name.
+pub(crate) struct Installed {
+    /// The size of the file.
+    pub(crate) bytes: u64,
+    /// The time that its final sync took.
+    pub(crate) sync: Duration,
+}
+
+/// Writes a checkpoint durably to `folder`.
 pub(crate) fn write(
     folder: &Path,
     slot: Slot,
     chunks: impl Iterator<Item = Result<Bytes, DamagedValue>>,
     sealer: &mut CheckpointSealer,
     room: &Room,
-) -> io::Result<(u64, Duration)> {
+) -> io::Result<Installed> {
     let mut file = Unfinished::begin(folder, slot, sealer.header(), room)?;
+
     let mut unsynced = 0;
     for chunk in chunks {
         let chunk = chunk.map_err(io::Error::other)?;
@@ -59,6 +70,7 @@ pub(crate) fn write(
             unsynced = 0;
         }
     }
+
     file.finish()
 }
 
@@ -68,8 +80,11 @@ pub(super) struct Unfinished {
     file: ReservedFile,
     parity: Parity,
     reserve: Reserve,
+    /// The temporary name.
     path: PathBuf,
+    /// The final name.
     named: PathBuf,
+    /// The temporary name is gone, so there is nothing to delete.
     finished: bool,
 }
 
@@ -139,14 +154,18 @@ impl Unfinished {
     }
 
     /// Writes the end, then does [`Unfinished::install`].
-    pub(super) fn finish(mut self) -> io::Result<(u64, Duration)> {
+    pub(super) fn finish(mut self) -> io::Result<Installed> {
         write_block(&mut Output(&mut self), &[])?;
         self.install()
     }
 
-    /// Syncs and renames the file. Returns its size and the time of the sync.
-    pub(super) fn install(mut self) -> io::Result<(u64, Duration)> {
+    /// Makes the file durable under its final name. Only after this may the caller remove or trim
+    /// what the checkpoint replaces.
+    pub(super) fn install(mut self) -> io::Result<Installed> {
         self.file.end()?;
+
+        // The content is synced before the rename. A file system may store the two in either order,
+        // and a power loss could then leave the name on a file with holes.
         let begun = Instant::now();
         self.file.sync_all()?;
         let sync = begun.elapsed();
@@ -164,12 +183,17 @@ impl Unfinished {
             fs::rename(&self.path, &self.named)?;
             self.finished = true;
         }
-        // The file has its name, so this error must not pass for a full disk, which leaves nothing
-        // behind.
+
+        // The rename is durable only once the folder is synced. Until then a power loss can undo
+        // it, while the removals and the trim that follow may last.
+        //
+        // The file has its name by now, so this error must not pass for a full disk, after which
+        // the caller assumes that nothing is left behind.
         sync_folder(&self.named).map_err(io::Error::other)?;
 
+        // The parity is optional, so it comes last and cannot fail the checkpoint.
         self.parity.save(&self.named, &self.reserve);
-        Ok((bytes, sync))
+        Ok(Installed { bytes, sync })
     }
 }
 
@@ -211,16 +235,17 @@ pub fn list(folder: &Path) -> io::Result<Listing> {
     if !folder.exists() {
         return Ok(listing);
     }
+
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.to_string_lossy().ends_with(UNFINISHED) {
             listing.unfinished.push(path);
-        } else if position_of(&path).is_some() {
+        } else if slot_of(&path).is_some() {
             listing.checkpoints.push(path);
         } else if values::id_of(&path).is_some() {
             listing.values.push(path);
         } else if let Some(owner) = companion::owner(&path) {
-            listing.with_parity.extend(position_of(&owner).map(|_| owner));
+            listing.with_parity.extend(slot_of(&owner).map(|_| owner));
         } else if !path.ends_with(values::DAMAGED)
             && !path.ends_with(TIMELINE)
             && path.extension().is_none_or(|end| end != SPARE)
@@ -228,13 +253,15 @@ pub fn list(folder: &Path) -> io::Result<Listing> {
             listing.foreign.push(path);
         }
     }
+
     listing.checkpoints.sort_unstable();
     listing.unfinished.sort_unstable();
     listing.foreign.sort_unstable();
     Ok(listing)
 }
 
-/// Returns the newest checkpoint in `folder`, and deletes temporary files.
+/// Returns the newest checkpoint in `folder`, and deletes temporary files. So it must not be called
+/// while another thread writes a checkpoint there.
 pub fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
     let listing = list(folder)?;
     for path in listing.unfinished {
@@ -257,7 +284,7 @@ pub fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
 pub fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result<()> {
     let listing = list(folder)?;
     for path in listing.checkpoints.into_iter().chain(listing.with_parity) {
-        if position_of(&path).is_some_and(|older| older < slot) {
+        if slot_of(&path).is_some_and(|older| older < slot) {
             space::remove(reserve, &path)?;
         }
     }
@@ -265,11 +292,11 @@ pub fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result
 }
 
 /// The slot in a checkpoint's name; `None` for another file.
-pub fn position_of(path: &Path) -> Option<Slot> {
+pub fn slot_of(path: &Path) -> Option<Slot> {
     let number = path.file_name()?.to_str()?.strip_suffix(SUFFIX)?;
     // The fixed width makes names sort by slot.
     let well_formed = number.len() == 20 && number.bytes().all(|byte| byte.is_ascii_digit());
-    number.parse().ok().filter(|_| well_formed).map(Slot)
+    if well_formed { number.parse().ok().map(Slot) } else { None }
 }
 
 #[cfg(test)]

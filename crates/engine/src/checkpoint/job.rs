@@ -1,5 +1,5 @@
 //! The work of one checkpoint, outside the commit loop: write it, then remove what it makes
-//! unnecessary.
+//! unnecessary. The [parent module](super) explains the order.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,8 @@ use journal::file::{Disk, RealDisk, is_full};
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
 
-use super::file::{self, Room, newest, position_of};
+use super::error::SaveError;
+use super::file::{self, Installed, Room, newest, slot_of};
 use super::shared;
 use crate::space::Retired;
 use crate::values::Named;
@@ -20,6 +21,7 @@ use crate::values::Named;
 /// A checkpoint that is durable. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Written {
+    /// The last entry that it includes.
     pub slot: Slot,
     /// The size of the file.
     pub bytes: u64,
@@ -36,22 +38,26 @@ pub struct Written {
 /// The state to be written.
 pub(super) enum Pinned {
     Full(Checkpoint),
-    /// With [`Written::full_due_in`].
-    Incremental(IncrementalCheckpoint, u64),
+    Incremental {
+        checkpoint: IncrementalCheckpoint,
+        /// See [`Written::full_due_in`].
+        full_due_in: u64,
+    },
 }
 
-/// The users of a checkpoint.
+/// Whom a checkpoint serves, which decides what happens to the journal afterwards.
 pub(super) enum Scope {
     /// A single member, which trims its journal.
     Alone,
     /// All members: the leader also uploads the state as a full checkpoint and trims the journal.
     Shared(Arc<dyn Objects>, Box<CheckpointSealer>),
-    /// This member's own restart.
+    /// Only this member's own restart. The journal stays as it is, because the other members cannot
+    /// read this file.
     Local(Arc<dyn Objects>),
 }
 
 impl Scope {
-    /// True if a member without local files could recover.
+    /// True if a member without local files could recover. False if that cannot be found out.
     fn has_copy(&self, journal: &dyn Journal) -> bool {
         let (Self::Shared(objects, _) | Self::Local(objects)) = self else { return false };
         futures::executor::block_on(shared::can_rebuild(journal, &**objects)).unwrap_or(false)
@@ -69,7 +75,7 @@ pub(super) struct Job {
     pub(super) replaced: Vec<PathBuf>,
     /// Those of them that not even an older checkpoint names.
     pub(super) never_named: Vec<PathBuf>,
-    /// The marks of the value files that this checkpoint names.
+    /// The flags of the value files that this checkpoint names.
     pub(super) names: Vec<Named>,
     pub(super) retired: Retired,
     pub(super) room: Room,
@@ -78,19 +84,26 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub(super) fn run(self) -> Result<Written, String> {
+    /// Writes the checkpoint and cleans up behind it. Blocks.
+    ///
+    /// Once the file is durable, a failure to remove, share or trim is only logged: it costs space,
+    /// and the next checkpoint makes up for it.
+    pub(super) fn run(self) -> Result<Written, SaveError> {
         let Self { folder, pinned, mut sealer, journal, scope, retired, room, stopping, .. } = self;
         let (full, full_due_in, chunks): (_, _, Box<dyn Iterator<Item = _>>) = match &pinned {
             Pinned::Full(full) => (full, None, Box::new(full.try_chunks())),
-            Pinned::Incremental(own, due_in) => {
-                (own.full(), Some(*due_in), Box::new(own.chunks().map(Ok)))
+            Pinned::Incremental { checkpoint, full_due_in } => {
+                (checkpoint.full(), Some(*full_due_in), Box::new(checkpoint.chunks().map(Ok)))
             }
         };
-        let (slot, begun) = (full.slot(), Instant::now());
+
+        let slot = full.slot();
+        let begun = Instant::now();
         let written = file::write(&folder, slot, chunks, &mut sealer, &room);
         let took = begun.elapsed();
 
-        // After any other failure, the checkpoint may have got its name all the same.
+        // Only a full disk is sure to leave no checkpoint behind. After any other failure the file
+        // may have got its name all the same, and a recovery would then need these value files.
         if !written.as_ref().is_err_and(is_full) {
             self.names.iter().for_each(Named::set);
         }
@@ -100,6 +113,7 @@ impl Job {
         let replaced = self.replaced;
         let remove_replaced = || replaced.iter().try_for_each(|path| retired.remove(path));
         let removed = match &written {
+            // The new checkpoint is durable, so no recovery will load an older one.
             Ok(_) => file::remove_before(&folder, slot, &room.reserve).and(remove_replaced()),
             // Writes through other members can outgrow the reserve. The cluster has the state, so
             // the last checkpoint may go, and with it the value files that it keeps on the disk.
@@ -116,19 +130,26 @@ impl Job {
         if let Err(error) = removed {
             tracing::warn!(%error, "cannot remove older checkpoints");
         }
-        let (bytes, sync) = written.map_err(|error| error.to_string())?;
+
+        let Installed { bytes, sync } = written?;
 
         match scope {
             Scope::Alone => trim_behind(&folder, slot, &*journal)?,
             Scope::Shared(objects, mut sealer) => {
+                // Another member does not have the value files that an incremental checkpoint
+                // names, so it gets the same state encoded once more, in full.
                 let shared = if full_due_in.is_some() {
                     shared::share_state(full, &mut sealer, &stopping, &*journal, &*objects)
                 } else {
                     shared::share_file(&folder, slot, &*journal, &*objects)
                 };
                 match shared {
+                    // A member that is behind needs a timeline's base until there is a shared
+                    // checkpoint from after it.
                     Ok(()) => remove_bases(&*objects, full),
-                    Err(error) => tracing::warn!(error, "cannot share the checkpoint"),
+                    Err(error) => {
+                        tracing::warn!(error = error.to_string(), "cannot share the checkpoint");
+                    }
                 }
             }
             Scope::Local(_) => {}
@@ -137,7 +158,8 @@ impl Job {
     }
 }
 
-/// A failure is made up for after the next shared checkpoint.
+/// Deletes the bases of the timelines that `shared` has reached. A failure is made up for after the
+/// next shared checkpoint.
 fn remove_bases(objects: &dyn Objects, shared: &Checkpoint) {
     let removal = shared::remove_bases(objects, shared.view().revision());
     if let Err(error) = futures::executor::block_on(removal) {
@@ -151,12 +173,14 @@ fn remove_all(folder: &Path, room: &Room) -> io::Result<()> {
     RealDisk.sync_dir(folder)
 }
 
-/// Trims the slots up to and including `slot`.
-fn trim_behind(folder: &Path, slot: Slot, journal: &dyn Journal) -> Result<(), String> {
-    let newest = newest(folder).map_err(|error| error.to_string())?;
-    // Check the folder itself, because recovery relies on nothing else.
-    let durable = newest.and_then(|path| position_of(&path)).unwrap_or_default();
+/// Trims a single member's journal up to and including `slot`.
+fn trim_behind(folder: &Path, slot: Slot, journal: &dyn Journal) -> io::Result<()> {
+    // A trim cannot be undone, so this does not rely on the result of the write. It asks the
+    // folder, as recovery will.
+    let newest = newest(folder)?;
+    let durable = newest.and_then(|path| slot_of(&path)).unwrap_or_default();
     assert!(slot <= durable, "trim never passes the newest durable checkpoint");
+
     if let Err(error) = futures::executor::block_on(journal.trim(slot.next())) {
         tracing::warn!(%error, "cannot trim the journal behind the checkpoint");
     }

@@ -1,4 +1,8 @@
 //! Finds the encryption keys that stored checkpoints need, by reading their headers.
+//!
+//! A key rotation calls a key unused if it is not found here. So this looks at the files themselves
+//! and not at what the member believes it has written, and a file that cannot be read is an error,
+//! never a file without a key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -6,6 +10,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use encryption::rotation::StorageError;
 use futures::TryStreamExt;
 use journal::{JournalError, Objects};
 use parking_lot::Mutex;
@@ -18,8 +23,8 @@ use crate::values;
 /// The bytes that contain the longest possible header.
 const HEADER_BYTES: usize = 132 << 10;
 
-/// The checkpoints of one member and its cluster. Each method returns names of keys, or a message
-/// about the checkpoint that cannot be read.
+/// The checkpoints of one member and its cluster. Each method returns names of keys, or an error
+/// that names the checkpoint that cannot be read.
 pub struct CheckpointKeys {
     folder: PathBuf,
     objects: Option<Arc<dyn Objects>>,
@@ -37,9 +42,11 @@ impl CheckpointKeys {
     }
 
     /// The keys of the member's own checkpoints and value files.
-    pub fn local(&self) -> Result<BTreeSet<String>, String> {
+    pub fn local(&self) -> Result<BTreeSet<String>, StorageError> {
         let paths =
             file::list(&self.folder).map_err(|error| unreadable(&self.folder, &error))?.values;
+
+        // Each header is read once. Filling the map anew forgets the files that are gone.
         let mut values = self.values.lock();
         let mut known = std::mem::take(&mut *values);
         for path in paths {
@@ -47,21 +54,25 @@ impl CheckpointKeys {
                 known.remove(&path).map_or_else(|| key_of_values(&path), |key| Ok(Some(key)))?;
             values.extend(key.map(|key| (path, key)));
         }
+
         Ok(keys_in(&self.folder)?.into_iter().chain(values.values().cloned()).collect())
     }
 
     /// The keys of the states that were kept for `meridian repair`.
-    pub fn preserved(&self) -> Result<BTreeSet<String>, String> {
+    pub fn preserved(&self) -> Result<BTreeSet<String>, StorageError> {
         keys_in(&self.folder.join(PRESERVED))
     }
 
     /// The keys of the shared checkpoints.
-    pub async fn shared(&mut self) -> Result<BTreeSet<String>, String> {
+    pub async fn shared(&mut self) -> Result<BTreeSet<String>, StorageError> {
         let Some(objects) = &self.objects else { return Ok(BTreeSet::new()) };
-        let failed = |error: JournalError| format!("cannot read the shared checkpoints: {error}");
+        let failed = |error: JournalError| {
+            StorageError::new(format!("cannot read the shared checkpoints: {error}"))
+        };
         let mut slots = shared::slots(&**objects).await.map_err(failed)?;
         self.shared.retain(|slot, _| slots.contains(slot));
         slots.retain(|slot| !self.shared.contains_key(slot));
+
         for slot in slots {
             let name = shared::name(slot);
             let Some(mut pieces) = objects.get(&name).await.map_err(failed)? else { continue };
@@ -77,7 +88,7 @@ impl CheckpointKeys {
     }
 }
 
-fn keys_in(folder: &Path) -> Result<BTreeSet<String>, String> {
+fn keys_in(folder: &Path) -> Result<BTreeSet<String>, StorageError> {
     let mut keys = BTreeSet::new();
     for path in file::list(folder).map_err(|error| unreadable(folder, &error))?.checkpoints {
         keys.extend(start_of(&path)?.map(|start| key_of(&path, &start)).transpose()?);
@@ -87,17 +98,17 @@ fn keys_in(folder: &Path) -> Result<BTreeSet<String>, String> {
 
 /// `None` for a file that is gone or has no header yet. The writer of the latter still holds its
 /// key.
-fn key_of_values(path: &Path) -> Result<Option<String>, String> {
+fn key_of_values(path: &Path) -> Result<Option<String>, StorageError> {
     let key = match start_of(path)?.as_deref().and_then(values::encryption_header) {
         None => return Ok(None),
         Some([]) => Ok(encryption::IDENTITY.to_owned()),
         Some(header) => encryption::key_of_header(header).map(str::to_owned),
     };
-    key.map(Some).map_err(|error| format!("{} is damaged: {error}", path.display()))
+    key.map(Some).map_err(|error| damaged(path, &error))
 }
 
 /// The first bytes of a file; `None` if a newer checkpoint has removed it.
-fn start_of(path: &Path) -> Result<Option<Vec<u8>>, String> {
+fn start_of(path: &Path) -> Result<Option<Vec<u8>>, StorageError> {
     let mut start = Vec::new();
     match File::open(path).and_then(|file| file.take(HEADER_BYTES as u64).read_to_end(&mut start)) {
         Ok(_) => Ok(Some(start)),
@@ -106,15 +117,20 @@ fn start_of(path: &Path) -> Result<Option<Vec<u8>>, String> {
     }
 }
 
-fn unreadable(path: &Path, error: &io::Error) -> String {
-    format!("cannot read {}: {error}", path.display())
+fn unreadable(path: &Path, error: &io::Error) -> StorageError {
+    StorageError::new(format!("cannot read {}: {error}", path.display()))
 }
 
-fn key_of(path: &Path, start: &[u8]) -> Result<String, String> {
+fn damaged(path: &Path, error: &encryption::Error) -> StorageError {
+    StorageError::new(format!("{} is damaged: {error}", path.display()))
+}
+
+/// The key of the checkpoint whose first bytes are `start`.
+fn key_of(path: &Path, start: &[u8]) -> Result<String, StorageError> {
     if start.starts_with(&MAGIC) {
         return Ok(encryption::IDENTITY.to_owned());
     }
     let header = start.strip_prefix(&ENCRYPTED_MAGIC).and_then(|rest| rest.get(BLOCK_PREFIX..));
     let key = encryption::key_of_header(header.unwrap_or_default());
-    key.map(str::to_owned).map_err(|error| format!("{} is damaged: {error}", path.display()))
+    key.map(str::to_owned).map_err(|error| damaged(path, &error))
 }

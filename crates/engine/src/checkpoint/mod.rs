@@ -1,11 +1,32 @@
 //! Checkpoints: the state at a slot, written while the member serves.
 //!
-//! One job runs at a time, outside the commit loop. It writes a temporary file, syncs and renames
-//! it, and only then trims the journal. A store without value files gets full checkpoints, others
-//! incremental ones.
+//! A member recovers from its newest checkpoint and the entries after it. A checkpoint therefore
+//! lets three things go: the entries up to its slot, older checkpoints, and the value files that
+//! only those name. One job at a time does that, outside the commit loop, in this order:
+//!
+//! 1. It writes a temporary file and syncs it, so that a file with a checkpoint's name is whole.
+//! 2. It renames the file and syncs the folder, so that a power loss cannot take the name back.
+//! 3. It removes the older checkpoints, and the value files that the new one does not name.
+//! 4. It trims the journal.
+//!
+//! A crash before the end of step 2 leaves the previous checkpoint with all that it needs. A crash
+//! after it leaves at most some files and entries too many. If step 3 or 4 came any earlier, a
+//! crash could leave acknowledged writes in neither a checkpoint nor the journal.
+//!
+//! In a cluster, the journal belongs to all members, so one member's file justifies no trim. There
+//! the leader first uploads the state, and trims behind that (`shared`).
+//!
+//! A *full* checkpoint holds every value. An *incremental* one names value files in place of the
+//! values that are in them, and so is of use only in the folder that has those files. A store
+//! without value files gets full checkpoints, others incremental ones.
+//!
+//! This file decides when a checkpoint is due, and `job` carries it out. `file` and `parallel`
+//! write the format, `reader` loads it and `parity` mends it. `base`, `repaired` and `salvaged`
+//! handle the checkpoints that replace a history instead of continuing it.
 
 mod applied;
 pub mod base;
+mod error;
 mod file;
 mod job;
 mod keys;
@@ -28,9 +49,11 @@ use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
 
 pub use applied::read as read_applied;
-pub use file::{SPARE, list, newest, position_of, recycle_unfinished, remove_before};
+pub use error::SaveError;
+pub use file::{SPARE, list, newest, recycle_unfinished, remove_before, slot_of};
 pub use job::Written;
 pub use keys::CheckpointKeys;
+pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
@@ -52,9 +75,9 @@ const RETRY_IN_SHORTAGE: Duration = Duration::from_secs(2);
 /// The subfolder for the state of a member whose journal has lost entries.
 pub const PRESERVED: &str = "lost";
 
-/// Decides when a checkpoint is due and runs the job. The commit loop owns it. It never trims the
-/// journal past the newest durable checkpoint.
+/// Decides when a checkpoint is due and runs the job. The commit loop owns it.
 pub(crate) struct Checkpointer {
+    /// `None` for a member without a data directory, which writes no checkpoints.
     folder: Option<PathBuf>,
     journal: Arc<dyn Journal>,
     /// The storage of shared checkpoints; `None` for a single member.
@@ -67,12 +90,14 @@ pub(crate) struct Checkpointer {
     since_last: u64,
     /// The value of `since_last` when the running job began.
     before_job: u64,
-    job: Option<oneshot::Receiver<Result<Written, String>>>,
+    job: Option<oneshot::Receiver<Result<Written, SaveError>>>,
     /// The number of replaced value files that the job removes.
     pub(crate) removes: usize,
+    /// Set at shutdown, to end the job's upload.
     stopping: Arc<AtomicBool>,
     /// Journal bytes until the state is shared again, while checkpoints are incremental.
     full_due_in: u64,
+    /// The newest durable checkpoint.
     last: Written,
     /// Maintains the disk space for the next checkpoint.
     keeper: Keeper,
@@ -82,6 +107,7 @@ pub(crate) struct Checkpointer {
     began_full: bool,
     /// When the last job was found to have failed.
     failed_at: Option<Duration>,
+    /// A job has failed, and `failed_at` is still to be set by the next call that knows the time.
     failed: bool,
     /// Present for a shared journal, whose database can lose entries.
     applied: Option<Arc<AppliedFile>>,
@@ -100,9 +126,10 @@ impl Checkpointer {
         last: Written,
         since_last: u64,
     ) -> Self {
-        let shared = folder.clone().filter(|_| objects.is_some());
+        let is_shared = objects.is_some();
+        let applied = if is_shared { folder.clone().map(AppliedFile::new) } else { None };
         Self {
-            applied: shared.map(|folder| Arc::new(AppliedFile::new(folder))),
+            applied: applied.map(Arc::new),
             kept: Duration::ZERO,
             keep_every: options.record_applied_every,
             folder,
@@ -138,7 +165,9 @@ impl Checkpointer {
         if now.saturating_sub(self.kept) < self.keep_every || !applied.lacks(last) {
             return;
         }
+
         self.kept = now;
+        // The write syncs, which the commit loop must not wait for.
         let applied = Arc::clone(applied);
         if let Err(error) = self.spawner.run("applied", Box::new(move || applied.write(last))) {
             tracing::warn!(%error, "cannot start the thread that records the applied slot");
@@ -152,25 +181,35 @@ impl Checkpointer {
         }
     }
 
-    /// Notes that a member of a shared journal has reached a new timeline.
+    /// Notes that a member of a shared journal has reached a new timeline, so that its next start
+    /// does not take its files for those of the history before a repair.
     pub(crate) fn enter_timeline(&self, first: Revision) {
         if let (Some(folder), Some(_)) = (&self.folder, &self.objects) {
             repaired::enter(folder, first);
         }
     }
 
-    /// Saves the state for `meridian repair` after the journal has lost entries. Recovery ignores
-    /// this copy.
+    /// Saves the state for `meridian repair` after the journal has lost entries. This member may
+    /// now be the only place that has them. The copy goes to a subfolder, where recovery ignores
+    /// it.
     pub(crate) fn preserve(&self, state: &State) {
         let Some(folder) = self.folder.as_ref().map(|folder| folder.join(PRESERVED)) else {
             return;
         };
-        let (slot, revision, folder_name) = (state.slot(), state.revision(), folder.display());
+        let slot = state.slot();
+        let revision = state.revision();
+        let folder_name = folder.display();
+
         let mut sealer = self.encryption.seal_checkpoint(slot);
         let pinned = state.checkpoint();
         match file::write(&folder, slot, pinned.try_chunks(), &mut sealer, &Room::default()) {
             Ok(_) => {
-                tracing::warn!(folder = %folder_name, position = %slot, %revision, "kept this member's state")
+                tracing::warn!(
+                    folder = %folder_name,
+                    position = %slot,
+                    %revision,
+                    "kept this member's state"
+                );
             }
             Err(error) => {
                 tracing::error!(folder = %folder_name, %error, "cannot keep this member's state")
@@ -190,6 +229,9 @@ impl Checkpointer {
         if self.folder.is_none() {
             return;
         }
+
+        // The reserve follows the size of the store also while a job runs, because the disk can
+        // fill at any time.
         let mut needs = plan::needs(
             plan::checkpoint_bytes(state.sizes(), mover.has_files()),
             mover.largest_file(),
@@ -207,11 +249,13 @@ impl Checkpointer {
             // still taken.
             self.was_full |= self.began_full;
         }
-        // Waiting for the size of the last one bounds both the write amplification and the time to
-        // replay.
+
+        // Waiting until the journal has grown by the size of the last checkpoint bounds both the
+        // write amplification and the time to replay.
         let has_grown = self.since_last >= self.after.max(self.last.bytes);
         let due =
             (has_grown || self.encryption.wants_checkpoint()) && state.slot() > self.last.slot;
+
         let is_short = self.began_full || self.keeper.reserve().shortage().is_some();
         let pause = if is_short { RETRY_IN_SHORTAGE } else { RETRY };
         let may_retry = self.failed_at.is_none_or(|at| now >= at.saturating_add(pause));
@@ -243,7 +287,9 @@ impl Checkpointer {
             return false;
         }
 
-        // Older segments go once a checkpoint covers all slots before the active one.
+        // A file journal is trimmed by whole segments. The older ones go once a checkpoint covers
+        // all slots before the active one, so this asks whether the next checkpoint does that and
+        // the last one did not.
         let segment = self.keeper.reserve().active_segment();
         let first_slots = self.last.slot.0 + 2..=state.slot().0 + 1;
         let trims = segment.is_some_and(|segment| first_slots.contains(&segment.first.0));
@@ -266,34 +312,48 @@ impl Checkpointer {
         if replaced == 0 && !is_converted {
             return false;
         }
+
         let sizes = state.sizes();
-        // A mover that fails may be waiting for just this space.
+        // A mover that fails may be waiting for just this space. One that runs is about to replace
+        // more files, which the same checkpoint can then remove.
         let pays =
             is_converted || mover.is_failing() || replaced >= self.last.bytes.min(sizes.in_use);
         (pays && !mover.is_running()) || mover.waits_for_removal(sizes)
     }
 
+    /// Pins the state and starts the job.
+    ///
+    /// The state and the lists of value files are all taken here, in one step of the commit loop,
+    /// so they describe the same moment. A file that is replaced while the job runs is still named
+    /// by this checkpoint, and has to stay until the next.
     fn begin(&mut self, state: &State, mover: &Mover, is_leader: bool) {
         let Some(folder) = self.folder.clone() else { return };
+
         let pinned = if mover.has_files() {
-            Pinned::Incremental(
-                IncrementalCheckpoint::pin(state, self.full_due_in),
-                self.full_due_in,
-            )
+            let checkpoint = IncrementalCheckpoint::pin(state, self.full_due_in);
+            Pinned::Incremental { checkpoint, full_due_in: self.full_due_in }
         } else {
             Pinned::Full(state.checkpoint())
         };
+
+        // Sharing uploads every value, however small the local checkpoint is. So a store with value
+        // files shares only when the journal has grown by the size of its data, or when a key
+        // rotation waits for it.
         let shares =
             !mover.has_files() || self.full_due_in == 0 || self.encryption.wants_checkpoint();
         if shares {
             self.full_due_in = self.after.max(state.sizes().in_use);
         }
+
+        // A sealer holds the write key, so a rotation counts that key as in use until the job has
+        // stored what it encrypts.
         let sealer = || self.encryption.seal_checkpoint(state.slot());
         let scope = match self.objects.clone() {
             None => Scope::Alone,
             Some(objects) if is_leader && shares => Scope::Shared(objects, Box::new(sealer())),
             Some(objects) => Scope::Local(objects),
         };
+
         let (journal, stopping) = (Arc::clone(&self.journal), Arc::clone(&self.stopping));
         let job = Job {
             folder,
@@ -311,6 +371,7 @@ impl Checkpointer {
             },
             stopping,
         };
+
         let (done, result) = oneshot::channel();
         self.before_job = std::mem::take(&mut self.since_last);
         self.removes = job.replaced.len();
@@ -323,11 +384,13 @@ impl Checkpointer {
         }
     }
 
-    /// Waits for the running job. Never completes if there is none.
-    pub(crate) async fn finished(&mut self) -> Result<Written, String> {
+    /// Waits for the running job. Never completes if there is none. The future may be dropped and
+    /// made again, as `select!` does.
+    pub(crate) async fn finished(&mut self) -> Result<Written, SaveError> {
         let Some(job) = &mut self.job else { return std::future::pending().await };
-        let done = job.await.unwrap_or_else(|_| Err("the checkpoint thread panicked".to_owned()));
+        let done = job.await.unwrap_or(Err(SaveError::Panicked));
         self.job = None;
+
         let began_with = std::mem::take(&mut self.before_job);
         match &done {
             Ok(written) => {

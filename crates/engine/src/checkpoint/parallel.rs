@@ -19,23 +19,35 @@ const AHEAD: usize = 4;
 /// The bytes between two syncs; few enough to keep the disk busy.
 const SYNC_EVERY: usize = 16 << 20;
 
-/// Writes `checkpoint` durably to `folder` and reports progress in bytes to `written`. Returns the
-/// file's size and the state's digest.
+/// A checkpoint that was written in one go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Saved {
+    /// The size of the file.
+    pub bytes: u64,
+    /// The digest of its state.
+    pub digest: Digest,
+}
+
+/// Writes `checkpoint` durably to `folder` and reports progress in bytes to `written`.
 pub fn write_at_once(
     folder: &Path,
     checkpoint: &Checkpoint,
     written: &mut dyn FnMut(u64),
     encryption: &Encryption,
-) -> io::Result<(u64, Digest)> {
+) -> io::Result<Saved> {
     let file = ParallelWriter::begin(folder, checkpoint.slot(), encryption)?;
     thread::scope(|scope| {
+        // The digest ends the file and needs a pass over all records, so it is computed while the
+        // blocks are written.
         let computing = thread::Builder::new().name("digest".to_owned());
         let computing = computing.spawn_scoped(scope, || checkpoint.try_digest())?;
-        let (mut all, mut digest) = (0, None);
+        let mut all = 0;
+        let mut digest = None;
         let joined = || {
             let computed = computing.join().unwrap_or_else(|_| checkpoint.try_digest());
             computed.inspect(|computed| digest = Some(*computed))
         };
+
         for chunk in checkpoint.chunks_with(joined) {
             let chunk = chunk.map_err(io::Error::other)?;
             all += chunk.len() as u64;
@@ -44,11 +56,13 @@ pub fn write_at_once(
             }
             written(all);
         }
-        Ok((file.finish()?, digest.expect("a finished checkpoint ends with its digest")))
+        let bytes = file.finish()?;
+        Ok(Saved { bytes, digest: digest.expect("a finished checkpoint ends with its digest") })
     })
 }
 
-/// A checkpoint that a background thread writes. Dropping it unfinished deletes the file.
+/// A checkpoint that a background thread writes. Dropping it unfinished deletes the file: the
+/// thread installs it only after the empty block that [`ParallelWriter::finish`] sends.
 pub struct ParallelWriter {
     blocks: Option<SyncSender<Bytes>>,
     writing: Option<JoinHandle<io::Result<u64>>>,
@@ -101,8 +115,10 @@ fn write(
     let mut sync = SyncThread::begin(file.file().try_clone()?)?;
     for block in blocks {
         if block.is_empty() {
+            // Linux reports a failed write-back once. If the other thread has got that error, the
+            // final sync would succeed on a file with lost pages.
             sync.end()?;
-            return file.finish().map(|(bytes, _)| bytes);
+            return file.finish().map(|installed| installed.bytes);
         }
         file.write(sealer.seal(&block))?;
         if !sync.written(block.len()) {
@@ -134,6 +150,7 @@ impl SyncThread {
             return true;
         }
         self.unsynced = 0;
+        // A full channel means that a sync is already due, which will cover these bytes too.
         !matches!(self.due.try_send(()), Err(TrySendError::Disconnected(())))
     }
 

@@ -123,7 +123,8 @@ impl Mended {
         let file = File::open(checkpoint).ok()?;
         let page_length = |offset: usize| PAGE.min(length - offset);
 
-        // Without the intact pages, each column is left with the one that is damaged.
+        // XOR is its own inverse. With the intact pages taken out again, each column is left with
+        // the right content of its one damaged page.
         let mut damaged = BTreeMap::new();
         let mut buffer = [0; PAGE];
         for (offset, checksum) in (0..length).step_by(PAGE).zip(&checksums) {
@@ -136,6 +137,7 @@ impl Mended {
             }
         }
 
+        // The result is used only if it has the checksum that the page had.
         let mut pages = BTreeMap::new();
         for (in_row, offset) in damaged {
             let page = &row[in_row..][..page_length(offset)];

@@ -1,5 +1,9 @@
 //! Loads a checkpoint file. A second thread reads, verifies and decrypts blocks ahead of the
 //! loader.
+//!
+//! The kind of error matters to the caller. [`OpenError::Checkpoint`] says that the file is
+//! damaged, and lets recovery replace it by a copy. A missing key, a missing permission or a newer
+//! format says nothing against the file, and is reported as something else.
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
@@ -49,6 +53,7 @@ pub fn verified(state: State) -> Result<State, OpenError> {
 
 /// The content of a checkpoint file.
 pub struct Loaded {
+    /// The state at its slot.
     pub state: State,
     /// The offset at which the checkpoint ends.
     pub end: u64,
@@ -58,8 +63,9 @@ pub struct Loaded {
     pub repair: Option<Repair>,
 }
 
-/// The damage to a checkpoint, and the pages that would end it.
+/// The damage to a checkpoint, and the pages that mend it.
 pub struct Repair {
+    /// What was wrong with the file.
     pub damage: String,
     pub(crate) pages: Mended,
 }
@@ -76,8 +82,11 @@ pub fn load(
     let mut read = |mended: Option<&Mended>, values: &mut ValueFolder| {
         read_blocks(BlockReader::open(path, mended, encryption)?, values, progress)
     };
+
+    // The parity is read only after the checkpoint's own checks have failed, so an intact file
+    // costs nothing more.
     let mut repair = None;
-    let (loader, end) = match read(None, values) {
+    let Blocks { loader, end } = match read(None, values) {
         Err(OpenError::Checkpoint(damage)) => {
             let Some(pages) = Mended::of(path) else { return Err(OpenError::Checkpoint(damage)) };
             // The files of the first attempt belong to no state.
@@ -100,17 +109,28 @@ pub fn load(
     Ok(Loaded { state: state.map_err(|error| unusable(path, end, &error))?, end, manifest, repair })
 }
 
+/// All blocks of a file, loaded.
+struct Blocks {
+    loader: CheckpointLoader,
+    /// The offset after the last.
+    end: u64,
+}
+
 fn read_blocks(
     file: BlockReader<'_>,
     values: &mut ValueFolder,
     progress: &mut dyn FnMut(u64),
-) -> Result<(CheckpointLoader, u64), OpenError> {
+) -> Result<Blocks, OpenError> {
     let path = file.path;
+
+    // A fixed set of buffers circles between the two threads, which bounds the memory. When the
+    // loader fails it drops its ends of both channels, and that ends the reader.
     let (filled, blocks) = mpsc::sync_channel(READ_AHEAD);
     let (loaded, free) = mpsc::sync_channel(READ_AHEAD);
     for _ in 0..READ_AHEAD {
         loaded.send(BytesMut::new()).expect("the channel holds all buffers");
     }
+
     thread::scope(|scope| {
         let reader = thread::Builder::new().name("read-ahead".to_owned());
         let reading = reader.spawn_scoped(scope, || file.read_ahead(free, filled));
@@ -129,10 +149,11 @@ struct Block {
     end: u64,
 }
 
-/// An open checkpoint file, positioned at a block.
+/// An open checkpoint file, and the offset of its next block.
 struct BlockReader<'a> {
     path: &'a Path,
     file: File,
+    /// Pages to read in place of those of the file.
     mended: Option<&'a Mended>,
     size: u64,
     offset: u64,
@@ -162,6 +183,7 @@ impl<'a> BlockReader<'a> {
             }
             _ => return Err(damaged(path, 0, "it does not begin like a checkpoint")),
         };
+
         let cipher = encryption.open_checkpoint(header.as_deref());
         reader.cipher = cipher.map_err(|error| not_decrypted(path, offset, error))?;
         Ok(reader)
@@ -198,18 +220,24 @@ impl<'a> BlockReader<'a> {
         if length > MAX_BLOCK {
             return Err(damaged(path, offset, "a block is longer than any that is written"));
         }
+
         // Checked before the allocation: a damaged length can ask for a gigabyte.
         self.offset += BLOCK_PREFIX as u64 + u64::from(length);
         if self.offset > self.size {
             return Err(damaged(path, offset, "a block is longer than the rest of the file"));
         }
+
         bytes.resize(length as usize, 0);
         self.read_at(offset + BLOCK_PREFIX as u64, &mut bytes)
             .map_err(|error| unreadable(path, offset, &error))?;
+
+        // The checksum covers the stored bytes, so damage is found without the key.
         if crc32c::crc32c(&bytes) != u32::from_le_bytes(checksum) {
             return Err(damaged(path, offset, "a block's checksum does not match"));
         }
-        if let Some(cipher) = self.cipher.as_mut().filter(|_| length > 0) {
+        if length > 0
+            && let Some(cipher) = &mut self.cipher
+        {
             cipher.open(&mut bytes).map_err(|error| not_decrypted(path, offset, error))?;
         }
         Ok(Block { bytes, end: self.offset })
@@ -222,15 +250,17 @@ fn load_blocks(
     loaded: SyncSender<BytesMut>,
     values: &mut ValueFolder,
     progress: &mut dyn FnMut(u64),
-) -> Result<(CheckpointLoader, u64), OpenError> {
+) -> Result<Blocks, OpenError> {
     let mut loader = CheckpointLoader::with_hash(unforeseeable_hash());
     for block in blocks {
         let Block { bytes, end } = block?;
         if bytes.is_empty() {
-            return Ok((loader, end));
+            return Ok(Blocks { loader, end });
         }
+
         let bytes = bytes.freeze();
         loader.push_owned(bytes.clone()).map_err(|error| unusable(path, end, &error))?;
+        // A full checkpoint may hold more values than fit into memory.
         values.make_room_in(&mut loader)?;
         progress(end);
         // The buffer is reused unless the state refers to it. The reader may have ended already.

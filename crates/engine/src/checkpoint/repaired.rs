@@ -22,12 +22,15 @@ use crate::error::OpenError;
 /// The beginning of a notice's name, which is all that it holds.
 const NOTICE: &str = "store.timeline.";
 
-/// Leaves the notice of a timeline whose entry is committed.
+/// Leaves the notice of a timeline whose entry is committed. Before that, it would make members
+/// give up the files that a second attempt at the repair needs.
 pub async fn announce(objects: &dyn Objects, first: Revision) -> Result<(), JournalError> {
     match objects.put(&format!("{NOTICE}{first}"), stream::empty().boxed()).await {
         Ok(()) | Err(JournalError::Occupied(_)) => {}
         Err(error) => return Err(error),
     }
+
+    // Older notices go only now, so that there is no moment without one.
     for older in notices(objects).await?.into_iter().filter(|older| *older < first) {
         objects.delete(&format!("{NOTICE}{older}")).await?;
     }
@@ -52,12 +55,18 @@ pub(crate) async fn obey(
         return Ok(Some(first));
     }
 
-    tracing::warn!(revision = %first, "the store was repaired or replaced: loading its new timeline");
+    tracing::warn!(
+        revision = %first,
+        "the store was repaired or replaced: loading its new timeline"
+    );
+    // The record of the last applied entry goes too. It names an entry of the lost history, for
+    // which recovery would refuse the journal again.
     let remove = || {
         shared::clear(folder, &Reserve::default())?;
         applied::remove(folder)?;
         RealDisk.sync_dir(folder)
     };
+
     remove()
         .map_err(|error| OpenError::Io(format!("cannot clear {}: {error}", folder.display())))?;
     Ok(Some(first))

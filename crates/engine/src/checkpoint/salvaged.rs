@@ -40,18 +40,22 @@ pub async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenErr
         return Ok(());
     }
 
-    // An earlier version ignores the checkpoint. If it has appended since, its history is the one
-    // that counts.
+    // An earlier version ignores the waiting checkpoint. If it has appended since, the journal no
+    // longer ends at that slot, and its history is the one that counts.
     if let Some((path, slot)) = waiting(folder).map_err(failed)?
         && journal.tail().await? == slot.next()
     {
+        // The trim comes first, so that the checkpoint is never in use beside entries that lead to
+        // another state.
         journal.trim(slot).await?;
         move_in(folder, &path, slot).map_err(failed)?;
     }
+
     fs::remove_dir_all(folder.join(WAITING)).map_err(failed)
 }
 
-/// Fails between the two steps.
+/// Fails between the two steps, when the journal may be trimmed and the checkpoint that follows it
+/// not be in place.
 pub fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
     if waiting(folder).map_err(|error| failed(folder, &error))?.is_none() {
         return Ok(());
@@ -65,7 +69,7 @@ pub fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
 
 fn waiting(folder: &Path) -> io::Result<Option<(PathBuf, Slot)>> {
     let newest = file::list(&folder.join(WAITING))?.checkpoints.pop();
-    Ok(newest.and_then(|path| file::position_of(&path).map(|slot| (path, slot))))
+    Ok(newest.and_then(|path| file::slot_of(&path).map(|slot| (path, slot))))
 }
 
 fn move_in(folder: &Path, checkpoint: &Path, slot: Slot) -> io::Result<()> {

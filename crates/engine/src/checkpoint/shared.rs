@@ -1,5 +1,14 @@
 //! Shared checkpoints. The leader stores them beside the journal. A member downloads the newest if
 //! the journal no longer reaches back to its own.
+//!
+//! What must hold is that a member with an empty disk can always rebuild the state: some shared
+//! checkpoint reaches the journal's first slot. So the order is always upload, trim, delete. The
+//! journal is trimmed only behind a checkpoint that is stored, and a checkpoint is deleted only
+//! when a later one is stored. Objects appear atomically and are never replaced, so a listed one is
+//! whole.
+//!
+//! The leader does not wait for any follower before it trims. One that was away for too long finds
+//! its next slot trimmed, and comes here.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -15,7 +24,8 @@ use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
 
-use super::file::{self, Room, SUFFIX, Unfinished, position_of, remove_before};
+use super::error::SaveError;
+use super::file::{self, Room, SUFFIX, Unfinished, remove_before, slot_of};
 use crate::entries::object_names;
 use crate::error::OpenError;
 use crate::space;
@@ -36,8 +46,8 @@ pub(super) fn share_file(
     slot: Slot,
     journal: &dyn Journal,
     objects: &dyn Objects,
-) -> Result<(), String> {
-    let file = File::open(folder.join(name(slot))).map_err(|error| error.to_string())?;
+) -> Result<(), SaveError> {
+    let file = File::open(folder.join(name(slot)))?;
     block_on(share(pieces(file).boxed(), slot, journal, objects))
 }
 
@@ -49,20 +59,23 @@ pub(super) fn share_state(
     stopping: &AtomicBool,
     journal: &dyn Journal,
     objects: &dyn Objects,
-) -> Result<(), String> {
+) -> Result<(), SaveError> {
     let upload = |pieces| share(pieces, checkpoint.slot(), journal, objects);
     encode_during(upload, checkpoint, sealer, stopping)
 }
 
 /// Runs `upload` with the bytes of a full checkpoint, which are encoded as it takes them. Blocks.
-pub(super) fn encode_during<F: Future<Output = Result<(), String>>>(
+pub(super) fn encode_during<F: Future<Output = Result<(), SaveError>>>(
     upload: impl FnOnce(Pieces) -> F,
     checkpoint: &Checkpoint,
     sealer: &mut CheckpointSealer,
     stopping: &AtomicBool,
-) -> Result<(), String> {
+) -> Result<(), SaveError> {
     let mut piece = Vec::new();
-    file::write_start(&mut piece, sealer.header()).map_err(|error| error.to_string())?;
+    file::write_start(&mut piece, sealer.header())?;
+
+    // The final `None` becomes the empty block that ends the file. An error in the stream fails the
+    // upload, so no object is made of a part of the state.
     let encoded = checkpoint.try_chunks().map(Some).chain([None]).map(|chunk| {
         if stopping.load(Ordering::Relaxed) {
             return Err(JournalError::Unavailable("the member is stopping".to_owned()));
@@ -73,6 +86,7 @@ pub(super) fn encode_during<F: Future<Output = Result<(), String>>>(
             .map_err(|error| JournalError::Unavailable(error.to_string()))?;
         Ok(Bytes::from(std::mem::take(&mut piece)))
     });
+
     // An upload owns its stream, and `encoded` borrows. The channel closes when the upload fails.
     let (sender, pieces) = mpsc::channel(0);
     let upload = upload(pieces.boxed());
@@ -86,26 +100,31 @@ async fn share(
     slot: Slot,
     journal: &dyn Journal,
     objects: &dyn Objects,
-) -> Result<(), String> {
-    let failed = |error: JournalError| error.to_string();
-    // Fails if the database has lost entries that this checkpoint includes.
-    journal.tail().await.map_err(failed)?;
+) -> Result<(), SaveError> {
+    // A checkpoint of entries that the database has lost would give other members a state that the
+    // journal does not lead to. `tail` fails in that case.
+    journal.tail().await?;
     match objects.put(&name(slot), pieces).await {
         // `Occupied` means that an earlier attempt succeeded.
         Ok(()) | Err(JournalError::Occupied(_)) => {}
-        Err(error) => return Err(failed(error)),
+        Err(error) => return Err(error.into()),
     }
-    let mut kept = slots(objects).await.map_err(failed)?;
+
+    let mut kept = slots(objects).await?;
     // The list may not show the new object yet.
     if let Err(at) = kept.binary_search(&slot) {
         kept.insert(at, slot);
     }
-    // A later checkpoint may predate a restore of the database, so it justifies no trim.
+
+    // A checkpoint later than this one may be from before the database was restored, and hold
+    // entries that the journal no longer has. So it justifies no trim.
     let covered = kept.iter().rev().filter(|kept| **kept <= slot);
     let Some(&oldest) = covered.take(KEPT).last() else { return Ok(()) };
-    journal.trim(oldest.next()).await.map_err(failed)?;
+
+    // The trim comes first. If it fails, the older checkpoints stay, and still fit the journal.
+    journal.trim(oldest.next()).await?;
     for old in kept.into_iter().filter(|slot| *slot < oldest) {
-        objects.delete(&name(old)).await.map_err(failed)?;
+        objects.delete(&name(old)).await?;
     }
     Ok(())
 }
@@ -141,14 +160,18 @@ pub(super) fn base_name(first: Revision) -> String {
     format!("{BASE}{first}")
 }
 
-/// Deletes the shared checkpoints of entries that the journal has lost.
+/// Deletes the shared checkpoints of entries that the journal has lost. Their slots are about to be
+/// given to other entries, and a member that loaded one would mix two histories.
 pub async fn remove_beyond_end(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), JournalError> {
-    // In this order, a checkpoint that a running leader has just shared is below the tail.
+    // The listing comes first. A running leader shares only what it has committed, so whatever is
+    // listed is below a tail that is read afterwards. In the other order, a valid checkpoint could
+    // look as if it were beyond the end.
     let listed = slots(objects).await?;
     let tail = journal.tail().await?;
+
     for slot in listed.into_iter().filter(|slot| slot.0 >= tail.0) {
         objects.delete(&name(slot)).await?;
     }
@@ -163,21 +186,21 @@ pub async fn replace(
     journal: &dyn Journal,
     objects: &dyn Objects,
     encryption: &Encryption,
-) -> Result<(), String> {
-    let (slot, failed) = (checkpoint.slot(), |error: JournalError| error.to_string());
+) -> Result<(), SaveError> {
+    let slot = checkpoint.slot();
     let mut sealer = encryption.seal_checkpoint(slot);
-    file::write(folder, slot, checkpoint.try_chunks(), &mut sealer, &Room::default())
-        .map_err(|error| error.to_string())?;
-    let file = File::open(folder.join(name(slot))).map_err(|error| error.to_string())?;
-    objects.put(&name(slot), pieces(file).boxed()).await.map_err(failed)?;
-    // A later one is from a leader that has gone on meanwhile, and may have trimmed the journal
-    // behind it.
-    for other in slots(objects).await.map_err(failed)? {
+    file::write(folder, slot, checkpoint.try_chunks(), &mut sealer, &Room::default())?;
+    let file = File::open(folder.join(name(slot)))?;
+    objects.put(&name(slot), pieces(file).boxed()).await?;
+
+    // Only older checkpoints go. A later one is from a leader that has gone on meanwhile, and may
+    // have trimmed the journal behind it.
+    for other in slots(objects).await? {
         if other < slot {
-            objects.delete(&name(other)).await.map_err(failed)?;
+            objects.delete(&name(other)).await?;
         }
     }
-    journal.trim(slot.next()).await.map_err(failed)
+    Ok(journal.trim(slot.next()).await?)
 }
 
 /// The error for a gap between all known checkpoints and the journal's first slot.
@@ -200,6 +223,7 @@ pub async fn fetch(
     let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
     let Some(pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
     tracing::info!(position = %newest, "fetching a shared checkpoint");
+
     let failed = |error| cannot_save(folder, &error);
     if reserve.is_disk_full() || reserve.looks_full() {
         // The journal no longer reaches back to these files, and the download needs their space.
@@ -209,6 +233,7 @@ pub async fn fetch(
     // The size is not known, so this asks for the largest piece if the disk is full.
     let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
     let room = Room { reserve: reserve.clone(), bytes };
+    // Unless the disk is full, the member's own checkpoints stay until the download is durable.
     save(pieces, folder, newest, &room).await?;
     remove_before(folder, newest, reserve).map_err(failed)?;
     Ok(true)
@@ -227,6 +252,8 @@ pub(super) async fn download(
     save(pieces, folder, slot, room).await.map(|()| true)
 }
 
+/// Stores a download like a checkpoint that was written here: it gets its name only when it is
+/// whole and synced. Its blocks are verified when it is loaded.
 async fn save(mut pieces: Pieces, folder: &Path, slot: Slot, room: &Room) -> Result<(), OpenError> {
     let failed = |error| cannot_save(folder, &error);
     let mut file = Unfinished::create(folder, slot, room).map_err(failed)?;
@@ -250,12 +277,14 @@ pub async fn discard_local(
     if !can_rebuild(journal, objects).await? {
         return Ok(false);
     }
+
     let failed = |error| OpenError::Io(format!("cannot clear {}: {error}", folder.display()));
     clear(folder, &Reserve::default()).map_err(failed)?;
     Ok(true)
 }
 
-/// Removes the checkpoints, and then the value files that they name.
+/// Removes the checkpoints, and then the value files that they name. In the other order, an
+/// interruption would leave a checkpoint that cannot be loaded.
 pub(super) fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
     let listing = file::list(folder)?;
     listing
@@ -270,31 +299,35 @@ pub(super) async fn can_rebuild(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<bool, JournalError> {
+    // A listing may lag behind a deletion, so the object itself is asked for.
     let newest = slots(objects).await?.pop();
     if let Some(newest) = newest
         && objects.get(&name(newest)).await?.is_none()
     {
         return Ok(false);
     }
+
     match journal.read(newest.unwrap_or_default().next(), 1).await {
         Err(JournalError::Trimmed { .. }) => Ok(false),
         read => read.map(|_| true),
     }
 }
 
-/// The positions of the shared checkpoints, oldest first.
+/// The slots of the shared checkpoints, oldest first.
 pub(super) async fn slots(objects: &dyn Objects) -> Result<Vec<Slot>, JournalError> {
     let listed = objects.list().await?;
     let mut kept: Vec<_> =
-        listed.iter().filter_map(|object| position_of(Path::new(&object.name))).collect();
+        listed.iter().filter_map(|object| slot_of(Path::new(&object.name))).collect();
     kept.sort_unstable();
     Ok(kept)
 }
 
+/// The name of the checkpoint at `slot`, both as a file and as an object.
 pub(super) fn name(slot: Slot) -> String {
     format!("{:020}{SUFFIX}", slot.0)
 }
 
+/// Reads a file piece by piece, as an upload asks for it.
 fn pieces(file: File) -> impl futures::Stream<Item = Result<Bytes, JournalError>> {
     stream::unfold(Some(file), |file| async move {
         let mut file = file?;

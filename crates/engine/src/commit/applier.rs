@@ -14,7 +14,7 @@ use state::{Command, Entry, Outcome, Reply, State};
 
 use super::backlog::is_compaction;
 use super::shared::Shared;
-use crate::checkpoint::{Checkpointer, Written};
+use crate::checkpoint::{Checkpointer, SaveError, Written};
 use crate::damage::Scrubber;
 use crate::entries::Stored;
 use crate::held_views::Tolerance;
@@ -261,7 +261,7 @@ impl Applier {
         self.checkpointer.follow(self.last, now);
     }
 
-    pub(super) fn checkpoint_finished(&mut self, result: Result<Written, String>) {
+    pub(super) fn checkpoint_finished(&mut self, result: Result<Written, SaveError>) {
         match result {
             Ok(Written { slot, bytes, took, sync, .. }) => {
                 assert!(slot <= self.state.slot(), "a checkpoint holds only applied entries");

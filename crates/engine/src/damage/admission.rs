@@ -1,4 +1,8 @@
 //! Keeps commands out of the journal that could not be applied because a value is damaged.
+//!
+//! Once a command is in the journal, every member and every replay must decide it in the same way.
+//! A member that cannot read the value may neither guess nor skip the command, so it would have to
+//! stop. Before the append, refusing costs only that one request.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -64,6 +68,7 @@ impl Admission {
         if view.sizes().on_disk == 0 {
             return Ok(None);
         }
+
         let reader = Reader { view, applied, spares: self.spares.clone() };
         if reader.is_cheap(&ranges) {
             return Ok(reader.read(&ranges, || false).err());
@@ -136,6 +141,7 @@ impl Reader {
         for (index, range) in ranges.iter().enumerate() {
             if range.is_point() {
                 self.view.get(&range.key).map_or(Ok(()), |kv| self.read_one(&kv))?;
+            // A transaction may compare the same range many times. It is read once.
             } else if !is_cancelled() && !ranges[..index].contains(range) {
                 self.read_range(range, &is_cancelled)?;
             }
@@ -166,6 +172,7 @@ impl Reader {
     }
 
     fn read_one(&self, kv: &KvRef<'_>) -> Result<(), DamagedValue> {
+        // Only a value on disk can be damaged.
         if matches!(kv.value, Value::InMemory(_)) {
             return Ok(());
         }

@@ -2,6 +2,10 @@
 //!
 //! A value is identified by its revision, and only a replay assigns revisions. So even one value
 //! takes a whole state.
+//!
+//! The state machine is deterministic, so a replay of the same history gives the same value at the
+//! same revision. What has to be guarded against is a replay of another history: of a journal on a
+//! state that it did not begin with, or of another timeline in the archive.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -62,6 +66,7 @@ impl Copies {
         // Enough for a second set of keys, and for temporary files that are not too many.
         let sizes = view.sizes();
         let memory = ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.on_disk / 32;
+
         // The copy goes as far as the value files, but no further: it could compact values that
         // `view` still has.
         let stored = StoredValues::of(view);
@@ -69,6 +74,8 @@ impl Copies {
         let copy = self.rebuild(None, newest.map(|kv| kv.mod_revision), Some(memory))?.view();
 
         *damaged = find_all();
+        // One value that cannot be healed does not keep the others from it. The first error is
+        // kept.
         let mut result = Ok(());
         for value in damaged {
             let Some(own) = view.record(value.at) else { continue };
@@ -87,11 +94,13 @@ impl Copies {
             OpenError::Io(format!("cannot list {}: {error}", self.folder.display()))
         })?;
         let mut older = listing.checkpoints;
-        let damaged = older.pop().and_then(|path| checkpoint::position_of(&path));
+        let damaged = older.pop().and_then(|path| checkpoint::slot_of(&path));
         // A crash can have left an older checkpoint, along with the entries after it.
         let base = older.pop();
 
         let state = self.rebuild(base.as_deref(), None, self.options.values.memory_limit)?;
+        // The damaged checkpoint proves that its slot was committed. A state from before it would
+        // silently lack acknowledged writes.
         if damaged.is_some_and(|damaged| state.slot() < damaged) {
             return Err(OpenError::Io("the journal ends before the checkpoint".to_owned()));
         }
@@ -120,8 +129,8 @@ impl Copies {
     }
 
     /// A state that has reached the revision `needed`, or else the end of the journal. The sources
-    /// are tried from the nearest on: the member's own checkpoint `base`, the journal and the
-    /// archive.
+    /// are tried from the nearest on: the member's own checkpoint `base`, the journal (from a
+    /// shared checkpoint, if there is one) and the archive.
     fn rebuild(
         &self,
         base: Option<&Path>,
@@ -167,11 +176,12 @@ impl Copies {
     }
 
     /// The state before the first entry of a single server, unless it is known to have been
-    /// restored.
+    /// restored. The journal of a restored store continues its checkpoint at slot 0, and would give
+    /// another state if it were replayed on an empty one.
     fn empty_state(&self) -> Result<State, OpenError> {
         let oldest =
             checkpoint::list(&self.folder).unwrap_or_default().checkpoints.into_iter().next();
-        if oldest.and_then(|path| checkpoint::position_of(&path)) == Some(Slot(0)) {
+        if oldest.and_then(|path| checkpoint::slot_of(&path)) == Some(Slot(0)) {
             return Err(OpenError::Io("the journal continues a restored store".to_owned()));
         }
         Ok(State::new())
@@ -183,6 +193,7 @@ impl Copies {
         Ok(checkpoint::load(path, &encryption, &mut values, &mut |_| {})?.state)
     }
 
+    /// Applies the journal's entries to `state`, up to the revision `needed` or else to their end.
     fn advance(
         &self,
         mut state: State,
@@ -195,6 +206,7 @@ impl Copies {
             if records.is_empty() {
                 break;
             }
+
             for record in records {
                 let entry = decode(record.slot, &record.body, self.options.level)?;
                 check_origin(&state, &entry)?;
@@ -205,6 +217,7 @@ impl Copies {
                     break;
                 }
             }
+
             while state.maintain(usize::MAX) {}
             values.make_room((&mut state).into())?;
         }

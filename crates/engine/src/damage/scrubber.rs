@@ -1,9 +1,14 @@
 //! The background check: finds damaged values before a client does, and has them healed.
+//!
+//! A value may go unread for months, while the copies from which it could be healed expire. So all
+//! files are read again and again, slowly. Jobs work on a pinned view, and the commit loop takes
+//! over their results, so nothing here is shared but [`FailedReads`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::Backoff;
 use encryption::Encryption;
 use state::{DamagedValue, ModRevision, Revision, StoredValues, Value, View};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -28,8 +33,17 @@ const RETRY_FACTOR: u32 = 4;
 
 /// The result of a job.
 enum Done {
-    Verified { bytes: u64, cost: u64, damaged: Vec<DamagedValue> },
-    Healed { readable: Vec<ModRevision>, error: Option<OpenError> },
+    Verified {
+        bytes: u64,
+        /// The bytes with [`READ_COST`] for each value, from which the next pause follows.
+        cost: u64,
+        damaged: Vec<DamagedValue>,
+    },
+    Healed {
+        /// The values that were damaged and can be read now, whether or not there was an error.
+        readable: Vec<ModRevision>,
+        error: Option<OpenError>,
+    },
 }
 
 /// A damaged value and the id of its file.
@@ -49,9 +63,11 @@ pub(crate) struct Scrubber {
     job_began: Duration,
     /// The files that the current pass has yet to read, the next one last.
     pass: Vec<u64>,
+    /// The earliest times for the next job of either kind.
     verify_at: Duration,
     heal_at: Duration,
-    retry: Duration,
+    retry: Backoff,
+    /// The damaged values that are known, and that a request can still ask for.
     found: BTreeMap<ModRevision, Found>,
     /// The compacted revision up to which `found` has been cleared.
     compacted: Revision,
@@ -76,7 +92,7 @@ impl Scrubber {
             pass: Vec::new(),
             verify_at: Duration::ZERO,
             heal_at: Duration::ZERO,
-            retry: MIN_RETRY,
+            retry: Backoff::new(MIN_RETRY, MAX_RETRY),
             found: BTreeMap::new(),
             compacted: Revision::NEVER_COMPACTED,
             report: DamageReport::default(),
@@ -122,14 +138,17 @@ impl Scrubber {
         self.verify_at = self.verify_at.max(now + pause);
     }
 
+    /// Takes over the damage that a job has found.
     fn add(&mut self, view: &View, damaged: Vec<DamagedValue>, now: Duration) {
         let mut new = 0;
         for value in damaged {
+            // The job had an older view. A value that was compacted since is no longer a loss.
             let place = StoredValues::of(view).retained(value.at).map(|kv| kv.value);
             let Some(Value::OnDisk { file, .. }) = place else { continue };
             if self.found.contains_key(&value.at) {
                 continue;
             }
+
             new += 1;
             if new <= DamageReport::MAX_NAMED {
                 let key = value.key.escape_ascii();
@@ -143,9 +162,10 @@ impl Scrubber {
             let count = new - DamageReport::MAX_NAMED;
             tracing::error!(count, "more values are damaged; `meridian salvage` lists all");
         }
+        // New damage may have a copy even if the earlier has none, so it does not wait.
         if new > 0 {
             self.heal_at = now;
-            self.retry = MIN_RETRY;
+            self.retry.reset();
         }
     }
 
@@ -158,15 +178,15 @@ impl Scrubber {
             tracing::info!(values = readable.len(), "healed damaged values");
         }
 
-        self.heal_at = now + self.retry.max(now.saturating_sub(self.job_began) * RETRY_FACTOR);
-        self.retry = MAX_RETRY.min(self.retry * 2);
+        let took = now.saturating_sub(self.job_began);
+        self.heal_at = now + self.retry.next_pause().max(took * RETRY_FACTOR);
         self.report.no_copy = error.map(|error| error.to_string());
         if let Some(error) = &self.report.no_copy {
             tracing::warn!(
                 values = self.found.len(),
                 error,
-                remedy = "make the copy reachable and leave room for it; if a single server has no \
-                          copy, stop it and run `meridian salvage DATA-DIR --yes`",
+                remedy = "make the copy reachable and leave room for it; if a single server has \
+                          no copy, stop it and run `meridian salvage DATA-DIR --yes`",
                 "cannot fetch a good copy of damaged values"
             );
         }
@@ -225,6 +245,7 @@ impl Scrubber {
         }
     }
 
+    /// The next file of the current pass, or the first of a new one.
     fn next_file(&mut self, view: &View, now: Duration) -> Option<u64> {
         if self.pass.is_empty() {
             self.pass.extend(StoredValues::of(view).files());
@@ -285,12 +306,14 @@ impl Verifier {
                 }
             }
             // The failures of this very job have made the file a suspect, so this comes after the
-            // reads.
+            // reads. Otherwise a damaged file would be read again without end.
             self.failed.examined(file);
 
+            // The keys of a file are read only at a start. Damage to them has to be found while
+            // they are still in memory, from where a rewrite can save them.
             if stored.files().any(|current| current == file)
                 && let Some(fault) = self.folder.verify_ends(file, &self.encryption)
-                && self.failed.mark_frail(file)
+                && self.failed.note_frail(file)
             {
                 let fault = fault.to_string();
                 let cause = without_remedy(&fault);
@@ -300,6 +323,7 @@ impl Verifier {
         Done::Verified { bytes, cost, damaged }
     }
 
+    /// Tries to heal `damaged`, and finds out what has come of it by reading the values again.
     fn heal(&self, copies: &Copies, view: &View, mut damaged: Vec<DamagedValue>) -> Done {
         let is_readable = |at| view.record(at).is_some_and(|kv| kv.read_value().is_ok());
         let mut all: BTreeSet<ModRevision> = damaged.iter().map(|value| value.at).collect();

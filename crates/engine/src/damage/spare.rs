@@ -1,9 +1,10 @@
 //! Spare copies of the values on disk that commands since the last checkpoint depend on.
 //!
-//! A replay has to decide those commands again. A member with a file journal has no other copy of
-//! the values, so it appends them to a file beside its checkpoints. The files are not synced: a
-//! missing copy does harm only if the value is damaged as well. A record, with little-endian
-//! numbers:
+//! A replay has to decide those commands again, and must come to the same outcome as the first
+//! time. If the value was damaged in between, it can only stop. A member with a file journal has no
+//! other copy of the values, so it appends them to a file beside its checkpoints. The files are not
+//! synced: a missing copy does harm only if the value is damaged as well. A record, with
+//! little-endian numbers:
 //!
 //! ```text
 //! 4, 4    length and CRC-32C of the rest
@@ -41,21 +42,29 @@ pub(crate) struct Spares {
 struct Files {
     /// The file that takes new copies. Each start and each checkpoint begins another.
     current: Option<Current>,
-    /// The earlier files, each with the slot that was applied when it got its last copy.
-    closed: Vec<(PathBuf, Slot)>,
+    /// The earlier files.
+    closed: Vec<Closed>,
+}
+
+struct Closed {
+    path: PathBuf,
+    /// The slot that was applied when the file got its last copy.
+    applied: Slot,
 }
 
 struct Current {
     path: PathBuf,
     bytes: usize,
+    /// The values that have a copy in this file.
     kept: BTreeSet<ModRevision>,
+    /// As [`Closed::applied`].
     applied: Slot,
 }
 
 impl Spares {
     /// Takes over the files of earlier runs, for a member that has recovered up to `applied`.
     pub(crate) fn new(folder: &Path, encryption: Encryption, applied: Slot) -> Self {
-        let closed = list(folder).into_iter().map(|path| (path, applied)).collect();
+        let closed = list(folder).into_iter().map(|path| Closed { path, applied }).collect();
         let files = Mutex::new(Files { current: None, closed });
         Self { folder: folder.to_owned(), encryption, files }
     }
@@ -69,6 +78,9 @@ impl Spares {
             kept: BTreeSet::new(),
             applied,
         });
+
+        // This is noted even if the value has a copy already, because the new command needs that
+        // copy for longer.
         current.applied = current.applied.max(applied);
         if current.kept.contains(&kv.at()) {
             return;
@@ -91,8 +103,11 @@ impl Spares {
     pub(crate) fn checkpointed(&self, slot: Slot) {
         let mut files = self.files.lock();
         let current = files.current.take();
-        files.closed.extend(current.map(|current| (current.path, current.applied)));
-        for (path, _) in files.closed.extract_if(.., |(_, applied)| *applied < slot) {
+        files.closed.extend(current.map(|Current { path, applied, .. }| Closed { path, applied }));
+
+        // A command gets a slot after the one that was applied when its copy was made, so a
+        // checkpoint at that very slot does not include it yet.
+        for Closed { path, .. } in files.closed.extract_if(.., |closed| closed.applied < slot) {
             // After the next start, the removal is tried again.
             drop(fs::remove_file(path));
         }
@@ -101,6 +116,7 @@ impl Spares {
 
 /// An intact spare copy.
 pub struct Spare {
+    /// The revision of the value that it is a copy of.
     pub at: ModRevision,
     key: Bytes,
     value: Bytes,

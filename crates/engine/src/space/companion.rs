@@ -43,7 +43,11 @@ pub(crate) fn write(reserve: &Reserve, file: &Path, bytes: &[u8]) {
     options.write(true).create(true).truncate(true).mode(0o600);
     let written = options.open(&path).and_then(|mut companion| companion.write_all(bytes));
     if let Err(error) = &written {
-        tracing::warn!(file = %path.display(), %error, "cannot write a file that guards against damage");
+        tracing::warn!(
+            file = %path.display(),
+            %error,
+            "cannot write a file that guards against damage"
+        );
     }
 
     // Another thread may have removed `file` meanwhile. Its keys must not stay behind.

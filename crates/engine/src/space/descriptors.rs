@@ -22,6 +22,7 @@ const RETRY: Duration = Duration::from_millis(20);
 /// How long it waits in all.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// The table of this process.
 pub(super) static TABLE: Table = Table::new(usize::MAX, |path| File::open(path));
 
 /// Sets how many value files this process keeps open. Until it is called there is no limit.
@@ -34,7 +35,9 @@ pub(super) struct Table(Mutex<Files>);
 
 struct Files {
     limit: usize,
+    /// [`File::open`], unless a test makes it fail.
     open_file: fn(&Path) -> io::Result<File>,
+    /// Every file that has a [`Descriptor`], open or not.
     by_path: BTreeMap<PathBuf, Vec<Arc<Entry>>>,
     /// The open files that may be closed, the next candidate first.
     closable: VecDeque<Arc<Entry>>,
@@ -46,6 +49,7 @@ struct Entry {
     path: PathBuf,
     /// Changes only under the table's lock. A read in progress has its own reference.
     file: RwLock<Option<Arc<File>>>,
+    /// Set by each read, and cleared when the file is considered for closing.
     was_read: AtomicBool,
 }
 
@@ -89,8 +93,9 @@ impl Table {
         self.0.lock().by_path.contains_key(path)
     }
 
-    /// Keeps the file open for as long as it has readers, so that it can be removed. False if such
-    /// files have used up their half of the limit, or if it cannot be opened.
+    /// Keeps the file open for as long as it has readers, so that it can be removed: without its
+    /// name it could not be opened again. False if such files have used up their half of the limit,
+    /// or if it cannot be opened.
     pub(super) fn keep_open(&self, path: &Path) -> bool {
         let mut files = self.0.lock();
         for entry in files.by_path.get(path).cloned().unwrap_or_default() {
@@ -105,10 +110,13 @@ impl Table {
 }
 
 impl Files {
+    /// Opens the file, closing others if the process has no descriptor left.
     fn open(&mut self, entry: &Arc<Entry>) -> io::Result<Arc<File>> {
+        // Another thread may have opened it while this one waited for the table's lock.
         if let Some(file) = entry.file.read().clone() {
             return Ok(file);
         }
+
         let file = loop {
             match (self.open_file)(&entry.path) {
                 Err(error) if lacks_descriptors(&error) && self.close_one() => {}
@@ -120,6 +128,7 @@ impl Files {
         Ok(file)
     }
 
+    /// Counts an open file, and closes others to stay within the limit.
     fn opened(&mut self, entry: &Arc<Entry>) {
         while self.closable.len() + self.kept.len() >= self.limit && self.close_one() {}
         self.closable.push_back(Arc::clone(entry));
@@ -148,9 +157,11 @@ impl Descriptor {
 
     /// The open file. Does not wait for a descriptor.
     pub(crate) fn try_get(&self) -> io::Result<Arc<File>> {
+        // Reads on many threads would contend for the flag if each of them wrote it.
         if !self.entry.was_read.load(Relaxed) {
             self.entry.was_read.store(true, Relaxed);
         }
+
         if let Some(file) = self.entry.file.read().clone() {
             return Ok(file);
         }

@@ -41,7 +41,8 @@ impl ReservedFile {
         Ok(Self { file, reserve: reserve.clone(), purpose })
     }
 
-    /// Cuts off the room that was not needed. Call before the last sync.
+    /// Cuts off the room that was not needed. Call it before the last sync, or a crash could leave
+    /// a file that goes on after its content.
     pub(crate) fn end(&mut self) -> io::Result<()> {
         if !self.reserve.is_enabled() {
             return Ok(());

@@ -23,6 +23,7 @@ pub(crate) struct Keeper {
     /// What the last job was asked to hold.
     asked: Needs,
     next_look: Duration,
+    /// The shortage that the log has last told of.
     logged: Option<Shortage>,
 }
 
@@ -52,11 +53,15 @@ impl Keeper {
         if self.job.as_mut().is_some_and(|job| job.try_recv() == Err(TryRecvError::Empty)) {
             return;
         }
+
         self.job = None;
 
         let shortage = self.reserve.shortage();
         self.log_change(shortage);
+
         let mut is_due = self.reserve.is_enabled() && plan::should_resize(self.asked, needs);
+        // A change of size is followed at once. The other reasons last for a while or take a system
+        // call to find, so they are looked at only now and then.
         if now >= self.next_look {
             self.next_look = now + LOOK_INTERVAL;
             is_due |= shortage.is_some()
@@ -70,6 +75,7 @@ impl Keeper {
     }
 
     fn begin(&mut self, needs: Needs) {
+        // The job has no result. Dropping the sender tells that it has ended, even by a panic.
         let (done, job) = oneshot::channel::<()>();
         self.asked = needs;
         self.job = Some(job);

@@ -53,7 +53,8 @@ pub(crate) struct Trade {
 }
 
 impl Trade {
-    /// True if the checkpoint is worth its piece of the reserve.
+    /// True if the checkpoint is worth its piece of the reserve: it lets value files go, gives the
+    /// journal its next piece, or frees clearly more than it takes.
     pub(crate) fn pays(self) -> bool {
         let freed = self.last_checkpoint + self.journal.unwrap_or(0);
         self.replaced > 0
@@ -76,6 +77,7 @@ pub(crate) fn sparsest_file(
     usable: impl Fn(u64) -> bool,
 ) -> Option<Range<usize>> {
     let pays = |segment: &SegmentUsage| {
+        // A quarter is dead, as for any rewrite, or a sixteenth if that is enough bytes.
         let is_sparse = segment.dead * 3 >= segment.live
             || (segment.dead * 15 >= segment.live && segment.dead >= MIN_GAIN);
         is_sparse && segment.dead > 0 && segment.file.is_some_and(&usable)

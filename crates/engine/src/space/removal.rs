@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use super::companion;
 use super::descriptors::TABLE;
 
-/// Removes a file that nobody reads, and its companion. Neither need exist.
+/// Removes a file that nobody reads, and its companion. Neither need exist. A file that becomes
+/// part of the reserve is overwritten, so one with readers must go through [`Retired`].
 pub(crate) fn remove(reserve: &Reserve, path: &Path) -> io::Result<()> {
     if reserve.recycle(path) { companion::remove(path) } else { unlink(path) }
 }
@@ -40,24 +41,33 @@ impl Retired {
         if !TABLE.has_readers(path) {
             return remove(&self.reserve, path);
         }
-        // A file without a name cannot become part of the reserve.
+
+        // An open file stays readable without its name, so it can go at once. On a full disk it
+        // waits instead, because a file without a name cannot become part of the reserve.
         if !self.reserve.is_disk_full() && TABLE.keep_open(path) {
             return unlink(path);
         }
+
         self.waiting.lock().push(path.to_owned());
         Ok(())
     }
 
+    /// True if a waiting file has lost its last reader.
     pub(super) fn has_unread(&self) -> bool {
         self.waiting.lock().iter().any(|path| !TABLE.has_readers(path))
     }
 
+    /// Removes those files.
     pub(super) fn remove_unread(&self) {
         let unread: Vec<_> =
             self.waiting.lock().extract_if(.., |path| !TABLE.has_readers(path)).collect();
         for path in unread {
             if let Err(error) = remove(&self.reserve, &path) {
-                tracing::warn!(file = %path.display(), %error, "cannot remove an unused value file");
+                tracing::warn!(
+                    file = %path.display(),
+                    %error,
+                    "cannot remove an unused value file"
+                );
             }
         }
     }

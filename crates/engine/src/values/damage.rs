@@ -101,7 +101,8 @@ impl FailedReads {
         self.files.lock().suspect.remove(&file);
     }
 
-    /// Forgets the failures of all examined files but those in `damaged`.
+    /// Forgets the failures of all examined files but those in `damaged`. A file that has become a
+    /// suspect meanwhile keeps its failures, since `damaged` cannot know of them yet.
     pub(crate) fn keep_only(&self, damaged: &BTreeSet<u64>) {
         let mut files = self.files.lock();
         let Files { failed, suspect, .. } = &mut *files;
@@ -119,20 +120,20 @@ impl FailedReads {
 
     /// Has a file rewritten while its keys are still known. Returns false if that was requested
     /// before.
-    pub(crate) fn mark_frail(&self, file: u64) -> bool {
+    pub(crate) fn note_frail(&self, file: u64) -> bool {
         self.files.lock().frail.insert(file)
     }
 
     /// Notes that a file was loaded without any keys of its own. Its values are verified first, and
     /// then it is rewritten.
-    pub(super) fn mark_broken(&self, file: u64, fault: &str) {
+    pub(super) fn note_broken(&self, file: u64, fault: &str) {
         let mut files = self.files.lock();
         files.broken.insert(file, fault.to_owned());
         files.frail.insert(file);
         files.suspect.insert(file);
     }
 
-    /// The files of [`FailedReads::mark_broken`], each with its fault.
+    /// The files of [`FailedReads::note_broken`], each with its fault.
     pub fn broken(&self) -> BTreeMap<u64, String> {
         self.files.lock().broken.clone()
     }
@@ -144,6 +145,8 @@ impl FailedReads {
         self.files.lock().failed.get(&file.id()).is_some_and(|offsets| offsets.contains(&offset))
     }
 
+    /// True if the file's header or key table is damaged on disk, so that it is due to be
+    /// rewritten.
     pub fn is_frail(&self, file: u64) -> bool {
         self.files.lock().frail.contains(&file)
     }
@@ -152,15 +155,15 @@ impl FailedReads {
     /// damage again.
     fn save(&self, files: &Files) {
         let Some(folder) = &self.folder else { return };
-        let marker = folder.join(DAMAGED);
+        let list = folder.join(DAMAGED);
         let paths: Vec<PathBuf> =
             files.failed.keys().map(|file| format::path_of(folder, *file)).collect();
 
         let saved = if paths.is_empty() {
-            fs::remove_file(&marker)
+            fs::remove_file(&list)
         } else {
             let line = |path: &PathBuf| format!("a read of {} has failed\n", path.display());
-            fs::write(&marker, paths.iter().map(line).collect::<String>())
+            fs::write(&list, paths.iter().map(line).collect::<String>())
         };
         if let Err(error) = saved
             && error.kind() != io::ErrorKind::NotFound

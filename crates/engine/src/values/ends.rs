@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use encryption::Encryption;
+use encryption::{Encryption, ValueOpener};
 use journal::JournalError;
 use rustix::fs::{Advice, fadvise};
 
@@ -96,7 +96,7 @@ impl EndsReader<'_> {
             let mut tail = vec![0; (size - from) as usize];
             file.read_exact_at(&mut tail, from).ok()?;
 
-            // A key or a value may look like the mark. Only the real one leads to a block with a
+            // A key or a value may look like its magic. Only the real one leads to a block with a
             // valid checksum.
             let found = (0..tail.len()).rev().find_map(|at| {
                 let (table, start) = format::parse_second_copy(&tail[at..])?;
@@ -131,7 +131,7 @@ impl EndsReader<'_> {
         let header = format::encryption_header(start)
             .ok_or_else(|| self.damaged(&"it does not begin like a value file"))?;
         let opened = self.encryption.open_values(self.id, header);
-        let (key, cipher) = opened.map_err(|error| match error {
+        let ValueOpener { key, cipher } = opened.map_err(|error| match error {
             encryption::Error::Damaged(what) => self.damaged(&what),
             encryption::Error::Key(why) => {
                 let text = format!("cannot read {}: {why}", self.path.display());

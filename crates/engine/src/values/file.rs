@@ -39,7 +39,11 @@ pub(super) struct FileInfo {
     pub(super) named: Named,
 }
 
-/// Tells whether a checkpoint on the disk may name a value file. Clones share the answer.
+/// Tells whether a checkpoint on the disk may name a value file. Clones share the answer, so the
+/// checkpoint's thread can set it.
+///
+/// It is set when in doubt. On a full disk, a replaced file without it is removed even though no
+/// new checkpoint could be written.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Named(Arc<AtomicBool>);
 
@@ -60,6 +64,7 @@ pub(super) struct OpenFile {
     file: Descriptor,
     codec: BlockCodec,
     damage: FailedReads,
+    /// A read has failed since the last repair.
     is_suspect: AtomicBool,
     prefetches_left: AtomicU32,
 }
@@ -99,19 +104,21 @@ impl OpenFile {
                 let fault = fault.to_string();
                 let cause = without_remedy(&fault);
                 tracing::warn!(cause, "using the second copy of a value file's keys");
-                damage.mark_frail(id);
+                damage.note_frail(id);
             }
             Source::Companion(fault) => {
                 let fault = fault.to_string();
                 let cause = without_remedy(&fault);
                 tracing::warn!(cause, "using the copy of a value file's keys that is beside it");
-                damage.mark_broken(id, cause);
+                damage.note_broken(id, cause);
             }
         }
 
         let malformed = |error| OpenError::Checkpoint(format!("{}: {error}", path.display()));
         let opened = Self::new(path.clone(), file, codec, damage);
         let table = KeyTable::decode(&table, Arc::new(opened)).map_err(malformed)?;
+
+        // The file is loaded because a checkpoint names it.
         let named = Named::default();
         named.set();
         Ok((FileInfo { id, bytes, key, named }, table))
@@ -123,7 +130,7 @@ impl OpenFile {
     }
 
     /// Reads from the page cache if possible. Otherwise the other tasks of this thread move to
-    /// another one first.
+    /// another one first, so that a wait for the disk delays only this request.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let file = self.file.get()?;
         match preadv2(&*file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
@@ -132,6 +139,7 @@ impl OpenFile {
             // The file system cannot tell.
             Err(_) => return file.read_exact_at(into, offset),
         }
+
         let mut read = || file.read_exact_at(into, offset);
         match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
             Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
@@ -182,6 +190,7 @@ impl ValueFile for OpenFile {
         {
             return;
         }
+
         let Ok(file) = self.file.try_get() else { return };
         let end = u64::from(bytes.end) + self.codec.overhead() as u64;
         for offset in (u64::from(bytes.start)..end).step_by(PREFETCH_STEP) {

@@ -29,7 +29,7 @@ pub struct ValueFolder {
     pub(super) options: ValueOptions,
     /// The files that the state refers to.
     pub(super) files: BTreeMap<u64, FileInfo>,
-    /// The files that only the last checkpoint still needs.
+    /// The files that only the last checkpoint still needs, in the order of their replacement.
     pub(super) replaced: Vec<FileInfo>,
     /// The folder may have files of an earlier run that no checkpoint names.
     has_orphans: bool,
@@ -92,6 +92,7 @@ impl ValueFolder {
         Self::scratch(folder, self.options.memory_limit)
     }
 
+    /// The record of failed reads that all files of this state report to.
     pub const fn failed_reads(&self) -> &FailedReads {
         &self.destination.damage
     }
@@ -109,6 +110,7 @@ impl ValueFolder {
         if !self.options.on_disk {
             return None;
         }
+
         let path = format::path_of(&self.destination.folder, id);
         let ends = match (EndsReader { path: &path, id, encryption }).read() {
             Ok((_, ends)) => ends,
@@ -119,7 +121,6 @@ impl ValueFolder {
         if let Source::Second(fault) | Source::Companion(fault) = ends.source {
             return Some(fault);
         }
-
         let expected = ends.companion();
         if companion::read(&path).is_none_or(|found| found != expected) {
             companion::write(self.reserve(), &path, &expected);
@@ -159,6 +160,7 @@ impl ValueFolder {
                 })
                 .collect()
         });
+
         let (files, tables): (Vec<_>, _) = loaded?.into_iter().unzip();
         self.files.extend(files.into_iter().map(|file| (file.id, file)));
         Ok(tables)
@@ -171,20 +173,25 @@ impl ValueFolder {
     /// If a file cannot be written.
     pub fn make_room(&mut self, mut layout: Layout<'_>) -> Result<(), OpenError> {
         while let Some(budget) = self.exhausted(layout.sizes()) {
+            // Orphans take the space that the new file may need.
             self.remove_orphans()?;
             let moved = layout.begin_move(budget.oldest_in_memory(&layout.segments()));
             // It replaces a file of the last run, whose space has just gone to the reserve.
             let written = self.destination.write(&moved, Purpose::Rewrite);
             if written.is_err() && self.reserve().is_disk_full() {
-                // Only a member that starts can delete anything.
+                // The start goes on, because only a running member can delete anything.
                 tracing::warn!("the disk is full; values stay in memory beyond the limit");
                 layout.cancel_move();
                 self.is_out_of_room = true;
                 break;
             }
+
             let written = written.map_err(|error| {
                 let folder = self.destination.folder.display();
-                OpenError::Io(format!("the values do not fit into memory and cannot be written to {folder}: {error}; make room there"))
+                OpenError::Io(format!(
+                    "the values do not fit into memory and cannot be written to {folder}: {error}; \
+                     make room there"
+                ))
             })?;
             self.install(&mut layout, &moved, written);
         }
@@ -206,16 +213,20 @@ impl ValueFolder {
         layout.map_or(Ok(()), |layout| self.make_room(layout))
     }
 
+    /// The budget, if values have to move to disk before more of the state is loaded.
     fn exhausted(&self, sizes: Sizes) -> Option<Budget> {
+        // Without a limit, the machine's memory is one: a store that is larger must still load.
         let memory_limit = self.options.memory_limit.or(Some(*machine::MEMORY));
         let budget = Budget::new(&ValueOptions { memory_limit, ..self.options }, sizes);
         (self.options.on_disk && !self.is_out_of_room && budget.is_exhausted()).then_some(budget)
     }
 
-    /// Puts a new file into the state, and retires those that it replaces.
+    /// Puts a new file into the state, and sets aside those that it replaces. They are not removed
+    /// here: the last checkpoint names them, and a crash before the next one needs them.
     pub(super) fn install(&mut self, layout: &mut Layout<'_>, moved: &Move, written: NewFile) {
         let (file, table) = written.unzip();
         layout.finish_move(moved, table);
+
         let needed: BTreeSet<u64> =
             layout.segments().iter().filter_map(|segment| segment.file).collect();
         self.replaced
@@ -223,12 +234,17 @@ impl ValueFolder {
         self.files.extend(file.map(|file| (file.id, file)));
     }
 
-    /// Removes the files of an earlier run that the loaded checkpoint does not name.
+    /// Removes the files of an earlier run that the loaded checkpoint does not name. Only the first
+    /// call does anything.
+    ///
+    /// Call it only once `files` has all that the checkpoint names, or for a full checkpoint, which
+    /// names none.
     pub(crate) fn remove_orphans(&mut self) -> Result<(), OpenError> {
         let folder = &self.destination.folder;
         if !std::mem::take(&mut self.has_orphans) || !folder.exists() {
             return Ok(());
         }
+
         let remove = || -> io::Result<()> {
             let paths = RealDisk.list(folder)?.into_iter().map(|name| folder.join(name));
             let orphans: BTreeSet<_> = paths
@@ -236,8 +252,9 @@ impl ValueFolder {
                 .filter(|path| format::id_of(path).is_some_and(|id| !self.files.contains_key(&id)))
                 .collect();
             if !orphans.is_empty() {
-                // If the loaded checkpoint's name is not durable yet, an older one may still need
-                // them.
+                // The last run may have ended between the rename of the loaded checkpoint and the
+                // sync of the folder. A power loss could then still bring back an older one, which
+                // needs these files.
                 RealDisk.sync_dir(folder)?;
             }
             orphans.iter().try_for_each(|path| space::remove(self.reserve(), path))

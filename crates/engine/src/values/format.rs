@@ -4,13 +4,15 @@
 //! 8       MRDNVAL1
 //! 4, …    length of the encryption header, and the header; 0 for clear text
 //! …       a block for each value
-//! …       the second copy: a block with the key table, MRDNVAL2, that block's offset (4), and the first two rows again
+//! …       the second copy: a block with the key table, MRDNVAL2, that block's offset (4),
+//!         and the first two rows again
 //! …       a block with the key table
 //! 4       offset of the key table
 //! ```
 //!
 //! A block is its content and a CRC-32C, or its ciphertext and tag. Both cover the file's id and
-//! the block's offset. Nothing refers to the second copy, and files of earlier versions have none.
+//! the block's offset, so an intact block that a disk has written to the wrong place is refused
+//! too. Nothing refers to the second copy, and files of earlier versions have none.
 //!
 //! The companion `<id>.keys` has a third copy, for a file that is missing or cut off: MRDNVAL2, the
 //! offset of the last key table (4), the first two rows, and the block with that table.
@@ -26,6 +28,7 @@ const SUFFIX: &str = ".values";
 pub(super) const MAX_START: usize = 132 << 10;
 pub(super) const TRAILER: usize = 4;
 
+/// The path of the value file `id` in `folder`.
 pub fn path_of(folder: &Path, id: u64) -> PathBuf {
     folder.join(format!("{id:016x}{SUFFIX}"))
 }
@@ -84,6 +87,7 @@ impl BlockCodec {
         if self.cipher.is_some() { ValueCipher::OVERHEAD } else { size_of::<u32>() }
     }
 
+    /// Appends the block for `content` at `offset` of the file to `out`.
     pub(super) fn encode(&self, offset: u32, content: &[u8], out: &mut Vec<u8>) {
         if let Some(cipher) = &self.cipher {
             return cipher.seal(offset, content, out);
@@ -92,7 +96,8 @@ impl BlockCodec {
         out.extend_from_slice(&self.checksum(offset, content));
     }
 
-    /// The content of a block; `None` if it was changed or belongs elsewhere.
+    /// The content of a block; `None` if it was changed or belongs elsewhere. Every read from a
+    /// value file passes through here, which is why a damaged value is never served.
     pub(super) fn decode(&self, offset: u32, mut block: Vec<u8>) -> Option<Vec<u8>> {
         let length = block.len().checked_sub(self.overhead())?;
         let is_intact = match &self.cipher {

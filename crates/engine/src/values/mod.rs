@@ -1,9 +1,27 @@
 //! Keeps the values of a large store on disk.
 //!
-//! Keys and the newest values are in memory. `plan` decides which segments go to a new value file,
-//! `mover` has `writer` write it beside the commit loop, and `file` reads it. A value file counts
-//! once a checkpoint names it, and is removed after the first checkpoint that no longer does; until
-//! then the journal has everything.
+//! Keys and the newest values are in memory. A *move* copies the live records of some segments of
+//! the history to a new value file: from memory to make room, or from older files to drop their
+//! dead values or their old encryption key. `plan` decides which segments go, `mover` has `writer`
+//! write the file beside the commit loop, and `file` reads it. Where a value lies is each member's
+//! own affair, and changes neither a response nor the digest.
+//!
+//! # The life of a value file
+//!
+//! 1. **Written.** It gets a random name, and is synced with its folder before the state learns of
+//!    it. So any checkpoint that names it can rely on it. After that, only a repair writes to it.
+//! 2. **In use.** The state reads from it, but recovery does not need it yet: the last checkpoint
+//!    and the journal still have everything. After a crash it is an *orphan*, which the next start
+//!    removes.
+//! 3. **Named.** A checkpoint names it, and the journal is trimmed. It may now be the only copy of
+//!    its values.
+//! 4. **Replaced.** A later move has taken its live records. The state no longer needs it, but the
+//!    newest checkpoint does, so it stays.
+//! 5. **Retired.** A checkpoint that does not name it is durable, and it is removed. A view that
+//!    was pinned earlier can still read it (`space::Retired`).
+//!
+//! `ends` and `format` have the bytes, `damage` records failed reads, and `shares` and `machine`
+//! divide the memory.
 
 mod damage;
 mod ends;

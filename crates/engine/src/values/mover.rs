@@ -1,4 +1,8 @@
 //! Runs one move at a time beside the commit loop.
+//!
+//! A move pins its segments, and a thread writes them while entries go on being applied. The commit
+//! loop puts the file into the state only when it is durable. A move that fails changes nothing:
+//! the values stay where they were.
 
 use std::io;
 use std::ops::Range;
@@ -28,7 +32,13 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 const MIN_REPLACED: u64 = 8 << 20;
 
 /// The result of the job that writes a file.
-pub(crate) struct MoveResult(Result<(Move, NewFile), WriteError>);
+pub(crate) struct MoveResult(Result<Moved, WriteError>);
+
+/// A move whose file is durable.
+struct Moved {
+    pinned: Move,
+    file: NewFile,
+}
 
 /// Moves values from memory to disk, and rewrites files with many dead values or an old encryption
 /// key. The commit loop owns it.
@@ -77,6 +87,8 @@ impl Mover {
         let budget = self.budget(state.sizes());
         if budget.excess() == 0 {
             self.progress = None;
+        // On a full disk the values stay in memory: this file would free no space, and so gets none
+        // of the reserve.
         } else if self.is_ready(now) && !self.folder.reserve().is_disk_full() {
             let begin = || ProgressLog::new("moving values to disk", budget.excess());
             self.progress.get_or_insert_with(begin).update(budget.excess());
@@ -87,15 +99,20 @@ impl Mover {
 
     /// Starts to rewrite files if any are due. Looks at every file.
     pub(crate) fn rewrite_files(&mut self, state: &mut State, now: Duration) {
-        let (sizes, key) = (state.sizes(), self.encryption.write_key());
+        let sizes = state.sizes();
+        let key = self.encryption.write_key();
         let files = &self.folder.files;
         let failed = self.folder.failed_reads();
         let is_outdated = |id| files[&id].key != key.name() || failed.is_frail(id);
+
         // A damaged file counts too: it cannot be rewritten, and the store cannot start without its
         // key.
         let outdated = files.values().filter(|file| file.key != key.name());
         self.encryption.set_values_to_rewrite(outdated.map(|file| file.bytes).sum());
         self.largest_file = files.values().map(|file| file.bytes).max().unwrap_or(0);
+
+        // A compaction under way is still turning live records into dead ones, which a rewrite
+        // would copy for nothing.
         if !self.folder.options.on_disk || state.needs_maintenance() {
             return;
         }
@@ -103,11 +120,16 @@ impl Mover {
             return self.free_disk(Layout::from(state), now);
         }
 
+        // A file with a damaged value is left alone until that is healed or compacted away, because
+        // the move would fail at it.
         let layout = Layout::from(state);
         let is_usable = |id| !failed.has_failed(id);
         let run = self.budget(sizes).files_to_rewrite(&layout.segments(), is_usable, is_outdated);
         self.rewrite_due = run.is_some();
-        if let Some(run) = run.filter(|_| self.is_ready(now) && !self.waits_for_removal(sizes)) {
+        if let Some(run) = run
+            && self.is_ready(now)
+            && !self.waits_for_removal(sizes)
+        {
             self.begin(run, layout, Purpose::Rewrite);
         }
     }
@@ -141,13 +163,14 @@ impl Mover {
     }
 
     fn begin(&mut self, run: Range<usize>, mut layout: Layout<'_>, purpose: Purpose) {
-        let (moved, destination) = (layout.begin_move(run), self.folder.destination.clone());
+        let pinned = layout.begin_move(run);
+        let destination = self.folder.destination.clone();
         let (done, job) = oneshot::channel();
         self.job = Some(job);
+
         let work = move || {
-            drop(
-                done.send(MoveResult(destination.write(&moved, purpose).map(|file| (moved, file)))),
-            )
+            let written = destination.write(&pinned, purpose);
+            drop(done.send(MoveResult(written.map(|file| Moved { pinned, file }))));
         };
         // A failed spawn drops `done`, which fails the job.
         if let Err(error) = self.spawner.run("values", Box::new(work)) {
@@ -167,16 +190,20 @@ impl Mover {
     pub(crate) fn complete(&mut self, state: &mut State, result: MoveResult, now: Duration) {
         let mut layout = Layout::from(state);
         match result.0 {
-            Ok((moved, file)) => {
+            Ok(Moved { pinned, file }) => {
                 self.retry_at = None;
-                return self.folder.install(&mut layout, &moved, file);
+                return self.folder.install(&mut layout, &pinned, file);
             }
             Err(WriteError::Source(error)) => {
                 tracing::warn!(error, "cannot rewrite a value file until its damage is gone");
             }
             Err(WriteError::Io(error)) => {
                 let folder = self.folder.destination.folder.display();
-                tracing::error!(%folder, %error, "cannot write a value file; values stay in memory until there is room");
+                tracing::error!(
+                    %folder,
+                    %error,
+                    "cannot write a value file; values stay in memory until there is room"
+                );
                 self.retry_at = Some(now + RETRY);
             }
         }
@@ -212,7 +239,8 @@ impl Mover {
         self.replaced_bytes() >= MIN_REPLACED.max(sizes.on_disk / 8)
     }
 
-    /// The files that a checkpoint of the current state may remove once it is durable.
+    /// The files that a checkpoint of the current state may remove once it is durable, and no
+    /// sooner: until then recovery would load the previous one, which names them.
     pub(crate) fn replaced(&self) -> Vec<PathBuf> {
         self.folder
             .replaced
@@ -228,12 +256,13 @@ impl Mover {
         files.map(|file| format::path_of(&self.folder.destination.folder, file.id)).collect()
     }
 
-    /// The marks of the files that a checkpoint of the current state names.
+    /// The flags of the files that a checkpoint of the current state names.
     pub(crate) fn to_name(&self) -> Vec<Named> {
         self.folder.files.values().map(|file| file.named.clone()).collect()
     }
 
-    /// Forgets the first `count` of [`Mover::replaced`].
+    /// Forgets the first `count` of [`Mover::replaced`], which a checkpoint has removed. Those that
+    /// were replaced while it was written come after them, and stay.
     pub(crate) fn removed(&mut self, count: usize) {
         self.folder.replaced.drain(..count);
         if self.folder.reserve().is_disk_full() {
@@ -245,8 +274,10 @@ impl Mover {
 
     /// The current placement. Logs the remedy while the memory limit holds writes back.
     pub(crate) fn report(&mut self, sizes: Sizes, now: Duration) -> ValueStatus {
-        let (budget, options) = (self.budget(sizes), self.folder.options);
+        let budget = self.budget(sizes);
+        let options = self.folder.options;
         let pressure = budget.pressure(self.is_failing() || self.folder.reserve().is_disk_full());
+
         let remedy = match pressure {
             Pressure::None => None,
             Pressure::SlowDisk => {
@@ -257,7 +288,9 @@ impl Mover {
                 "the keys fill it and writes are refused; raise it, or delete keys and compact",
             ),
         };
-        if let Some(remedy) = remedy.filter(|_| now >= self.next_log) {
+        if let Some(remedy) = remedy
+            && now >= self.next_log
+        {
             self.next_log = now + LOG_INTERVAL;
             tracing::warn!(
                 limit = options.memory_limit,
@@ -267,6 +300,7 @@ impl Mover {
                 "--memory-limit is reached"
             );
         }
+
         ValueStatus {
             on_disk: sizes.on_disk,
             in_memory: sizes.movable,

@@ -1,4 +1,8 @@
-//! Decides how much stays in memory and which segments move next.
+//! Decides how much stays in memory and which segments move next. No I/O.
+//!
+//! The keys always stay in memory. What the limit leaves beside them and the program is *spare*.
+//! Values move to disk when they take a quarter of it, if not sooner, and writes are held back when
+//! they take half. The gap lets a move run without delaying anybody.
 
 use std::ops::Range;
 
@@ -56,7 +60,7 @@ pub(super) struct Budget {
 impl Budget {
     pub(super) fn new(options: &ValueOptions, sizes: Sizes) -> Self {
         let spare = options.memory_limit.map(|limit| limit.saturating_sub(RESERVE + sizes.keys));
-        // Growing with the store keeps the number of files low.
+        // A file holds half of this, so growing with the store keeps the number of files low.
         let wanted = (sizes.allocated / 64).clamp(16 * MIB, 2 * MAX_FILE);
         let allowed = spare.map_or(wanted, |spare| spare.max(MIN_SPARE) / 4);
         let recent = options.recent_bytes.unwrap_or(wanted.min(allowed));
@@ -79,6 +83,7 @@ impl Budget {
         self.spare.is_some_and(|spare| self.sizes.movable > spare.max(MIN_SPARE) / 2)
     }
 
+    /// `is_failing` tells that no value file can be written, so that waiting would not help.
     pub(super) fn pressure(&self, is_failing: bool) -> Pressure {
         // Deletions at the compacted revision go with the next compaction, which needs a later
         // revision. If they counted, the write that makes one would be refused, and an emptied
@@ -92,12 +97,14 @@ impl Budget {
         }
     }
 
+    /// The live bytes that a new file should have.
     fn file_bytes(&self) -> u64 {
         (self.recent / 2).min(MAX_FILE)
     }
 
     /// The oldest segments in memory that fill one file.
     pub(super) fn oldest_in_memory(&self, segments: &[SegmentUsage]) -> Range<usize> {
+        // Values move oldest first, so the segments with files come before all others.
         let first = segments.partition_point(|segment| segment.file.is_some());
         self.extend(segments, first, |_| true)
     }
@@ -122,8 +129,10 @@ impl Budget {
             segment.file.is_some_and(&usable) && segment.live < self.file_bytes() / 4
         };
         let joins = |segment: &SegmentUsage| is_due(segment) || is_small(segment);
+
         let first = segments.iter().position(is_due)?;
         let run = self.extend(segments, first, joins);
+
         // Without the file before it, each compaction could leave one more small file behind.
         let before = first
             .checked_sub(1)

@@ -1,4 +1,7 @@
 //! Writes a value file.
+//!
+//! It needs no temporary name, unlike a checkpoint. Nothing looks for a value file that no
+//! checkpoint names, and none names it before it is whole and synced.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -7,7 +10,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use encryption::{Encryption, ValueCipher};
+use encryption::{Encryption, ValueCipher, ValueSealer};
 use journal::file::{Disk, Purpose, RealDisk, Reserve};
 use state::{KeyTable, Move, Value};
 
@@ -62,6 +65,8 @@ impl Destination {
         if moved.is_empty() {
             return Ok(None);
         }
+
+        // A random id needs no counter that survives a crash, and does not meet an orphan's name.
         let id = rand::random();
         let path = format::path_of(&self.folder, id);
         let bytes = if self.reserve.is_enabled() { file_bytes(moved) } else { 0 };
@@ -81,21 +86,34 @@ impl Destination {
         id: u64,
         moved: &Move,
     ) -> Result<(FileInfo, KeyTable), WriteError> {
+        // The key is held until the file is written, so a rotation counts it as in use meanwhile. A
+        // temporary file loses its name at once, so that nothing is left of it however the process
+        // ends.
         let key = self.encryption.as_ref().map(Encryption::write_key);
-        let (header, cipher) = match &key {
+        let ValueSealer { header, cipher } = match &key {
             Some(key) => key.seal_values(id),
-            None => fs::remove_file(path).map(|()| (Vec::new(), Some(ValueCipher::ephemeral())))?,
+            None => {
+                fs::remove_file(path)?;
+                ValueSealer { header: Vec::new(), cipher: Some(ValueCipher::ephemeral()) }
+            }
         };
+
         let mut buffer = format::start(&header);
         buffer.reserve(2 * BUFFER);
         let mut blocks =
             BlockWriter { file, codec: BlockCodec { id, cipher }, buffer, written: 0, synced: 0 };
+
+        // The values, then the key table twice; see `format`.
         let table = moved.write(|value| blocks.copy(value, &self.damage))?;
         let second = blocks.push(&table)?;
         blocks.buffer.extend_from_slice(&format::second_copy(second, &header));
         let offset = blocks.push(&table)?;
         blocks.buffer.extend_from_slice(&offset.to_le_bytes());
         blocks.flush()?;
+
+        // The next checkpoint will name this file and have the journal trimmed, and it syncs only
+        // itself. So both the content and the name have to be durable before the state gets the
+        // file.
         blocks.file.end()?;
         blocks.file.sync_all()?;
         RealDisk.sync_dir(&self.folder)?;
@@ -131,15 +149,19 @@ fn file_bytes(moved: &Move) -> u64 {
     (values + 2 * table.len()) as u64
 }
 
+/// Appends blocks to a file, through a buffer.
 struct BlockWriter {
     file: ReservedFile,
     codec: BlockCodec,
     buffer: Vec<u8>,
+    /// The bytes that have gone to the file, and those of them that were synced.
     written: usize,
     synced: usize,
 }
 
 impl BlockWriter {
+    /// Adds a block with `value` and returns its offset. A value from an older file is verified on
+    /// the way, so that damage never gets a new, valid checksum.
     fn copy(&mut self, value: Value<'_>, damage: &FailedReads) -> Result<u32, WriteError> {
         Ok(match value {
             Value::InMemory(bytes) => self.push(bytes)?,
@@ -148,7 +170,9 @@ impl BlockWriter {
                 Err(error) if damage.has_failed(file.id()) => {
                     return Err(WriteError::Source(error.to_string()));
                 }
-                // Nothing keeps the mover from choosing this file again, so it has to pause.
+                // The file is not known to be damaged, as after a lack of descriptors. Nothing
+                // keeps the mover from choosing it again, so this counts as an error after which it
+                // pauses.
                 Err(error) => return Err(io::Error::other(error).into()),
             },
         })

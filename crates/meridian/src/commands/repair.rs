@@ -129,7 +129,7 @@ fn describe(Comparison { database, member, is_repaired }: &Comparison) -> String
                 format!("--keep=member: goes on from revision {}, {lost_by_member}", side.revision),
             ]);
         }
-        MemberSide::Mark { applied, is_in_database } => {
+        MemberSide::SlotOnly { applied, is_in_database } => {
             let lost = match is_in_database {
                 Some(true) => "and the database has all that this member had applied",
                 Some(false) => {

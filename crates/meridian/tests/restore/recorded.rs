@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use offline::restore::{Database, Destination};
+use offline::restore::{Database, Destination, Saved};
 use state::{KeyRange, LeaseId, PermissionType};
 
 use crate::support::{Store, agrees, recorded, state_in};
@@ -44,7 +44,7 @@ fn a_checkpoint_is_the_same_by_both_ways() {
         let transcribed = transcribed.expect("nothing is left to be compacted");
         let state = database.load(&mut |_, _| {}).expect("sound").state;
         assert_eq!(state.compact_revision().0, compacted, "there is something to be left out");
-        let (bytes, digest) = loaded.write(&state, &mut |_| {}).expect("written");
+        let Saved { bytes, digest } = loaded.write(&state, &mut |_| {}).expect("written");
         assert_eq!((transcribed.bytes, transcribed.digest), (bytes, digest));
         assert_eq!(digest, state.digest());
         let [streamed, loaded] = ["streamed", "loaded"].map(|to| {

@@ -22,10 +22,12 @@ pub(super) fn read(
 ) -> Result<Option<State>, StoreError> {
     checkpoint::salvaged::check_none_waits(folder)?;
     let listing = checkpoint::list(folder).map_err(|error| StoreError::io(folder, &error))?;
+
     let mut base: Option<State> = None;
     let sizes = listing.checkpoints.iter().map(|path| path.metadata().map_or(0, |file| file.len()));
     let of: u64 = sizes.sum();
     let mut done = 0;
+
     for (age, path) in listing.checkpoints.iter().rev().enumerate() {
         let bytes = path.metadata().map_err(|error| StoreError::io(path, &error))?.len();
         let mut read = |offset| progress("reading checkpoints", done + offset, of);
@@ -43,6 +45,7 @@ pub(super) fn read(
                 note(path, bytes, end, &state, report);
                 base.get_or_insert(state);
             }
+            // These say nothing about the file, so no verdict is better than a wrong one.
             Err(
                 error @ (OpenError::Newer(_)
                 | OpenError::Io(_)
@@ -67,10 +70,13 @@ pub(super) fn read(
     Ok(base)
 }
 
+/// Lists an intact checkpoint, and reports a wrong name or bytes after its `end`.
 fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
-    let (slot, revision) = (state.slot(), state.revision());
+    let slot = state.slot();
+    let revision = state.revision();
     report.checkpoints.push(Checkpoint { file: path.to_path_buf(), bytes, slot, revision });
-    if let Some(named) = checkpoint::position_of(path).filter(|named| *named != slot) {
+
+    if let Some(named) = checkpoint::slot_of(path).filter(|named| *named != slot) {
         let what = format!("the name says slot {named}, but the content is of slot {slot}");
         let found = Finding::new(Severity::Damage, path, what);
         report.findings.push(
@@ -79,6 +85,7 @@ fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
                 .advice("restore its name; recovery reads the file with the highest number"),
         );
     }
+
     if bytes != end {
         let what = format!("{} bytes after its end at byte {end}", bytes.saturating_sub(end));
         let found = Finding::new(Severity::Harmless, path, what);
@@ -116,7 +123,7 @@ pub(super) fn excuse_replayed(report: &mut Report) {
     let Some(reached) = report.reached else { return };
     let intact: Vec<&Path> = report.checkpoints.iter().map(|intact| &*intact.file).collect();
     for finding in &mut report.findings {
-        let is_replayed = checkpoint::position_of(&finding.file)
+        let is_replayed = checkpoint::slot_of(&finding.file)
             .is_some_and(|slot| reached.from < slot && slot <= reached.slot);
         if is_replayed && !intact.contains(&&*finding.file) {
             finding.severity = Severity::Harmless;

@@ -38,8 +38,13 @@ pub struct Finding {
 
 impl Finding {
     pub(super) fn new(severity: Severity, file: &Path, what: impl Into<String>) -> Self {
-        let (means, advice) = (String::new(), String::new());
-        Self { severity, file: file.to_path_buf(), what: what.into(), means, advice }
+        Self {
+            severity,
+            file: file.to_path_buf(),
+            what: what.into(),
+            means: String::new(),
+            advice: String::new(),
+        }
     }
 
     pub(super) fn means(mut self, means: impl Into<String>) -> Self {
@@ -97,6 +102,7 @@ pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), St
             report.findings.push(note("not a file of Meridian").means("nothing: it is left alone"));
         }
     }
+
     let listing = checkpoint::list(&dir.join(super::CHECKPOINTS)).map_err(failed)?;
     for file in listing.unfinished {
         let note = Finding::new(Severity::Note, &file, "a checkpoint that was being written");

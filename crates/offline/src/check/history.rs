@@ -33,11 +33,15 @@ pub(super) async fn verify(
 ) -> Result<(), StoreError> {
     let base = base.unwrap_or_default();
     let begin = base.slot().next();
+
+    // The entries that the checkpoint covers are only decoded, as far as they can be read.
     for (first, next) in survey.stretches() {
         let Some(journal) = survey.readable(first) else { continue };
         let journal = encryption.for_other_store().journal(Arc::new(journal));
         decode(survey, &*journal, first, next.min(begin), report).await?;
     }
+
+    // The others are replayed.
     let Some(journal) = entries_from(dir, survey, begin, report) else { return Ok(()) };
     let journal = encryption.journal(Arc::new(with_earlier_segments(survey, begin, journal).await));
     let from = base.slot();
@@ -57,6 +61,7 @@ pub(super) async fn verify(
         &mut applied,
     )
     .await;
+
     match replayed {
         Ok(recovered) => {
             let folder = dir.join(super::CHECKPOINTS);
@@ -78,7 +83,8 @@ pub(super) async fn verify(
         }
         Err(error) => report.findings.push(undecoded(survey, replay.next, &error.to_string())),
     }
-    report.findings.extend(replay.wrong.into_iter().map(|(slot, what)| {
+
+    report.findings.extend(replay.wrong.into_iter().map(|Mismatch { slot, what }| {
         let means = "the replay differs from the leader's state: a bug, or files of different \
          ages";
         let place = survey.place(slot);
@@ -177,13 +183,21 @@ fn undecoded(survey: &Survey, slot: Slot, what: &str) -> Finding {
 
 /// Verifies epochs and digests during the replay.
 struct ReplayCheck {
+    /// The slot that the replay is at, for the location of an error.
     next: Slot,
     epoch: Epoch,
     member: Option<MemberId>,
     void: u64,
     digests: u64,
+    /// The digests that wait for the entry in which the leader has recorded its own.
     computed: BTreeMap<Slot, Digest>,
-    wrong: Vec<(Slot, String)>,
+    wrong: Vec<Mismatch>,
+}
+
+/// An entry that contradicts the replayed state.
+struct Mismatch {
+    slot: Slot,
+    what: String,
 }
 
 impl ReplayCheck {
@@ -201,13 +215,16 @@ impl ReplayCheck {
 
     fn applied(&mut self, record: &Record, entry: &Entry, state: &State) {
         self.next = record.slot.next();
+
         if entry.epoch > self.epoch {
             let what = format!(
                 "slot {}: the entry is of epoch {}, but the last claimed epoch is {}",
                 record.slot, entry.epoch.0, self.epoch.0
             );
-            self.wrong.push((record.slot, what));
+            self.wrong.push(Mismatch { slot: record.slot, what });
         }
+
+        // An entry of an earlier epoch is from a deposed leader, and has no effect.
         if entry.epoch != self.epoch {
             self.void += 1;
             return;
@@ -244,7 +261,7 @@ impl ReplayCheck {
                 "slot {slot}: the state at slot {digested} has the digest {computed}, but the \
                  leader recorded {recorded}"
             );
-            self.wrong.push((slot, what));
+            self.wrong.push(Mismatch { slot, what });
         }
     }
 

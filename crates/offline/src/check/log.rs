@@ -21,14 +21,20 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
                 .advice("restore its original name, or move it out of the directory"),
         );
     }
+
     for (at, file) in survey.files.iter().enumerate() {
-        let slots = (file.first, file.next);
-        let (bytes, end) = (file.size, file.end);
-        report.segments.push(Segment { file: file.file.clone(), bytes, end, slots });
+        report.segments.push(Segment {
+            file: file.file.clone(),
+            bytes: file.size,
+            end: file.end,
+            first: file.first,
+            next: file.next,
+        });
         let following = survey.files.get(at + 1).map(|file| file.first);
         report.findings.extend(damaged(file, following, covered));
         report.findings.extend(trailing_data(file));
     }
+
     if let Some(cut) = &survey.torn {
         let what =
             format!("at byte {}: {} bytes after the last complete entry", cut.offset, cut.bytes);
@@ -43,6 +49,7 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
                 .advice("nothing: the next start cuts it"),
         );
     }
+
     if survey.files.is_empty() && covered > Slot(0) {
         let found = Finding::new(Severity::Damage, dir, "there is no journal file");
         report.findings.push(
@@ -71,17 +78,19 @@ fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<Fi
                 .advice(RESTORE),
         );
     };
+
     let last = Slot(following.0 - 1);
     if last <= covered {
         return Some(
             finding(Severity::Harmless)
                 .means(format!(
-                    "slots {} to {last} cannot be read, and a checkpoint holds all up to slot {covered}",
+                    "slots {} to {last} cannot be read, and a checkpoint holds all up to slot \
+                     {covered}",
                     file.next
                 ))
                 .advice(format!(
-                    "a server does not start before this file and all journal files before it are moved \
-                     away; the log then begins at slot {following}, and nothing is missing"
+                    "a server does not start before this file and all journal files before it are \
+                     moved away; the log then begins at slot {following}, and nothing is missing"
                 )),
         );
     }

@@ -1,5 +1,9 @@
 //! Verifies the data directory of a stopped member: all checkpoints, all journal frames and the
-//! resulting state. It uses the readers of recovery and writes nothing.
+//! resulting state. It writes nothing.
+//!
+//! It uses the readers of recovery, so its verdict is the one that a start would reach. But it goes
+//! on where a start would stop, and also reads what a start would skip, because damage to bytes
+//! that nobody needs still tells of a failing disk.
 
 mod checkpoints;
 mod finding;
@@ -46,8 +50,10 @@ pub struct Segment {
     pub bytes: u64,
     /// The offset after its last frame.
     pub end: u64,
-    /// Its first slot, and the one after the last that could be read.
-    pub slots: (Slot, Slot),
+    /// Its first slot.
+    pub first: Slot,
+    /// The slot after the last that could be read.
+    pub next: Slot,
 }
 
 /// The state that recovery would reach.
@@ -113,6 +119,8 @@ pub async fn check(
 ) -> Result<Report, StoreError> {
     let _lock = lock_directory(dir)?;
     let mut report = Report::default();
+
+    // The checkpoints come first: how bad a damaged segment is depends on whether one covers it.
     let base = checkpoints::read(&dir.join(CHECKPOINTS), encryption, &mut report, progress)?;
     let survey = Survey::of(&ReadOnlyDisk, dir, &mut |done, of| {
         progress("reading the journal", done, of);
@@ -121,6 +129,7 @@ pub async fn check(
     let covered = base.as_ref().map_or(Slot(0), |state| state.slot());
     log::verify(dir, &survey, covered, &mut report);
     history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
+
     checkpoints::excuse_replayed(&mut report);
     finding::unexpected_files(dir, &mut report)?;
     Ok(report)

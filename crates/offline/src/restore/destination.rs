@@ -1,5 +1,8 @@
-//! The directory that a restore creates. It has a marker file until it is complete: no server
-//! starts on it, and another restore may take it over.
+//! The directory that a restore creates.
+//!
+//! A directory with a journal and no checkpoint yet would start as a valid, empty store. So it has
+//! the file [`RESTORING`] from before anything else is written until all of it is durable. No
+//! server starts on a directory with that file, and another restore may take it over.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -8,18 +11,18 @@ use std::path::{Path, PathBuf};
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
-use state::{Digest, Slot, State};
+use state::{Slot, State};
 
 use super::StoreError;
-use engine::checkpoint::{self, ParallelWriter};
+use engine::checkpoint::{self, ParallelWriter, Saved};
 
-/// The name of the marker file.
+/// The name of the file that shows a directory to be incomplete.
 pub const RESTORING: &str = "RESTORING";
 /// The folder in a data directory that binds it to its archive.
 pub const ARCHIVE: &str = "archive";
 /// The folder for objects from an archive. It survives an interruption.
 const DOWNLOADS: &str = "downloads";
-const MARKER_TEXT: &str = "a restore into this directory is under way, or was interrupted\n";
+const RESTORING_TEXT: &str = "a restore into this directory is under way, or was interrupted\n";
 /// A file system creates this in an empty volume.
 const LOST_AND_FOUND: &str = "lost+found";
 
@@ -67,6 +70,9 @@ impl Destination {
         }
         let new = make(dir).map_err(failed)?;
         let encryption = encryption.for_other_store();
+
+        // This value exists before the journal is opened, so that a failure there clears the
+        // directory.
         let mut made =
             Self { dir: dir.to_path_buf(), journal: None, new, finished: false, encryption };
         let journal = FileJournal::open(dir, FileOptions::default());
@@ -74,16 +80,11 @@ impl Destination {
         Ok(made)
     }
 
-    /// Writes the state durably and reports the bytes to `written`. Returns the checkpoint's size
-    /// and digest.
+    /// Writes the state durably and reports the bytes to `written`.
     ///
     /// # Errors
     /// [`StoreError`] if it cannot be written.
-    pub fn write(
-        &self,
-        state: &State,
-        written: &mut dyn FnMut(u64),
-    ) -> Result<(u64, Digest), StoreError> {
+    pub fn write(&self, state: &State, written: &mut dyn FnMut(u64)) -> Result<Saved, StoreError> {
         let done = checkpoint::write_at_once(
             &self.checkpoints(),
             &state.checkpoint(),
@@ -134,14 +135,17 @@ impl Destination {
         StoreError::io(&self.checkpoints(), error)
     }
 
-    /// Removes the marker, after which a server can start.
+    /// Removes [`RESTORING`], after which a server can start.
     ///
     /// # Errors
     /// [`StoreError`] if that cannot be written.
     pub fn finish(mut self) -> Result<(), StoreError> {
         self.remove_downloads()?;
         self.journal = None;
+
         let finish = || {
+            // The first sync makes all other names durable, so that a power loss cannot keep the
+            // removal and lose one of them.
             sync(&self.dir)?;
             fs::remove_file(self.dir.join(RESTORING))?;
             sync(&self.dir)
@@ -155,7 +159,7 @@ impl Destination {
 impl Drop for Destination {
     fn drop(&mut self) {
         self.journal = None;
-        // The marker stays for as long as other files do.
+        // `RESTORING` stays for as long as other files do.
         if !self.finished && clear(&self.dir).is_ok() && !self.dir.join(DOWNLOADS).exists() {
             drop(fs::remove_file(self.dir.join(RESTORING)));
             if self.new {
@@ -189,7 +193,8 @@ fn contents(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Prepares the directory and its marker. Returns whether the directory was created.
+/// Prepares the directory, with a durable [`RESTORING`] in it. Returns whether the directory was
+/// created.
 fn make(dir: &Path) -> io::Result<bool> {
     use std::os::unix::fs::PermissionsExt;
     let new = !dir.exists();
@@ -198,14 +203,15 @@ fn make(dir: &Path) -> io::Result<bool> {
     } else {
         RealDisk.create_dir(dir)?;
     }
-    let mut mark = File::create(dir.join(RESTORING))?;
-    mark.write_all(MARKER_TEXT.as_bytes())?;
-    mark.sync_all()?;
+    let mut file = File::create(dir.join(RESTORING))?;
+    file.write_all(RESTORING_TEXT.as_bytes())?;
+    file.sync_all()?;
     sync(dir)?;
     Ok(new)
 }
 
-/// Removes the files of a restore except the marker and the downloads. Fails on any other file.
+/// Removes the files of a restore except [`RESTORING`] and the downloads. Fails on any other file,
+/// which is not this command's to delete.
 fn clear(dir: &Path) -> io::Result<()> {
     for name in contents(dir)? {
         let path = dir.join(&name);

@@ -1,5 +1,9 @@
 //! Reads the data directory of a stopped etcd: its database, then the later entries of its
 //! write-ahead log.
+//!
+//! etcd acknowledges a write once it is committed in the log, and writes the database only in
+//! batches. So the database alone can lack acknowledged writes. It records the index of the last
+//! entry that it has, from which the log continues.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,7 +11,7 @@ use std::path::{Path, PathBuf};
 use state::{Command, Entry, Epoch, MemberId, State, Timestamp};
 
 use super::database::{Database, Loaded};
-use super::wal::{Owner, Proposal, VoterChange, Wal};
+use super::wal::{Owner, Proposal, Torn, VoterChange, Wal};
 use super::{Progress, StoreError};
 
 /// Entries applied between two steps of compaction.
@@ -46,18 +50,20 @@ impl Member {
         let wal_dir = wal_dir.map_or_else(|| member.join("wal"), Path::to_path_buf);
         if !wal_dir.exists() {
             return Err(StoreError(format!(
-                "{} is not there: without its write-ahead log the directory may lack what was written \
-                 last. If that etcd ran with --wal-dir, give the same one here; if the log is lost, \
-                 restore {} with --skip-hash-check",
+                "{} is not there: without its write-ahead log the directory may lack what was \
+                 written last. If that etcd ran with --wal-dir, give the same one here; if the log \
+                 is lost, restore {} with --skip-hash-check",
                 wal_dir.display(),
                 snap.join("db").display()
             )));
         }
+
         let database = Database::open(&snap.join("db"))?;
         let wal = Wal::open(&wal_dir, database.index(), progress)?;
         let Some(snapshot) = wal.snapshot().filter(|index| *index > database.index()) else {
             return Ok(Self { database, wal });
         };
+
         // A follower had received a snapshot and not yet installed it.
         let sent = snap.join(format!("{snapshot:016x}.snap.db"));
         if sent.exists() {
@@ -65,15 +71,18 @@ impl Member {
             let wal = Wal::open(&wal_dir, database.index(), progress)?;
             return Ok(Self { database, wal });
         }
+
         if database.index() > 0 {
             return Err(StoreError(format!(
-                "{} stands at entry {}, but the log has a snapshot at {snapshot}, whose database {} is \
-                 missing; restore another member's directory, or a snapshot",
+                "{} stands at entry {}, but the log has a snapshot at {snapshot}, whose database \
+                 {} is missing; restore another member's directory, or a snapshot",
                 snap.join("db").display(),
                 database.index(),
                 sent.display()
             )));
         }
+
+        // The database does not say where it stands, so the log is read from its snapshot on.
         let wal = Wal::open(&wal_dir, snapshot, progress)?;
         Ok(Self { database, wal })
     }
@@ -94,13 +103,14 @@ impl Member {
         progress: Progress<'_>,
     ) -> Result<Loaded, StoreError> {
         let Loaded { mut state, mut notes } = self.database.load(progress)?;
-        if let Some((file, offset)) = self.wal.torn() {
+        if let Some(Torn { file, offset }) = self.wal.torn() {
             notes.push(format!(
-                "the log ends within a record, in {} at byte {offset}: it was being written and was \
-                 never acknowledged",
+                "the log ends within a record, in {} at byte {offset}: it was being written and \
+                 was never acknowledged",
                 file.display()
             ));
         }
+
         let upto = self.upto(&mut notes)?;
         let before = self.wal.after();
         let applied = self.apply(&mut state, upto, translate)?;
@@ -116,7 +126,10 @@ impl Member {
     /// The last entry to apply. A sole voter commits its whole log at the next start; with several
     /// voters only the recorded commit index is certain.
     fn upto(&self, notes: &mut Vec<String>) -> Result<u64, StoreError> {
-        let (last, committed) = (self.wal.last(), self.wal.committed());
+        let last = self.wal.last();
+        let committed = self.wal.committed();
+
+        // The voters are those of the database, with the committed changes since.
         let mut voters: BTreeSet<u64> = self.database.voters().clone();
         self.wal.replay(committed, |entry| {
             match entry.proposal {
@@ -130,14 +143,15 @@ impl Member {
             }
             Ok(())
         })?;
+
         if voters.iter().eq([&self.owner().member]) {
             return Ok(last);
         }
         let upto = last.min(committed).max(self.wal.after());
         if upto < last {
             notes.push(format!(
-                "entries {} to {last} of the log were left out: this was one member of {}, and nothing \
-                 here says that the others have them",
+                "entries {} to {last} of the log were left out: this was one member of {}, and \
+                 nothing here says that the others have them",
                 upto + 1,
                 voters.len()
             ));
@@ -145,6 +159,7 @@ impl Member {
         Ok(upto)
     }
 
+    /// Applies the entries of the log up to `upto`, and returns their number.
     fn apply(
         &self,
         state: &mut State,
@@ -154,10 +169,12 @@ impl Member {
         let mut applied = 0_u64;
         let member = MemberId(self.owner().member);
         self.wal.replay(upto, |entry| {
+            // Clients see the epoch as the Raft term, so it follows the log's.
             let epoch = Epoch(entry.term);
             if epoch > state.epoch() {
                 apply_command(state, Command::Claim { epoch, member });
             }
+
             applied += 1;
             let Proposal::Request(request) = entry.proposal else { return Ok(()) };
             let command = translate(request).map_err(|why| {
@@ -171,6 +188,7 @@ impl Member {
             }
             Ok(())
         })?;
+
         while state.maintain(usize::MAX) {}
         state.start_new_journal();
         Ok(applied)

@@ -17,6 +17,7 @@ use std::path::Path;
 
 pub use database::{Database, Loaded, Transcribed};
 pub use destination::{ARCHIVE, Destination, RESTORING};
+pub use engine::checkpoint::Saved;
 pub use member::{Member, Translate};
 pub use own::{Directory, checkpoint, is_directory_of_ours};
 pub use shared::{EmptyJournal, ReservedJournal};

@@ -26,9 +26,11 @@ pub fn checkpoint(
     progress: Progress<'_>,
 ) -> Result<State, StoreError> {
     let size = path.metadata().map_or(0, |file| file.len());
-    let (encryption, mut values) = (encryption.for_other_store(), ValueFolder::temporary());
+    let encryption = encryption.for_other_store();
+    let mut values = ValueFolder::temporary();
     let loaded =
         checkpoint::load(path, &encryption, &mut values, &mut |done| progress(done, size))?;
+
     // The values of a full checkpoint have just been verified with it.
     let is_full = loaded.manifest.is_none();
     let mut state = if is_full { loaded.state } else { checkpoint::verified(loaded.state)? };
@@ -66,7 +68,9 @@ impl Directory {
         let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
         let encryption = encryption.for_other_store();
         let journal = encryption.journal(Arc::new(journal));
-        let (folder, mut values) = (dir.join(CHECKPOINTS), ValueFolder::temporary());
+
+        let folder = dir.join(CHECKPOINTS);
+        let mut values = ValueFolder::temporary();
         let (state, checkpoint) =
             recover::from_checkpoint(Some(&folder), &encryption, &mut values, progress)?;
         let origin = format!("the checkpoint at slot {}", state.slot());
@@ -82,12 +86,15 @@ impl Directory {
     pub async fn replay(self, progress: Progress<'_>) -> Result<State, StoreError> {
         let Self { journal, state, values, checkpoint } = self;
         let end = entries::tail(&*journal).await?;
-        let (mut count, mut bytes) = (0, 0);
+
+        let mut count = 0;
+        let mut bytes = 0;
         let mut applied = |record: &Record, _: &Entry, _: &State| {
             count += 1;
             bytes += record.body.len() as u64;
             progress(bytes, bytes + bytes / count * end.0.saturating_sub(record.slot.next().0));
         };
+
         let replayed =
             recover::replay(&*journal, state, values, checkpoint, Level::NEWEST, &mut applied);
         let mut state = checkpoint::verified(replayed.await?.state)?;

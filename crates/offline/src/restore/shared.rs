@@ -1,8 +1,10 @@
 //! Restores a state into an empty shared journal.
 //!
-//! The restore appends a marker that no member can decode, stores the state as the shared
-//! checkpoint of the marker's slot, and trims the marker away. No member can start in between, and
-//! an interrupted restore can be repeated.
+//! Objects and slots cannot be written in one step, and a member that met the journal half filled
+//! would found an empty store in it. So the restore first appends a *placeholder*, an entry that no
+//! member can decode. It then stores the state as the shared checkpoint of the placeholder's slot,
+//! and trims the placeholder away. No member can start in between, and an interrupted restore can
+//! be repeated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +22,11 @@ use engine::StoreId;
 use engine::checkpoint;
 use engine::entries::RESTORING;
 
-/// Attempts to append the marker while the outcome is unknown, and the pause between them.
+/// Attempts to append the placeholder while the outcome is unknown, and the pause between them.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// A shared journal that has no entries except the markers of interrupted restores.
+/// A shared journal that has no entries except the placeholders of interrupted restores.
 pub struct EmptyJournal {
     journal: Arc<dyn Journal>,
     objects: Arc<dyn Objects>,
@@ -48,6 +50,7 @@ impl EmptyJournal {
         for slot in (1..tail.0).map(Slot) {
             match journal.read(slot, 1).await {
                 Ok(records) if records.first().is_some_and(|first| first.body == RESTORING) => {}
+                // A trimmed slot, or one under another key, is from a store too.
                 Ok(_) | Err(JournalError::Trimmed { .. } | JournalError::Encrypted(_)) => {
                     return Err(in_use());
                 }
@@ -62,12 +65,15 @@ impl EmptyJournal {
     /// # Errors
     /// A member has started since the check, or the journal is unavailable.
     pub async fn reserve(self) -> Result<ReservedJournal, StoreError> {
-        let Self { journal, objects, encryption, tail: marker } = self;
-        let (nonce, mut attempts) = (Nonce(rand::random()), 1..ATTEMPTS);
+        let Self { journal, objects, encryption, tail: placeholder } = self;
+
+        // The slot decides between this restore and a member that starts at the same moment.
+        let nonce = Nonce(rand::random());
+        let mut attempts = 1..ATTEMPTS;
         loop {
-            match journal.append(marker, nonce, Bytes::from_static(RESTORING)).await {
+            match journal.append(placeholder, nonce, Bytes::from_static(RESTORING)).await {
                 Append::Committed => {
-                    return Ok(ReservedJournal { journal, objects, encryption, marker });
+                    return Ok(ReservedJournal { journal, objects, encryption, placeholder });
                 }
                 Append::Lost => return Err(in_use()),
                 Append::Unknown(_) if attempts.next().is_some() => tokio::time::sleep(PAUSE).await,
@@ -77,12 +83,12 @@ impl EmptyJournal {
     }
 }
 
-/// A shared journal that ends with this restore's marker.
+/// A shared journal that ends with this restore's placeholder.
 pub struct ReservedJournal {
     journal: Arc<dyn Journal>,
     objects: Arc<dyn Objects>,
     encryption: Encryption,
-    marker: Slot,
+    placeholder: Slot,
 }
 
 impl ReservedJournal {
@@ -107,13 +113,18 @@ impl ReservedJournal {
         // its own.
         StoreId::renew(&*self.objects).await.map_err(failed)?;
 
+        // The checkpoint has to be at the slot that it covers, so the state gets an empty entry for
+        // each placeholder.
         state.start_new_journal();
-        let (epoch, clock) = (state.epoch(), state.clock());
+        let epoch = state.epoch();
+        let clock = state.clock();
         let empty = Entry { epoch, clock, commands: Vec::new(), origins: Vec::new() };
-        for slot in 1..=self.marker.0 {
+        for slot in 1..=self.placeholder.0 {
             state.apply(Slot(slot), &empty);
         }
-        let (folder, pinned) = (scratch.checkpoints(), state.checkpoint());
+
+        let folder = scratch.checkpoints();
+        let pinned = state.checkpoint();
         let (uploaded, mut changes) = watch::channel(0);
         let objects = CountingObjects { inner: self.objects, uploaded };
         let upload =
@@ -159,8 +170,9 @@ impl Objects for CountingObjects {
 
 fn in_use() -> StoreError {
     StoreError(
-        "the journal already holds a cluster with this token: restore with another --initial-cluster-token, or \
-         into another database or prefix; or add --replace to give up that cluster's keys"
+        "the journal already holds a cluster with this token: restore with another \
+         --initial-cluster-token, or into another database or prefix; or add --replace to give up \
+         that cluster's keys"
             .to_owned(),
     )
 }

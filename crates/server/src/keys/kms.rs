@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use encryption::Kms;
+use encryption::{Kms, KmsError, Wrapped};
 use http::{Request, Response, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -97,9 +97,9 @@ impl Kms for Plugin {
         &self.config.name
     }
 
-    fn key_id(&self) -> Result<String, String> {
+    fn key_id(&self) -> Result<String, KmsError> {
         let StatusResponse { version, healthz, key_id } =
-            self.call("Status", &(), self.if_absent)?;
+            self.call("Status", &(), self.if_absent).map_err(KmsError)?;
         let problem = if !matches!(version.as_str(), "v2" | "v2beta1") {
             format!("version {version:?} instead of v2")
         } else if healthz != "ok" {
@@ -109,22 +109,25 @@ impl Kms for Plugin {
         } else {
             return Ok(key_id);
         };
-        Err(format!("the KMS plugin at {} reports {problem}", self.config.socket))
+        Err(KmsError(format!("the KMS plugin at {} reports {problem}", self.config.socket)))
     }
 
-    fn encrypt(&self, secret: &[u8]) -> Result<(String, Vec<u8>), String> {
+    fn encrypt(&self, secret: &[u8]) -> Result<Wrapped, KmsError> {
         let request = EncryptRequest { plaintext: secret.to_vec(), uid: request_id() };
-        let mut response: EncryptResponse = self.call("Encrypt", &request, IfAbsent::Wait)?;
-        Ok((std::mem::take(&mut response.key_id), response.encode_to_vec()))
+        let mut response: EncryptResponse =
+            self.call("Encrypt", &request, IfAbsent::Wait).map_err(KmsError)?;
+        let key_id = std::mem::take(&mut response.key_id);
+        Ok(Wrapped { key_id, bytes: response.encode_to_vec() })
     }
 
-    fn decrypt(&self, key_id: &str, wrapped: &[u8]) -> Result<Vec<u8>, String> {
+    fn decrypt(&self, key_id: &str, wrapped: &[u8]) -> Result<Vec<u8>, KmsError> {
         let EncryptResponse { ciphertext, annotations, .. } = EncryptResponse::decode(wrapped)
-            .map_err(|error| format!("the stored data key is damaged: {error}"))?;
+            .map_err(|error| KmsError(format!("the stored data key is damaged: {error}")))?;
         let (key_id, uid) = (key_id.to_owned(), request_id());
         let request = DecryptRequest { ciphertext, uid, key_id, annotations };
         self.call("Decrypt", &request, IfAbsent::Wait)
             .map(|DecryptResponse { plaintext }| plaintext)
+            .map_err(KmsError)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use encryption::rotation::{Membership, Store};
+use encryption::rotation::{Membership, StorageError, Store};
 use engine::{CheckpointKeys, Engine};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -31,21 +31,22 @@ impl Store for EngineStore {
         }
     }
 
-    fn local_keys(&self) -> Result<BTreeSet<String>, String> {
+    fn local_keys(&self) -> Result<BTreeSet<String>, StorageError> {
         self.checkpoints.local()
     }
 
-    fn preserved_keys(&self) -> Result<BTreeSet<String>, String> {
+    fn preserved_keys(&self) -> Result<BTreeSet<String>, StorageError> {
         self.checkpoints.preserved()
     }
 
-    fn shared_keys(&mut self) -> BoxFuture<'_, Result<BTreeSet<String>, String>> {
+    fn shared_keys(&mut self) -> BoxFuture<'_, Result<BTreeSet<String>, StorageError>> {
         self.checkpoints.shared().boxed()
     }
 
-    fn append_empty(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn append_empty(&self) -> BoxFuture<'_, Result<(), StorageError>> {
         let commit = self.engine.commit_internal(Command::LeaseRenew { ids: Vec::new() });
-        let failed = |error| format!("cannot append an entry with the new key: {error}");
+        let failed =
+            |error| StorageError::new(format!("cannot append an entry with the new key: {error}"));
         commit.map(move |outcome| outcome.map(drop).map_err(failed)).boxed()
     }
 }

@@ -51,7 +51,7 @@ impl Terminal {
 
         let whole = match repair.comparison().member {
             MemberSide::Whole { side, .. } => Some(side.revision),
-            MemberSide::Mark { .. } | MemberSide::Empty => None,
+            MemberSide::SlotOnly { .. } | MemberSide::Empty => None,
         };
         if let Some((shown, applied)) = whole.zip(machine.last_revision())
             && shown < applied
@@ -175,7 +175,7 @@ impl Terminal {
         let (engine, bases, line) =
             (through.engine.clone(), through.bases.clone(), self.line.clone());
         let work = move || engine.roll_back(&bases, &earlier, || line.is_up());
-        let done = encryption::unblock(work).await?.map_err(text)?;
+        let done = encryption::unblock(work).await.map_err(text)?.map_err(text)?;
 
         self.context.say(format_args!("{done:?}"));
         self.context.counts().rollbacks += 1;

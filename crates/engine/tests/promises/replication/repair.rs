@@ -186,13 +186,13 @@ async fn a_member_that_stopped_before_the_loss_cannot_be_kept() {
     let applied = only.engine.status().applied;
     only.stop().await;
 
-    let whole = MemberSide::Mark { applied, is_in_database: Some(true) };
+    let whole = MemberSide::SlotOnly { applied, is_in_database: Some(true) };
     assert_eq!(site.repair(1).await.comparison().member, whole);
     site.journal.forget(ends[2]);
     let repair = site.repair(1).await;
     assert_eq!(
         repair.comparison().member,
-        MemberSide::Mark { applied, is_in_database: Some(false) }
+        MemberSide::SlotOnly { applied, is_in_database: Some(false) }
     );
     let refused = repair.keep(Keep::Member).await.err().expect("refused");
     assert!(refused.0.contains("--keep=database"), "{refused}");
@@ -223,5 +223,8 @@ async fn an_earlier_repair_does_not_hide_the_next_loss() {
     let refused = site.try_start(1).await.err();
     assert!(matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_)))), "{refused:?}");
     let member = site.repair(1).await.comparison().member.clone();
-    assert!(matches!(member, MemberSide::Mark { .. }), "not the first loss's state: {member:?}");
+    assert!(
+        matches!(member, MemberSide::SlotOnly { .. }),
+        "not the first loss's state: {member:?}"
+    );
 }

@@ -47,13 +47,13 @@ fn journal(out: &mut String, report: &Report) -> std::fmt::Result {
     let bytes: u64 = report.segments.iter().map(|file| file.bytes).sum();
     let frames: u64 = report.segments.iter().map(|file| file.end).sum();
     let log = report.log.map_or_else(|| "unknown".to_owned(), |log| format!("{log:032x}"));
-    let last = newest.slots.1.0.saturating_sub(1);
+    let last = newest.next.0.saturating_sub(1);
     writeln!(
         out,
         "journal: {files} files of {}, of which {} are written; slots {} to {last}; log {log}",
         human_size(bytes),
         human_size(frames),
-        oldest.slots.0,
+        oldest.first,
     )?;
     match &report.sealed {
         Some(successor) => writeln!(out, "the journal is sealed and continues at {}", successor.0),

@@ -4,7 +4,7 @@ use backup::Retention;
 use backup::owner::Owner;
 use encryption::Encryption;
 use journal::{FolderObjects, Objects};
-use offline::restore::{ARCHIVE, Destination, EmptyJournal, StoreError, Transcribed};
+use offline::restore::{ARCHIVE, Destination, EmptyJournal, Saved, StoreError, Transcribed};
 use offline::timeline::OpenStore;
 use state::{Digest, Revision, State};
 use tokio::runtime::Runtime;
@@ -108,7 +108,7 @@ impl<'a> Output<'a> {
         }
         let Contents { state, identity, archive } = contents;
         let expected = state.sizes().in_use;
-        let (bytes, digest) = lines.phase("writing", |step| {
+        let Saved { bytes, digest } = lines.phase("writing", |step| {
             destination.write(&state, &mut |bytes| step(bytes, expected.max(bytes)))
         })?;
         if let Some(owner) = archive.as_ref().and_then(|archive| archive.owner.as_ref()) {

@@ -29,19 +29,34 @@ pub(super) struct Place {
     pub(super) length: u32,
 }
 
+/// The location of an incomplete record.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TornAt {
+    pub(super) segment: usize,
+    pub(super) offset: u64,
+}
+
+/// The lengths in the first eight bytes of a frame.
+#[derive(Clone, Copy)]
+struct Head {
+    length: u64,
+    padding: u64,
+}
+
 /// A reader of the frames of consecutive files.
 pub(super) struct Frames<'a> {
     segments: &'a [Segment],
     segment: usize,
     offset: u64,
     window: Window,
-    /// The running checksum; `None` before the first file's checksum record.
+    /// The running checksum; 0 before the first file's checksum record.
     checksum: u32,
-    /// The location of an incomplete record.
-    pub(super) torn: Option<(usize, u64)>,
+    /// Set if the log has ended within a record.
+    pub(super) torn: Option<TornAt>,
 }
 
-enum EngineError {
+/// What is wrong with a frame.
+enum Fault {
     /// An incomplete write if the log ends here, otherwise damage.
     Short(&'static str),
     Damaged(String),
@@ -69,7 +84,7 @@ impl<'a> Frames<'a> {
                     self.offset = 0;
                     self.window = Window::default();
                 }
-                Ok(Some((length, padding))) => match self.check(segment, length, padding)? {
+                Ok(Some(Head { length, padding })) => match self.check(segment, length, padding)? {
                     Ok(true) => {
                         let place = self.place(length);
                         self.offset += HEAD + length + padding;
@@ -92,18 +107,17 @@ impl<'a> Frames<'a> {
         Place { segment, offset: self.offset, length: u32::try_from(length).unwrap_or(u32::MAX) }
     }
 
-    /// The lengths of the record and its padding that come next in this file.
-    fn head(
-        &mut self,
-        segment: &Segment,
-    ) -> Result<Result<Option<(u64, u64)>, EngineError>, StoreError> {
+    /// The head of the next frame; `None` at the end of this file. The outer error is a failed
+    /// read.
+    fn head(&mut self, segment: &Segment) -> Result<Result<Option<Head>, Fault>, StoreError> {
         let left = segment.bytes - self.offset;
         if left == 0 {
             return Ok(Ok(None));
         }
         if left < HEAD {
-            return Ok(Err(EngineError::Short("the file ends within the length of a record")));
+            return Ok(Err(Fault::Short("the file ends within the length of a record")));
         }
+
         let mut head = [0; 8];
         head.copy_from_slice(self.window.read(segment, self.offset, 8)?);
         let head = u64::from_le_bytes(head);
@@ -112,33 +126,38 @@ impl<'a> Frames<'a> {
         Ok(if head == 0 {
             Ok(None)
         } else if length + padding > left - HEAD {
-            Err(EngineError::Short("a record is longer than what is left of the file"))
+            Err(Fault::Short("a record is longer than what is left of the file"))
         } else if length > LONGEST {
-            Err(EngineError::Damaged(format!("a record of {length} bytes is longer than any")))
+            Err(Fault::Damaged(format!("a record of {length} bytes is longer than any")))
         } else {
-            Ok(Some((length, padding)))
+            Ok(Some(Head { length, padding }))
         })
     }
 
-    /// True if the record is one to be handed out; those that carry the checksum are not.
+    /// Verifies the next record. True if it is one to be handed out; those that carry the checksum
+    /// are not.
     fn check(
         &mut self,
         segment: &Segment,
         length: u64,
         padding: u64,
-    ) -> Result<Result<bool, EngineError>, StoreError> {
+    ) -> Result<Result<bool, Fault>, StoreError> {
         let at = self.offset + HEAD;
         let framed = self.window.read(segment, at, (length + padding) as usize)?;
+
+        // etcd fills its files with zeros in advance, so an interrupted write leaves a record of
+        // full length with empty sectors. etcd tells that from damage in the same way.
         let torn = has_empty_sector(framed, at);
         let Ok(record) = Record::decode(&framed[..length as usize]) else {
             return Ok(Err(match torn {
-                true => EngineError::Short("a record is empty in part"),
-                false => EngineError::Damaged("it is no record".to_owned()),
+                true => Fault::Short("a record is empty in part"),
+                false => Fault::Damaged("it is no record".to_owned()),
             }));
         };
+
         if record.kind == CHECKSUM {
             if self.checksum != 0 && self.checksum != record.checksum {
-                return Ok(Err(EngineError::Damaged(format!(
+                return Ok(Err(Fault::Damaged(format!(
                     "the file begins with checksum {:08x}, but the records before it give {:08x}",
                     record.checksum, self.checksum
                 ))));
@@ -146,11 +165,12 @@ impl<'a> Frames<'a> {
             self.checksum = record.checksum;
             return Ok(Ok(false));
         }
+
         let computed = crc32c::crc32c_append(self.checksum, record.data);
         if computed != record.checksum {
             return Ok(Err(match torn {
-                true => EngineError::Short("a record is empty in part"),
-                false => EngineError::Damaged(format!(
+                true => Fault::Short("a record is empty in part"),
+                false => Fault::Damaged(format!(
                     "a record's checksum is {:08x}, but its bytes give {computed:08x}",
                     record.checksum
                 )),
@@ -160,17 +180,19 @@ impl<'a> Frames<'a> {
         Ok(Ok(true))
     }
 
-    fn stop<T>(&mut self, segment: &Segment, fault: EngineError) -> Result<Option<T>, StoreError> {
+    /// Ends the reading at `fault`. Only the last file can end in an interrupted write, because
+    /// etcd syncs a file before it begins the next.
+    fn stop<T>(&mut self, segment: &Segment, fault: Fault) -> Result<Option<T>, StoreError> {
         let last = self.segment + 1 == self.segments.len();
         match fault {
-            EngineError::Short(_) if last => {
-                self.torn = Some((self.segment, self.offset));
+            Fault::Short(_) if last => {
+                self.torn = Some(TornAt { segment: self.segment, offset: self.offset });
                 self.segment = self.segments.len();
                 self.offset = 0;
                 Ok(None)
             }
-            EngineError::Short(what) => Err(damaged(segment, self.offset, what)),
-            EngineError::Damaged(what) => Err(damaged(segment, self.offset, &what)),
+            Fault::Short(what) => Err(damaged(segment, self.offset, what)),
+            Fault::Damaged(what) => Err(damaged(segment, self.offset, &what)),
         }
     }
 }

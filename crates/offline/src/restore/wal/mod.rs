@@ -1,7 +1,9 @@
 //! Reads and checks the write-ahead log of a stopped etcd.
 //!
-//! The first pass checks every record and finds the entries that no later leader has overwritten.
-//! The second reads those.
+//! etcd only appends to its log. When a new leader replaces uncommitted entries, the new ones
+//! follow the old ones in the file, with the same indexes. So it takes two passes: the first checks
+//! every record and finds the entries that no later leader has overwritten, and the second reads
+//! those.
 
 mod frames;
 mod record;
@@ -12,7 +14,7 @@ use std::path::Path;
 pub use record::{Entry, Owner, Proposal, VoterChange};
 
 use super::StoreError;
-use frames::{Frames, Place, damaged, read_at};
+use frames::{Frames, Place, TornAt, damaged, read_at};
 use record::Record;
 use segments::Segment;
 
@@ -22,11 +24,22 @@ pub struct Wal {
     segments: Vec<Segment>,
     /// The entry that the first of `entries` follows.
     after: u64,
+    /// Where the entries that count are, without a gap.
     entries: Vec<Place>,
     owner: Owner,
     committed: u64,
+    /// The indexes of the committed snapshots, oldest first.
     snapshots: Vec<u64>,
-    torn: Option<(usize, u64)>,
+    torn: Option<TornAt>,
+}
+
+/// An incomplete record at the end of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Torn<'a> {
+    /// The last file of the log.
+    pub file: &'a Path,
+    /// The offset of the record's frame.
+    pub offset: u64,
 }
 
 impl Wal {
@@ -49,6 +62,7 @@ impl Wal {
             snapshots: Vec::new(),
             torn: None,
         };
+
         let all = segments.iter().map(|segment| segment.bytes).sum();
         let mut frames = Frames::new(&segments);
         loop {
@@ -57,12 +71,15 @@ impl Wal {
             let segment = &segments[place.segment as usize];
             wal.take(segment, place, &record)?;
         }
+
         wal.torn = frames.torn;
         wal.segments = segments;
+        // etcd records a snapshot before the commit index that covers it, and ignores one without.
         wal.snapshots.retain(|index| *index <= wal.committed);
         Ok(wal)
     }
 
+    /// Takes note of one record in the first pass.
     fn take(
         &mut self,
         segment: &Segment,
@@ -142,8 +159,9 @@ impl Wal {
 
     /// The file and offset of an incomplete last record.
     #[must_use]
-    pub fn torn(&self) -> Option<(&Path, u64)> {
-        self.torn.map(|(segment, offset)| (self.segments[segment].path.as_path(), offset))
+    pub fn torn(&self) -> Option<Torn<'_>> {
+        let TornAt { segment, offset } = self.torn?;
+        Some(Torn { file: &self.segments[segment].path, offset })
     }
 
     /// Calls `each` with the entries up to `upto`, in order.
@@ -162,10 +180,8 @@ impl Wal {
             bytes.resize(place.length as usize, 0);
             read_at(segment, place.offset + 8, &mut bytes)?;
             let entry = Record::decode(&bytes).and_then(|record| Entry::decode(record.data));
-            each(
-                entry
-                    .map_err(|_| damaged(segment, place.offset, "it changed while it was read"))?,
-            )?;
+            let changed = |_| damaged(segment, place.offset, "it changed while it was read");
+            each(entry.map_err(changed)?)?;
         }
         Ok(())
     }

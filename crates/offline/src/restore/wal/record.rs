@@ -63,7 +63,10 @@ pub struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let (mut kind, mut index, mut term, mut data) = (0, 0, 0, &[][..]);
+        let mut kind = 0;
+        let mut index = 0;
+        let mut term = 0;
+        let mut data = &[][..];
         for field in Fields::of(bytes) {
             match field? {
                 (1, value) => kind = value.number(),
@@ -73,6 +76,8 @@ impl<'a> Entry<'a> {
                 _ => {}
             }
         }
+
+        // The numbers of `raftpb.EntryType`: a normal entry, and a change of the configuration.
         let proposal = match kind {
             0 => Proposal::Request(data),
             1 => Proposal::Membership(voter_change(data)?),
@@ -82,8 +87,10 @@ impl<'a> Entry<'a> {
     }
 }
 
+/// Decodes a `raftpb.ConfChange`. Adding a learner or updating a member changes no voter.
 fn voter_change(bytes: &[u8]) -> Result<Option<VoterChange>, Malformed> {
-    let (mut kind, mut member) = (0, 0);
+    let mut kind = 0;
+    let mut member = 0;
     for field in Fields::of(bytes) {
         match field? {
             (2, value) => kind = value.number(),
@@ -131,8 +138,8 @@ fn numbers(bytes: &[u8]) -> Result<[u64; 4], Malformed> {
     let mut numbers = [0; 4];
     for field in Fields::of(bytes) {
         let (number, value) = field?;
-        if let Some(slot) = usize::try_from(number).ok().and_then(|at| numbers.get_mut(at)) {
-            *slot = value.number();
+        if let Some(element) = usize::try_from(number).ok().and_then(|at| numbers.get_mut(at)) {
+            *element = value.number();
         }
     }
     Ok(numbers)

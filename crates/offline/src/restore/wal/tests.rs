@@ -222,10 +222,7 @@ fn a_torn_end_is_skipped_and_reported() {
         let wal = log.open(0).expect("as etcd, which cuts it off");
         let entries = read(&wal, 9);
         assert!(entries.len() <= 3);
-        let (file, offset) = match wal.torn() {
-            Some(torn) => torn,
-            None => continue,
-        };
+        let Some(super::Torn { file, offset }) = wal.torn() else { continue };
         assert!(file.ends_with(&log.name) && offset < cut as u64);
     }
 }
@@ -248,7 +245,7 @@ fn sectors_that_were_not_written_are_no_damage_at_the_end_but_before_it() {
     log.file[1024..1536].fill(0);
     let wal = log.open(0).expect("torn");
     assert_eq!(wal.last(), 4);
-    assert!(wal.torn().is_some_and(|(_, offset)| offset > begin as u64));
+    assert!(wal.torn().is_some_and(|torn| torn.offset > begin as u64));
     log.cut(1, 6);
     log.refused(0, &["is damaged at byte"]);
 }
