@@ -7,7 +7,7 @@ use journal::{Object, Slot};
 use state::{Revision, Timestamp};
 
 use crate::error::Error;
-use crate::name::{KeyId, Kind, Link, Name, Point, TimelineId};
+use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Note, Origin, Proof, Sighting};
 use crate::timestamp;
 
@@ -24,12 +24,12 @@ pub struct Checkpoint {
 
 impl Checkpoint {
     pub(crate) fn name(&self) -> Name {
-        Name { end: self.end, kind: Kind::Checkpoint { parts: self.parts }, key: self.key }
+        Name { end: self.end, content: Content::Checkpoint { parts: self.parts }, key: self.key }
     }
 
     pub(crate) fn part_names(&self) -> impl Iterator<Item = Name> + use<> {
         let Self { end, key, .. } = *self;
-        (0..self.parts).map(move |number| Name { end, kind: Kind::Part(number), key })
+        (0..self.parts).map(move |number| Name { end, content: Content::Part(number), key })
     }
 }
 
@@ -48,7 +48,7 @@ pub struct Segment {
 
 impl Segment {
     pub(crate) fn name(&self) -> Name {
-        Name { end: self.end, kind: Kind::Segment { after: self.after }, key: self.key }
+        Name { end: self.end, content: Content::Segment { after: self.after }, key: self.key }
     }
 }
 
@@ -106,11 +106,14 @@ impl Timeline {
         self.checkpoints.last().expect("a timeline has a checkpoint")
     }
 
-    /// The segments that lead from the state at `from` to the entry `to`, in order. The search goes
-    /// backwards, so that it skips segments that a copy of the cluster wrote before it moved to a
-    /// timeline of its own.
+    /// The segments that lead from the state at `from` to the entry `to`, in order.
+    ///
+    /// The search goes backwards, from each segment to the entry that it names as its predecessor.
+    /// So it skips segments that a copy of the cluster wrote before it moved to a timeline of its
+    /// own: they have the same slots, but other entries.
     pub(crate) fn chain(&self, from: Slot, to: Link) -> Result<Vec<Step>, Error> {
-        let (mut steps, mut until) = (Vec::new(), to);
+        let mut steps = Vec::new();
+        let mut until = to;
         while until.slot > from {
             let segment = self.segment_with(until).ok_or_else(|| self.gap(from, until.slot))?;
             steps.push(Step { segment, until });
@@ -120,6 +123,8 @@ impl Timeline {
         Ok(steps)
     }
 
+    /// A segment that has `entry`: the longest that ends with it, or else one that spans its slot.
+    /// The name of the latter does not show that it has this very entry, so a replay checks that.
     fn segment_with(&self, entry: Link) -> Option<Segment> {
         let first = self.segments.partition_point(|segment| segment.end.link < entry);
         let later = &self.segments[first..];
@@ -169,9 +174,11 @@ pub(crate) fn last_good(revision: Revision) -> String {
 /// Prints the range that can be restored.
 impl fmt::Display for Timeline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (id, start, end) = (self.id(), self.start(), self.end());
-        let (from, to) =
-            (timestamp::format(start.time), timestamp::format(end.time.max(start.time)));
+        let id = self.id();
+        let start = self.start();
+        let end = self.end();
+        let from = timestamp::format(start.time);
+        let to = timestamp::format(end.time.max(start.time));
         write!(f, "timeline {id}: {from} to {to}, revisions {} to {}", start.revision, end.revision)
     }
 }
@@ -188,18 +195,23 @@ impl Catalog {
     pub(crate) fn new(objects: &[Object]) -> Self {
         let parse = |object: &Object| Some((Name::parse(&object.name)?, object.size));
         let sizes: BTreeMap<Name, u64> = objects.iter().filter_map(parse).collect();
+
+        // Only a complete checkpoint makes a timeline, because segments alone restore nothing.
+        // Names sort by timeline and slot, so the lists come out in order.
         let mut timelines = BTreeMap::new();
         for checkpoint in sizes.keys().filter_map(|name| complete_checkpoint(name, &sizes)) {
             let empty = Timeline { checkpoints: Vec::new(), segments: Vec::new() };
             timelines.entry(checkpoint.end.timeline).or_insert(empty).checkpoints.push(checkpoint);
         }
-        for (&Name { end, kind, key }, &bytes) in &sizes {
-            if let (Kind::Segment { after }, Some(timeline)) =
-                (kind, timelines.get_mut(&end.timeline))
+
+        for (&Name { end, content, key }, &bytes) in &sizes {
+            if let (Content::Segment { after }, Some(timeline)) =
+                (content, timelines.get_mut(&end.timeline))
             {
                 timeline.segments.push(Segment { after, end, bytes, key });
             }
         }
+
         let notes = objects.iter().filter_map(|object| Note::parse(&object.name)).collect();
         Self { sizes, timelines, notes }
     }
@@ -281,9 +293,10 @@ impl Catalog {
     }
 
     /// The highest timeline number in use, even if that timeline has lost its checkpoints; 0 if
-    /// there is none.
+    /// there is none. Parts alone do not count: they are from a first checkpoint that was never
+    /// finished.
     pub(crate) fn last_id(&self) -> TimelineId {
-        let last = self.names().rfind(|name| !matches!(name.kind, Kind::Part(_)));
+        let last = self.names().rfind(|name| !matches!(name.content, Content::Part(_)));
         last.map(|name| name.end.timeline).unwrap_or_default()
     }
 
@@ -296,22 +309,25 @@ impl Catalog {
 
     /// The parts of checkpoints whose upload is in progress or was interrupted.
     pub(crate) fn loose_parts(&self) -> Vec<Name> {
-        let finished = self.names().filter(|name| matches!(name.kind, Kind::Checkpoint { .. }));
+        let finished =
+            self.names().filter(|name| matches!(name.content, Content::Checkpoint { .. }));
         let finished: BTreeSet<Point> = finished.map(|name| name.end).collect();
         let is_loose =
-            |name: &Name| matches!(name.kind, Kind::Part(_)) && !finished.contains(&name.end);
+            |name: &Name| matches!(name.content, Content::Part(_)) && !finished.contains(&name.end);
         self.names().filter(is_loose).collect()
     }
 
     /// The finished checkpoints that have lost a part.
     pub(crate) fn incomplete_checkpoints(&self) -> impl Iterator<Item = Name> + '_ {
-        let checkpoints = self.names().filter(|name| matches!(name.kind, Kind::Checkpoint { .. }));
+        let checkpoints =
+            self.names().filter(|name| matches!(name.content, Content::Checkpoint { .. }));
         checkpoints.filter(|name| complete_checkpoint(name, &self.sizes).is_none())
     }
 }
 
+/// The checkpoint that `name` completes; `None` if it is another object, or a part is missing.
 fn complete_checkpoint(name: &Name, sizes: &BTreeMap<Name, u64>) -> Option<Checkpoint> {
-    let Kind::Checkpoint { parts } = name.kind else { return None };
+    let Content::Checkpoint { parts } = name.content else { return None };
     let checkpoint = Checkpoint { end: name.end, bytes: 0, parts, key: name.key };
     let bytes = checkpoint.part_names().map(|part| sizes.get(&part)).sum::<Option<u64>>()?;
     Some(Checkpoint { bytes, ..checkpoint })

@@ -26,6 +26,9 @@ pub(crate) fn unwrap(encryption: &Encryption, name: &str, stored: &Bytes) -> Res
     let intact =
         stored.split_last_chunk().filter(|(content, sum)| checksum(name, content) == **sum);
     let (content, _) = intact.ok_or_else(|| Error::damaged(name, "its checksum does not match"))?;
+
+    // The checksum is right, so another magic is no damage, and a failure to decrypt is a matter of
+    // keys.
     let sealed = content.strip_prefix(MAGIC).ok_or_else(|| Error::newer(name))?;
     let payload = encryption.open(name.as_bytes(), stored.slice_ref(sealed));
     payload.map_err(|error| Error::Refused(format!("cannot read object {name}: {error}")))

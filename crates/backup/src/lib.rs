@@ -6,6 +6,15 @@
 //! the whole [`Catalog`] and there is no index to keep consistent.
 //!
 //! `write` runs on the leader; `read` is behind `meridian restore` and `meridian backup`.
+//!
+//! Four things make an archive worth relying on, and each is argued where it is kept:
+//!
+//! * It is **complete**: the journal is not trimmed past it, and it skips no entry (`write`).
+//! * It is **this store's**, and a timeline never mixes two histories ([`owner`],
+//!   `write::lineage`).
+//! * **Retention** never deletes what a retained moment needs, whatever the clocks show
+//!   (`write::expiry`).
+//! * A **restore** gives the state that was asked for, or says why it may not have (`read`).
 
 mod catalog;
 mod envelope;

@@ -1,4 +1,8 @@
 //! The names of the objects in an archive; `docs/format.md` describes them.
+//!
+//! A name says all that is needed to plan a restore: the timeline, the entry at which the object
+//! ends, the entry that a segment follows, and the key. It also fixes the content. So an upload can
+//! be repeated, and two leaders that write the same name do no harm.
 
 use std::fmt;
 
@@ -67,10 +71,10 @@ impl KeyId {
     }
 }
 
-/// The kind of an object, with the fields that its name has for that kind.
+/// What an object holds, with the fields that its name has for that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
-    /// An empty object, written after all parts.
+pub(crate) enum Content {
+    /// Nothing: the object is written after all parts, and shows that the checkpoint is complete.
     Checkpoint { parts: u32 },
     /// A part of a checkpoint, numbered from 0.
     Part(u32),
@@ -82,7 +86,7 @@ pub(crate) enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
     pub(crate) end: Point,
-    pub(crate) kind: Kind,
+    pub(crate) content: Content,
     pub(crate) key: KeyId,
 }
 
@@ -90,25 +94,30 @@ impl Name {
     /// Returns `None` for an object that is not part of a timeline.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let fields: Vec<&str> = text.split(['-', '.']).collect();
-        let [timeline, slot, tag, time, revision, key, kind @ ..] = fields.as_slice() else {
+        let [timeline, slot, tag, time, revision, key, content @ ..] = fields.as_slice() else {
             return None;
         };
+
         let end = Point {
             timeline: TimelineId(timeline.parse().ok()?),
             link: parse_link(slot, tag)?,
             time: Timestamp(time.parse().ok()?),
             revision: Revision(revision.parse().ok()?),
         };
-        let kind = match kind {
-            ["checkpoint", parts] => Kind::Checkpoint { parts: parts.parse().ok()? },
-            ["part", number] => Kind::Part(number.parse().ok()?),
-            ["segment", slot, tag] => Kind::Segment {
+        let content = match content {
+            ["checkpoint", parts] => Content::Checkpoint { parts: parts.parse().ok()? },
+            ["part", number] => Content::Part(number.parse().ok()?),
+            ["segment", slot, tag] => Content::Segment {
                 after: parse_link(slot, tag).filter(|after| after.slot < end.link.slot)?,
             },
             _ => return None,
         };
+
+        // Only the exact spelling counts. Objects are read and deleted by the printed name, which
+        // would otherwise be that of another object.
         let key = KeyId(u32::from_str_radix(key, 16).ok()?);
-        Some(Self { end, kind, key }).filter(|name| name.to_string() == text)
+        let name = Self { end, content, key };
+        (name.to_string() == text).then_some(name)
     }
 }
 
@@ -120,10 +129,10 @@ impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Point { timeline, link, time, revision } = self.end;
         write!(f, "{:04}-{link}-{}-{}-{:08x}.", timeline.0, time.0, revision.0, self.key.0)?;
-        match self.kind {
-            Kind::Checkpoint { parts } => write!(f, "checkpoint-{parts}"),
-            Kind::Part(number) => write!(f, "part-{number}"),
-            Kind::Segment { after } => write!(f, "segment-{after}"),
+        match self.content {
+            Content::Checkpoint { parts } => write!(f, "checkpoint-{parts}"),
+            Content::Part(number) => write!(f, "part-{number}"),
+            Content::Segment { after } => write!(f, "segment-{after}"),
         }
     }
 }

@@ -34,7 +34,8 @@ impl Owner {
         };
 
         // The object is never written again, so a lifecycle rule moves it to a cold storage class
-        // sooner or later.
+        // sooner or later. It can then still be listed, which is why a second object has the id in
+        // its name.
         let unreadable = Error::Unavailable(unreadable.to_string());
         let Ok(objects) = store.list().await else { return Err(unreadable) };
         let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
@@ -84,6 +85,7 @@ impl Owner {
             return Ok(());
         }
 
+        // A write to a name that exists counts as a success, so only reading tells who has won.
         put(store.objects(), OWNER, self.0.clone()).await?;
         if self.is_in(store).await? { Ok(()) } else { Err(Error::Missing(OWNER.to_owned())) }
     }
@@ -104,6 +106,7 @@ impl Owner {
 /// # Errors
 /// The archive is unusable or belongs to another cluster.
 pub async fn bind(store: &Store, local: &dyn Objects, url: &str) -> Result<Owner, Error> {
+    // Members that start together all offer an id. The first one stored counts for all of them.
     let random = format!("{:032x}\n", rand::random::<u128>()).into();
     let owner = Owner(get_or_put(local, &local_name(), &random).await?);
     if !is_bound(local, url).await? {
@@ -111,6 +114,8 @@ pub async fn bind(store: &Store, local: &dyn Objects, url: &str) -> Result<Owner
         owner.is_in(store).await?;
         store.probe().await?;
         owner.claim(store).await?;
+
+        // This comes last, so that a start that has failed on the way repeats all of it.
         put(local, &bound_name(url), url.to_owned().into()).await?;
     }
     Ok(owner)
@@ -153,8 +158,8 @@ async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<
 
 fn foreign() -> Error {
     Error::Refused(
-        "the archive is in use by another cluster: name another folder or prefix or, if this cluster has lost \
-         its data, stop it and run `meridian restore` with this URL first"
+        "the archive is in use by another cluster: name another folder or prefix or, if this \
+         cluster has lost its data, stop it and run `meridian restore` with this URL first"
             .to_owned(),
     )
 }

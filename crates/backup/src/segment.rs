@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use journal::{Nonce, Record, Slot};
 
+/// Appends `records` to `out`. Slots are not stored, so two payloads in a row are a payload too.
 pub(crate) fn encode(records: &[Record], out: &mut Vec<u8>) {
     for record in records {
         out.put_u128_le(record.nonce.0);
@@ -13,7 +14,8 @@ pub(crate) fn encode(records: &[Record], out: &mut Vec<u8>) {
 
 /// Decodes the entries that follow slot `after`. Returns `None` if the payload is truncated.
 pub(crate) fn decode(after: Slot, mut payload: Bytes) -> Option<Vec<Record>> {
-    let (mut records, mut slot) = (Vec::new(), after);
+    let mut records = Vec::new();
+    let mut slot = after;
     while payload.has_remaining() {
         let nonce = Nonce(payload.try_get_u128_le().ok()?);
         let length = payload.try_get_u32_le().ok()? as usize;

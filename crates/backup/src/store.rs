@@ -98,7 +98,11 @@ impl Store {
 
         let found = get(&*self.objects, &name).await;
         if let Err(error) = self.delete_all([&name]).await {
-            tracing::warn!(%error, "the archive refuses to delete a new object; backups expire only if it deletes old ones");
+            tracing::warn!(
+                %error,
+                "the archive refuses to delete a new object; backups expire only if it deletes \
+                 old ones"
+            );
         }
         found?.map(drop).ok_or(Error::Missing(name))
     }
@@ -123,17 +127,20 @@ impl Store {
     /// The key for new objects. It counts as in use while it is held.
     pub(crate) fn write_key(&self) -> Result<Arc<WriteKey>, Error> {
         if self.encryption.is_starting() {
-            let text = "waiting until all members have the encryption key, so that no clear text is archived";
+            let text = "waiting until all members have the encryption key, so that no clear text \
+                        is archived";
             return Err(Error::Unavailable(text.to_owned()));
         }
         Ok(self.encryption.write_key())
     }
 
+    /// The id of the write key, for noticing that it has changed.
     pub(crate) fn key(&self) -> KeyId {
         KeyId::of(&self.encryption.write_key())
     }
 
-    /// Stores the name of a key, before the first object that is encrypted with it.
+    /// Stores the name of a key, before the first object that is encrypted with it. Objects have
+    /// only the key's id, and a rotation must be able to name every key that one of them needs.
     pub(crate) async fn register_key(&self, key: &WriteKey) -> Result<(), Error> {
         put(&*self.objects, &KeyId::of(key).object(), key.name().to_owned().into()).await
     }
@@ -168,14 +175,17 @@ impl Store {
                 result => return result,
             }
         }
+
         let stored = self.download(&name).await?.ok_or_else(|| Error::Missing(name.clone()))?;
         let payload = envelope::unwrap(&self.encryption, &name, &stored)?;
+        // Only an object that has passed its check goes into the cache.
         if let Some(cache) = &self.cache {
             put(&**cache, &name, stored).await?;
         }
         Ok(payload)
     }
 
+    /// Reads an object as it is stored, in up to [`READ_ATTEMPTS`] attempts.
     async fn download(&self, name: &str) -> Result<Option<Bytes>, Error> {
         for _ in 1..READ_ATTEMPTS {
             match get(&*self.objects, name).await {
@@ -198,6 +208,7 @@ impl Store {
         let mut done_bytes = 0;
 
         stream::poll_fn(move |task| {
+            // The rate so far tells how many bytes may be on their way. One download always may.
             let rate = done_bytes as f64 / began.elapsed().as_secs_f64().max(0.001);
             let room = (rate * READ_AHEAD.as_secs_f64()) as u64;
             let room = room.clamp(MIN_READ_AHEAD, self.max_read_ahead);
@@ -239,6 +250,7 @@ pub(crate) async fn put(objects: &dyn Objects, name: &str, bytes: Bytes) -> Resu
     }
 }
 
+/// Reads a whole object; `None` if it does not exist.
 pub(crate) async fn get(objects: &dyn Objects, name: &str) -> Result<Option<Bytes>, Error> {
     let whole = async {
         let Some(pieces) = objects.get(name).await? else { return Ok(None) };
@@ -251,6 +263,7 @@ pub(crate) async fn get(objects: &dyn Objects, name: &str) -> Result<Option<Byte
     Ok(limited(TRANSFER_TIMEOUT, whole).await?)
 }
 
+/// Runs a request with a time limit.
 async fn limited<T>(
     limit: Duration,
     request: impl Future<Output = Result<T, JournalError>>,

@@ -34,6 +34,9 @@ impl ArchiveCopy {
         values: &ValueFolder,
     ) -> Result<State, Error> {
         let catalog = self.runtime.block_on(self.store.catalog())?;
+
+        // The newest timeline may be that of a restore drill, with other values at the same
+        // revisions. Only one that ends with an entry of this member's journal is its own.
         let is_own = |timeline: &&Timeline| {
             let head = timeline.head().link;
             entry_at(head.slot).is_some_and(|record| Link::from(&record) == head)

@@ -46,27 +46,27 @@ impl fmt::Display for Doubt {
         match *self {
             Self::PastEnd { end } => write!(
                 f,
-                "the timeline ends at {}, before the requested time: whatever was written after its end is not in \
-                 this state",
+                "the timeline ends at {}, before the requested time: whatever was written after \
+                 its end is not in this state",
                 format(end)
             ),
             Self::ClockWentBack { from, to } => write!(
                 f,
-                "the leader's clock went back from {} to {}, so the times around the requested one cannot be \
-                 trusted: {CHECK}",
+                "the leader's clock went back from {} to {}, so the times around the requested one \
+                 cannot be trusted: {CHECK}",
                 format(from),
                 format(to)
             ),
             Self::EndsInFuture { end } => write!(
                 f,
-                "the timeline ends at {}, which is in the future, so the leader's clock or this machine's is wrong: \
-                 {CHECK}",
+                "the timeline ends at {}, which is in the future, so the leader's clock or this \
+                 machine's is wrong: {CHECK}",
                 format(end)
             ),
             Self::LaterTimeline { timeline, end } => write!(
                 f,
-                "timeline {timeline} was passed over, because it ended at {} and this one went on: if it is the one \
-                 that counts, add --timeline {timeline}",
+                "timeline {timeline} was passed over, because it ended at {} and this one went on: \
+                 if it is the one that counts, add --timeline {timeline}",
                 format(end)
             ),
         }

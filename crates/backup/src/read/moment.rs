@@ -47,6 +47,7 @@ impl Moment {
 /// The surroundings of one step. An index stands for the interval between that point and the next.
 struct Stretch {
     step: ClockStep,
+    /// The interval in which the clock goes back.
     at: usize,
     /// The nearest intervals before and after it that are long enough to be its leap.
     leap_before: Option<usize>,
@@ -54,10 +55,12 @@ struct Stretch {
 }
 
 impl Stretch {
+    /// True if the interval may be the one in which the clock has leapt forward.
     fn is_leap(&self, index: usize) -> bool {
         [self.leap_before, self.leap_after].contains(&Some(index))
     }
 
+    /// True if the times around the interval may be wrong.
     fn contains(&self, index: usize) -> bool {
         match (self.leap_before, self.leap_after) {
             // One of the two clocks was wrong for as long as it wrote to this timeline.
@@ -80,6 +83,7 @@ pub(super) fn locate(timeline: &Timeline, time: Timestamp) -> Result<Moment, Err
     let points = points(timeline);
     let stretches = stretches(&points);
 
+    // With right clocks, the time fits between exactly one point and the next.
     let fits = |index: &usize| {
         points[*index].time <= time && points.get(index + 1).is_none_or(|next| next.time > time)
     };
@@ -99,8 +103,8 @@ pub(super) fn locate(timeline: &Timeline, time: Timestamp) -> Result<Moment, Err
     let [index] = best[..] else {
         let revisions = places.iter().map(|index| points[*index].revision.to_string());
         return Err(Error::Refused(format!(
-            "the leader's clock went back in timeline {}, so {} occurs more than once: at or soon after the \
-             revisions {}. Choose the state with --revision",
+            "the leader's clock went back in timeline {}, so {} occurs more than once: at or soon \
+             after the revisions {}. Choose the state with --revision",
             timeline.id(),
             timestamp::format(time),
             revisions.collect::<Vec<_>>().join(" and ")
@@ -112,7 +116,8 @@ pub(super) fn locate(timeline: &Timeline, time: Timestamp) -> Result<Moment, Err
 /// The start and the ends of the segments, in the order of their slots. Small differences between
 /// the clocks of members are evened out, so that the times go back only at a step.
 fn points(timeline: &Timeline) -> Vec<Point> {
-    let (start, head) = (timeline.start(), timeline.head());
+    let start = timeline.start();
+    let head = timeline.head();
     let segments = timeline.segments().iter().map(|segment| segment.end);
     let checkpoints = timeline.checkpoints().iter().map(|checkpoint| checkpoint.end);
 
@@ -129,6 +134,7 @@ fn points(timeline: &Timeline) -> Vec<Point> {
     points
 }
 
+/// Every step back among `points`, with the leaps that may belong to it.
 fn stretches(points: &[Point]) -> Vec<Stretch> {
     let length = |index: usize| points[index + 1].time.0.saturating_sub(points[index].time.0);
     let mut stretches = Vec::new();

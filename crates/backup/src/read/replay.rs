@@ -9,6 +9,7 @@ use futures::{StreamExt, stream};
 use journal::Slot;
 use state::{CheckpointLoader, DecodeError, Entry, Level, Revision, State, Timestamp};
 
+use super::moment::ClockStep;
 use crate::catalog::{Checkpoint, Step, Timeline, last_good};
 use crate::error::Error;
 use crate::name::{Link, Name};
@@ -40,15 +41,20 @@ pub(crate) struct Replay {
     pub(crate) state: State,
     /// The time of the last applied entry, or of the checkpoint.
     pub(super) time: Timestamp,
-    /// The times before and after a step back of the clock that was found in the last segment, and
-    /// not in the names.
-    pub(super) hidden_step: Option<(Timestamp, Timestamp)>,
+    /// A step back of the clock that was found in the last segment, and not in the names.
+    pub(super) hidden_step: Option<ClockStep>,
     /// The replay fails if the keys of the state take more memory than this after a segment.
     pub(crate) max_key_bytes: u64,
     /// The last applied entry.
     at: Link,
     goal: Goal,
     values: ValueFolder,
+}
+
+/// An entry of a segment.
+struct Archived {
+    link: Link,
+    entry: Entry,
 }
 
 impl Replay {
@@ -96,6 +102,8 @@ impl Replay {
         last: Link,
         on_read: OnRead<'_>,
     ) -> Result<(), Error> {
+        // A gap or a missing object may only mean that the listing is old. The replay then goes on
+        // from where it has got, with the segments of a new one.
         let mut steps = timeline.chain(self.at.slot, last);
         for _ in 1..MAX_LISTINGS {
             let error = match steps {
@@ -111,6 +119,7 @@ impl Replay {
         self.follow(store, steps?, on_read).await
     }
 
+    /// Applies the entries of `steps`, while the next segments are downloaded.
     async fn follow(
         &mut self,
         store: &Store,
@@ -150,11 +159,13 @@ impl Replay {
     }
 
     /// The entries that `step` takes from its segment.
-    fn entries_of(&self, step: Step, payload: Bytes) -> Result<Vec<(Link, Entry)>, Error> {
+    fn entries_of(&self, step: Step, payload: Bytes) -> Result<Vec<Archived>, Error> {
         let (name, after) = (step.segment.name(), step.segment.after);
         let records = segment::decode(after.slot, payload);
         let records = records.ok_or_else(|| Error::damaged(name, "an entry is truncated"))?;
 
+        // The chain was chosen by names. Here the nonces confirm that the segment continues the
+        // very entry that was applied last, which can be in its middle.
         let index_after = |link| {
             [after].into_iter().chain(records.iter().map(Link::from)).position(|own| own == link)
         };
@@ -166,19 +177,21 @@ impl Replay {
         };
 
         let decode = |record: &journal::Record| match Entry::decode(&record.body) {
-            Ok(entry) if entry.level() <= Level::NEWEST => Ok((record.into(), entry)),
+            Ok(entry) if entry.level() <= Level::NEWEST => {
+                Ok(Archived { link: record.into(), entry })
+            }
             Ok(_) | Err(DecodeError::Newer { .. }) => Err(Error::newer(name)),
             Err(error) => Err(Error::damaged(name, error)),
         };
         records[first..end].iter().map(decode).collect()
     }
 
-    fn apply_entries(&mut self, entries: Vec<(Link, Entry)>) -> Result<ControlFlow<()>, Error> {
+    fn apply_entries(&mut self, entries: Vec<Archived>) -> Result<ControlFlow<()>, Error> {
         let count = self.count_before_time(&entries);
         let flow =
             if count < entries.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
 
-        for (link, entry) in entries.into_iter().take(count) {
+        for Archived { link, entry } in entries.into_iter().take(count) {
             self.at = link;
             self.time = entry.clock;
             match self.goal {
@@ -205,15 +218,18 @@ impl Replay {
     }
 
     /// How many of `entries` come before the time that is the goal.
-    fn count_before_time(&mut self, entries: &[(Link, Entry)]) -> usize {
+    fn count_before_time(&mut self, entries: &[Archived]) -> usize {
         let Goal::Time { time, after } = self.goal else { return entries.len() };
-        let certain = entries.partition_point(|(link, _)| link.slot <= after);
+
+        // The names have shown that the entries up to `after` belong to the state, whatever their
+        // clocks say.
+        let certain = entries.partition_point(|archived| archived.link.slot <= after);
         let clocks: Vec<Timestamp> =
-            entries[certain..].iter().map(|(_, entry)| entry.clock).collect();
+            entries[certain..].iter().map(|archived| archived.entry.clock).collect();
 
         // Earlier versions did not end a segment where the clock went back.
         if let Some(pair) = clocks.windows(2).find(|pair| timestamp::goes_back(pair[0], pair[1])) {
-            self.hidden_step = Some((pair[0], pair[1]));
+            self.hidden_step = Some(ClockStep { from: pair[0], to: pair[1] });
             return certain
                 + clocks.iter().rposition(|clock| *clock <= time).map_or(0, |at| at + 1);
         }
@@ -230,16 +246,20 @@ fn apply(state: &mut State, entry: &Entry) {
 }
 
 /// Applies commands until the state has `revision`, which can be in the middle of the entry. Each
-/// command then counts as an entry, so the state's slot no longer matches the slot; a restore
+/// command then counts as an entry, so the state's slot runs ahead of the journal's; a restore
 /// resets it anyway.
 fn apply_until(state: &mut State, entry: Entry, revision: Revision) {
+    // A command adds at most one revision, so an entry with fewer commands cannot pass the goal. An
+    // entry of another epoch is not split, because the state has to judge it as a whole.
     let distance = revision.0.abs_diff(state.revision().0);
     if (entry.commands.len() as u64) < distance || entry.epoch != state.epoch() {
         return apply(state, &entry);
     }
+
     for command in entry.commands {
         if state.revision() < revision && state.undecided().is_none() {
-            let (epoch, clock) = (state.epoch(), entry.clock);
+            let epoch = state.epoch();
+            let clock = entry.clock;
             apply(state, &Entry { epoch, clock, commands: vec![command], origins: Vec::new() });
         }
     }

@@ -84,6 +84,7 @@ pub async fn restore_into(
         for route in routes {
             match follow(store, &catalog, &route, values, &mut |_, _| {}).await {
                 Ok(None) => {}
+                // A damaged timeline may be the one that was meant, so it is not ruled out.
                 Ok(Some(_)) | Err(Error::Damaged(_) | Error::Missing(_)) => arriving.push(route),
                 Err(error) => return Err(error),
             }
@@ -108,12 +109,16 @@ async fn follow(
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Option<Restored>, Error> {
-    let (timeline, goal) = (route.timeline, route.goal());
+    let timeline = route.timeline;
+    let goal = route.goal();
     let mut skipped = Vec::new();
 
+    // An older checkpoint and more entries lead to the same state, so a damaged checkpoint only
+    // costs time. Nothing can stand in for a damaged segment.
     let checkpoints = timeline.checkpoints().iter().rev();
     for checkpoint in checkpoints.filter(|checkpoint| route.may_start_at(checkpoint.end)) {
-        let (mut done, total) = (0, bytes_to_read(route, checkpoint));
+        let total = bytes_to_read(route, checkpoint);
+        let mut done = 0;
         let mut on_read = |_, bytes| {
             done += bytes;
             progress(done, total.max(done));
@@ -133,8 +138,10 @@ async fn follow(
         if matches!(goal, Goal::Revision(revision) if revision != state.revision()) {
             return Ok(None);
         }
+
         let mut doubts = route.doubts.clone();
-        doubts.extend(hidden_step.map(|(from, to)| Doubt::ClockWentBack { from, to }));
+        doubts
+            .extend(hidden_step.map(|step| Doubt::ClockWentBack { from: step.from, to: step.to }));
         return Ok(Some(Restored {
             timeline: timeline.id(),
             time,
@@ -146,6 +153,8 @@ async fn follow(
             state,
         }));
     }
+
+    // No checkpoint could be loaded. The error of the newest is the one to report.
     skipped.into_iter().next().map_or(Ok(None), Err)
 }
 

@@ -107,6 +107,7 @@ impl Selection {
         if routes.is_empty() { Err(self.not_found(catalog)) } else { Ok(routes) }
     }
 
+    /// Chooses the newest timeline, unless an earlier one went on beside it.
     fn to_end<'a>(self, timelines: &[&'a Timeline]) -> Result<Option<Route<'a>>, Error> {
         let Some((&newest, earlier)) = timelines.split_last() else { return Ok(None) };
 
@@ -178,7 +179,8 @@ impl Selection {
         let id = catalog.last_id();
         if self.timeline.is_none() && catalog.timeline(id).is_none() {
             return Err(Error::Damaged(format!(
-                "timeline {id} has no complete checkpoint; an earlier one can be chosen with --timeline"
+                "timeline {id} has no complete checkpoint; an earlier one can be chosen with \
+                 --timeline"
             )));
         }
         Ok(())
@@ -191,6 +193,7 @@ impl Selection {
     }
 }
 
+/// The timelines whose revisions may include `revision`.
 fn to_revision<'a>(timelines: &[&'a Timeline], revision: Revision) -> Vec<Route<'a>> {
     let mut begun = timelines.to_vec();
     begun.retain(|timeline| timeline.start().revision <= revision);

@@ -9,7 +9,7 @@ use futures::{StreamExt, stream};
 use super::replay::{Goal, OnRead, Progress, Replay};
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
-use crate::name::{Kind, Name};
+use crate::name::{Content, Name};
 use crate::owner::Owner;
 use crate::store::{Store, Wanted};
 
@@ -28,15 +28,23 @@ pub struct Report {
     pub holes: BTreeSet<String>,
 }
 
-/// Damage, each with the object that it makes unusable.
+/// The damage that was found.
 #[derive(Default)]
-struct Findings(Vec<(Name, Error)>);
+struct Findings(Vec<Finding>);
+
+struct Finding {
+    /// The object that the damage makes unusable.
+    name: Name,
+    error: Error,
+}
 
 impl Findings {
     /// Records damage, and passes on the errors that end the verification.
     fn check<T>(&mut self, name: Name, result: Result<T, Error>) -> Result<Option<T>, Error> {
         match result {
-            Err(error @ (Error::Damaged(_) | Error::Missing(_))) => self.0.push((name, error)),
+            Err(error @ (Error::Damaged(_) | Error::Missing(_))) => {
+                self.0.push(Finding { name, error })
+            }
             result => return result.map(Some),
         }
         Ok(None)
@@ -52,8 +60,11 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let catalog = store.catalog().await?;
     catalog.require_backup()?;
     Owner::of(store).await?;
+
     let mut unread: BTreeSet<Name> = catalog.names().collect();
-    let (mut findings, mut done, total) = (Findings::default(), 0, catalog.bytes());
+    let mut findings = Findings::default();
+    let total = catalog.bytes();
+    let mut done = 0;
     let mut on_read = |name, bytes| {
         done += if unread.remove(&name) { bytes } else { 0 };
         progress(done, total);
@@ -61,6 +72,8 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     for timeline in catalog.timelines() {
         replay_timeline(store, timeline, &mut findings, &mut on_read).await?;
     }
+
+    // What no replay has touched, such as overlapping segments, is still checked on its own.
     let unread = Vec::from_iter(unread);
     let wanted = unread.iter().map(|&name| Wanted { name, bytes: catalog.size(&name) }).collect();
     let mut rest = stream::iter(unread).zip(store.read_all(wanted));
@@ -68,42 +81,49 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
         done += findings.check(name, payload)?.map_or(0, |payload| payload.len() as u64);
         progress(done, total);
     }
+
     // Objects that have expired or were merged meanwhile are not damage.
     let later = store.catalog().await?;
     let remaining: BTreeSet<Name> = later.names().collect();
-    findings.0.retain(|(name, _)| remaining.contains(name));
+    findings.0.retain(|finding| remaining.contains(&finding.name));
 
     let mut damaged: BTreeSet<String> =
-        findings.0.iter().map(|(_, error)| error.to_string()).collect();
+        findings.0.iter().map(|finding| finding.error.to_string()).collect();
     // A segment at which a replay has stopped is found a second time, without the last good
     // revision.
     let all = damaged.clone();
     damaged.retain(|text| !all.iter().any(|other| other != text && other.starts_with(text)));
 
+    // A listing is not atomic, so only what both of them lack is really missing.
     let lacking = lacking(&catalog).and(lacking(&later));
     let mut holes = &holes(&catalog) & &holes(&later);
     holes.retain(|hole| Some(hole) != lacking.as_ref());
     Ok(Report { catalog, damaged, lacking, holes })
 }
 
+/// Replays from each checkpoint to the next, and compares the result with that one.
 async fn replay_timeline(
     store: &Store,
     timeline: &Timeline,
     findings: &mut Findings,
     on_read: OnRead<'_>,
 ) -> Result<(), Error> {
-    let (checkpoints, head) = (timeline.checkpoints(), timeline.head().link);
+    let checkpoints = timeline.checkpoints();
+    let head = timeline.head().link;
+    // The digest that the replay from the previous checkpoint has arrived at.
     let mut replayed = None;
+
     for (index, checkpoint) in checkpoints.iter().enumerate() {
-        let (name, expected) = (checkpoint.name(), replayed.take());
+        let name = checkpoint.name();
+        let expected = replayed.take();
         let loaded =
             Replay::load(store, checkpoint, Goal::Last, ValueFolder::temporary(), on_read).await;
         let Some(mut replay) = findings.check(name, loaded)? else { continue };
         if expected.is_some_and(|digest| digest != replay.state.digest()) {
-            findings
-                .0
-                .push((name, Error::damaged(name, "the entries before it lead to another state")));
+            let error = Error::damaged(name, "the entries before it lead to another state");
+            findings.0.push(Finding { name, error });
         }
+
         let next =
             checkpoints.get(index + 1).map(|next| next.end.link).filter(|next| *next <= head);
         let last = next.unwrap_or(head);
@@ -141,7 +161,7 @@ fn holes(catalog: &Catalog) -> BTreeSet<String> {
 
     let incomplete =
         catalog.incomplete_checkpoints().map(|name| format!("checkpoint {name} lacks a part"));
-    let segments = catalog.names().filter(|name| matches!(name.kind, Kind::Segment { .. }));
+    let segments = catalog.names().filter(|name| matches!(name.content, Content::Segment { .. }));
     let orphans =
         segments.map(|name| name.end.timeline).filter(|id| catalog.timeline(*id).is_none());
     incomplete

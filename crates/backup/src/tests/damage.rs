@@ -30,7 +30,8 @@ fn a_gap_is_reported_and_a_new_checkpoint_follows() {
         let member = world.start().await;
         let (before, after) = (member.write("a", 2).await, member.write("b", 2).await);
         world.archive.delete(&world.names("segment").await[2]).await.unwrap();
-        let gap = "timeline 1 lacks the entries 4 to 4; the last good revision before that is 3, which --revision 3 restores";
+        let gap = "timeline 1 lacks the entries 4 to 4; the last good revision before that is \
+                   3, which --revision 3 restores";
         assert_eq!(world.restore(Target::Latest).await, Err(Error::Damaged(gap.to_owned())));
         assert_eq!(world.restore(Target::Revision(before.0)).await, Ok(before));
         pass(400).await;

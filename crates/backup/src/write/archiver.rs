@@ -117,10 +117,14 @@ impl Archiver {
 
         loop {
             match context.leading_epoch() {
+                // All that a leader knows of the archive is dropped with its epoch. Another may
+                // have written meanwhile, so the next one begins with a listing.
                 Some(epoch) => tokio::select! {
                     () = self.lead() => {}
                     () = self.end_of(epoch) => {}
                 },
+                // A follower has nothing to copy, and should not begin with a lag when it becomes
+                // the leader.
                 None => context.set_complete(context.options.clock.monotonic()),
             }
             context.close();
@@ -171,6 +175,8 @@ impl Archiver {
         let last_state = self.last_state.lock().take();
         let catalog = self.list().await?;
 
+        // Usually the last entries just continue the timeline. A checkpoint is needed if there is
+        // none to continue, or if it has lost an object.
         let mut timeline = None;
         if self.continue_timeline(&catalog).await?
             && Copier::new(context).catch_up().await? == Reached::Applied
@@ -188,9 +194,12 @@ impl Archiver {
             Some(timeline) => drop(checkpoint::upload(context, &catalog, timeline, pinned).await?),
             None => self.start_timeline(&catalog, pinned).await?,
         }
+
+        // The engine may have applied more entries after the state was pinned.
         Copier::new(context).catch_up().await.map(drop)
     }
 
+    /// Completes when this member no longer leads in `epoch`.
     async fn end_of(&self, epoch: Epoch) {
         while self.context.leading_epoch() == Some(epoch) {
             sleep(self.context.options.interval).await;
@@ -203,6 +212,8 @@ impl Archiver {
         let mut opened = self.open_timeline().await;
 
         while opened.is_ok() {
+            // Each of the two ends when it finds that the timeline cannot go on. Unless an entry
+            // has ended it, `run` begins again with a listing.
             let reached = tokio::select! {
                 reached = Copier::new(context).run() => reached,
                 () = Maintenance::new(context).run() => None,
@@ -235,6 +246,7 @@ impl Archiver {
         Ok(())
     }
 
+    /// Makes up for the comparison of [`Archiver::check_start_later`], once.
     async fn check_start(&self, catalog: &Catalog) -> Result<(), Error> {
         let Some(started) = *self.unchecked_start.lock() else { return Ok(()) };
         let lost = lineage::lost_revision(catalog, &*self.context.journal).await?;
@@ -273,12 +285,15 @@ impl Archiver {
         Ok(true)
     }
 
+    /// Begins the next timeline with `pinned` as its first checkpoint.
     async fn start_timeline(&self, catalog: &Catalog, pinned: Pinned) -> Result<(), Error> {
         let context = &*self.context;
         let timeline = catalog.next_id();
         let pinned = pinned.since_last_entry(context).await?;
         context.open(catalog, timeline, pinned.link(context).await?).await?;
 
+        // The head is set only when the checkpoint is complete, so the journal keeps its entries
+        // until then.
         let start = checkpoint::upload(context, catalog, timeline, pinned).await?;
         context.set_head(start);
         tracing::info!(%timeline, "started a new timeline in the archive");

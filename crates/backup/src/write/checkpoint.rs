@@ -1,4 +1,7 @@
 //! Uploads a checkpoint of the running engine in parts.
+//!
+//! The parts come first, and then an empty object that names their number. A checkpoint exists only
+//! with that object, so an interrupted upload is never taken for a backup.
 
 use encryption::WriteKey;
 use state::{Checkpoint, DamagedValue, Entry, State, Timestamp};
@@ -7,7 +10,7 @@ use super::context::Context;
 use super::lineage;
 use crate::catalog::Catalog;
 use crate::error::Error;
-use crate::name::{Kind, Link, Point, TimelineId};
+use crate::name::{Content, Link, Point, TimelineId};
 
 /// Attempts for each part, so that a short outage does not restart a long upload.
 const ATTEMPTS: u32 = 5;
@@ -26,6 +29,8 @@ impl Pinned {
             return Err(unreadable(damaged));
         }
 
+        // A state that has stopped in the middle of an entry, or before the base of a timeline, is
+        // not the state at its slot.
         let pin = |state: &State| {
             let is_whole = state.undecided().is_none() && state.superseded().is_none();
             is_whole.then(|| state.checkpoint())
@@ -35,6 +40,8 @@ impl Pinned {
         let checkpoint =
             pinned.ok_or_else(|| Error::Unavailable("the engine is stopping".into()))?;
 
+        // The pinned state itself tells who leads at its slot, however old this member's own belief
+        // is.
         if checkpoint.cluster().leader().is_some_and(|id| id != context.engine.status().member) {
             return Err(Error::Unavailable("another member has become the leader".to_owned()));
         }
@@ -67,7 +74,8 @@ pub(super) async fn upload(
     let Pinned { checkpoint, time } = pinned;
     let end = Point { timeline, link, time, revision: checkpoint.view().revision() };
 
-    // An upload by a later leader has a later slot and is left alone.
+    // Earlier attempts have left parts under other names. An upload by a later leader has a later
+    // slot and is left alone.
     let mut abandoned = catalog.loose_parts();
     abandoned.retain(|part| part.end.timeline == timeline && part.end.link.slot <= link.slot);
     context.confirm().await?;
@@ -77,20 +85,29 @@ pub(super) async fn upload(
 
     let key = context.store.write_key()?;
     context.store.register_key(&key).await?;
-    let (mut parts, mut payload) = (0, Vec::new());
+
+    let mut parts = 0;
+    let mut payload = Vec::new();
     let mut chunks = checkpoint.try_chunks().peekable();
     while let Some(chunk) = chunks.next() {
         payload.extend_from_slice(&chunk.map_err(|damaged| unreadable(&damaged))?);
         if payload.len() >= context.options.object_bytes || chunks.peek().is_none() {
-            upload_object(context, end, Kind::Part(parts), &key, &payload).await?;
+            upload_object(context, end, Content::Part(parts), &key, &payload).await?;
             payload.clear();
             parts += 1;
         }
     }
-    upload_object(context, end, Kind::Checkpoint { parts }, &key, &[]).await?;
+
+    upload_object(context, end, Content::Checkpoint { parts }, &key, &[]).await?;
 
     context.set_mended();
-    tracing::info!(%timeline, slot = %link.slot, revision = %end.revision, parts, "archived a checkpoint");
+    tracing::info!(
+        %timeline,
+        slot = %link.slot,
+        revision = %end.revision,
+        parts,
+        "archived a checkpoint"
+    );
     Ok(end)
 }
 
@@ -98,20 +115,21 @@ fn unreadable(damaged: &DamagedValue) -> Error {
     Error::Unavailable(format!("no checkpoint is archived while {damaged}"))
 }
 
+/// Uploads one object, in up to [`ATTEMPTS`] attempts. Gives up at once if the timeline was closed.
 async fn upload_object(
     context: &Context,
     end: Point,
-    kind: Kind,
+    content: Content,
     key: &WriteKey,
     payload: &[u8],
 ) -> Result<(), Error> {
     for attempt in 1..ATTEMPTS {
-        match context.upload(end, kind, key, payload).await {
+        match context.upload(end, content, key, payload).await {
             Ok(_) => return Ok(()),
             Err(error) if !context.is_open() => return Err(error),
             Err(error) => context.report("upload a checkpoint", &error),
         }
         tokio::time::sleep(context.options.interval * attempt).await;
     }
-    context.upload(end, kind, key, payload).await.map(drop)
+    context.upload(end, content, key, payload).await.map(drop)
 }

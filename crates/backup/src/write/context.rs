@@ -1,4 +1,9 @@
-//! The settings and handles that the archiver's tasks share.
+//! The settings and handles that the archiver's tasks share, and what counts as archived.
+//!
+//! A successful upload alone proves little. The URL may be a mount point whose volume is not there,
+//! or has been swapped, and the journal would then be trimmed behind objects that no restore will
+//! find. So every object goes through [`Context::upload`], which looks for the timeline's
+//! [`Origin`] note before and after writing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +19,7 @@ use super::hold::HeldJournal;
 use super::stats::Stats;
 use crate::catalog::Catalog;
 use crate::error::Error;
-use crate::name::{KeyId, Kind, Link, Name, Point, TimelineId};
+use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Note, Origin};
 use crate::owner::Owner;
 use crate::retention::Retention;
@@ -126,7 +131,8 @@ impl Context {
         self.standing.lock().head
     }
 
-    /// Records that everything up to `head` is durable in the archive.
+    /// Records that everything up to `head` is durable in the archive, which lets the journal be
+    /// trimmed up to there.
     pub(super) fn set_head(&self, head: Point) {
         self.journal.release(head.link.slot);
 
@@ -193,6 +199,7 @@ impl Context {
             member_id: status.member.0,
             retention: self.options.retention,
         };
+
         let is_current =
             |noted: &Origin| noted.cluster_id == own.cluster_id && noted.retention == own.retention;
 
@@ -232,6 +239,7 @@ impl Context {
         Err(self.lose(replaced()))
     }
 
+    /// Closes the timeline and withdraws the figures. Returns `why`.
     fn lose(&self, why: Error) -> Error {
         self.close();
         self.stats.lock().archived = Point::default();
@@ -243,14 +251,16 @@ impl Context {
     pub(super) async fn upload(
         &self,
         end: Point,
-        kind: Kind,
+        content: Content,
         key: &WriteKey,
         payload: &[u8],
     ) -> Result<Name, Error> {
-        let name = Name { end, kind, key: KeyId::of(key) };
+        let name = Name { end, content, key: KeyId::of(key) };
         self.confirm().await?;
         let bytes = self.store.write(name, key, payload).await?;
 
+        // If the check merely got no answer, the object stays, and the caller's next attempt finds
+        // it there.
         if let Err(error) = self.confirm_timeline().await {
             if !self.is_open() {
                 // The object may have landed among another history, whose restores it would spoil.
@@ -273,7 +283,11 @@ impl Context {
             tracing::warn!(%error, "opening the archive again");
         } else if last.is_none_or(|last| last.elapsed() >= WARN_INTERVAL) {
             *last = Some(Instant::now());
-            tracing::warn!(operation, %error, "archiving failed; the journal keeps all entries until they are copied");
+            tracing::warn!(
+                operation,
+                %error,
+                "archiving failed; the journal keeps all entries until they are copied"
+            );
         }
     }
 }

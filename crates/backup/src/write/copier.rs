@@ -1,4 +1,7 @@
 //! Copies applied entries from the journal to the archive.
+//!
+//! It copies no further than the member has applied, although the journal may have more. Only apply
+//! tells the revision for a segment's name, and whether an entry has really begun a timeline.
 
 use std::sync::Arc;
 
@@ -9,7 +12,7 @@ use state::{Entry, Revision, Timestamp};
 use super::context::Context;
 use super::lineage;
 use crate::error::Error;
-use crate::name::{KeyId, Kind, Link, Name, Point};
+use crate::name::{Content, KeyId, Link, Name, Point};
 use crate::{segment, timestamp};
 
 /// Replaced segments beyond this number are left to retention.
@@ -43,8 +46,9 @@ struct Batch {
     next_timeline: Option<Revision>,
 }
 
-/// Extends one timeline. It keeps the latest small segments in memory and eventually writes them
-/// again as one.
+/// Extends one timeline. A segment for each interval keeps the archive close behind the store, but
+/// would make listings and restores slow. So it keeps the latest small segments in memory, and
+/// eventually writes them again as one.
 pub(super) struct Copier<'a> {
     context: &'a Context,
     /// The key whose name this copier has stored last.
@@ -77,6 +81,7 @@ impl<'a> Copier<'a> {
             let before = context.head();
             let mut result = self.catch_up().await;
 
+            // An idle store uploads nothing, and would not notice that its archive is gone.
             idle = if context.head() == before { (idle + 1) % IDLE_INTERVALS } else { 0 };
             if result.is_ok() && idle == IDLE_INTERVALS - 1 {
                 result = context.confirm().await.and(result);
@@ -87,6 +92,7 @@ impl<'a> Copier<'a> {
                 Ok(end @ Reached::EndOfTimeline) => return Some(end),
                 Err(error) => {
                     context.report("copy entries", &error);
+                    // Any other failure may pass, and the same entries are tried again.
                     if lineage::has(&*context.journal, context.head().link).await == Ok(false) {
                         break;
                     }
@@ -100,6 +106,7 @@ impl<'a> Copier<'a> {
     /// Copies all entries that were applied before the call, as far as they belong to the timeline.
     pub(super) async fn catch_up(&mut self) -> Result<Reached, Error> {
         let began = self.context.options.clock.monotonic();
+        // One status gives a slot and the revision that belongs to it.
         let status = self.context.engine.status();
         let applied = Slot(status.applied.0);
 
@@ -111,6 +118,9 @@ impl<'a> Copier<'a> {
             // An engine that has stopped at a timeline's entry still has the state before it.
             let has_stopped_there =
                 batch.next_timeline.is_some_and(|first| status.revision < first);
+
+            // The revision is known only at the last applied entry. A segment before it gets the
+            // previous one's, as a lower bound.
             let is_last = last == applied || has_stopped_there;
             self.write(&batch, if is_last { status.revision } else { head.revision }).await?;
 
@@ -151,14 +161,16 @@ impl<'a> Copier<'a> {
                     Error::Damaged(format!("slot {} of the journal: {error}", record.slot))
                 })?;
 
-                // If the store has gone on without reaching the timeline's revision, the entry was
-                // void or refused.
+                // An entry that replaces the state cannot be replayed from this timeline, so the
+                // batch ends before it. But if the store has gone on without reaching the
+                // timeline's revision, the entry was void or refused, and is copied like any other.
                 if let Some(timeline) = entry.timeline()
                     && timeline.base.is_some()
                     && (timeline.first <= revision || record.slot == applied)
                 {
                     return Ok(Batch { next_timeline: Some(timeline.first), ..batch });
                 }
+
                 if timestamp::goes_back(batch.time, entry.clock) {
                     if batch.records.is_empty() {
                         let records = vec![record];
@@ -183,6 +195,7 @@ impl<'a> Copier<'a> {
         let mut payload = Vec::new();
         segment::encode(&batch.records, &mut payload);
 
+        // The key is held until the objects are stored, so that a rotation counts it as in use.
         let key = self.write_key().await?;
         if self.unmerged_payload.len() + payload.len() > self.context.options.object_bytes
             || self.unmerged_names.len() >= self.context.options.merge_segments
@@ -192,7 +205,7 @@ impl<'a> Copier<'a> {
         }
 
         let name =
-            self.context.upload(end, Kind::Segment { after: head.link }, &key, &payload).await?;
+            self.context.upload(end, Content::Segment { after: head.link }, &key, &payload).await?;
         self.context.set_head(end);
 
         if batch.is_clock_step {
@@ -205,6 +218,7 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
+    /// The write key, whose name is in the archive on return.
     async fn write_key(&mut self) -> Result<Arc<WriteKey>, Error> {
         let key = self.context.store.write_key()?;
         if self.registered_key != Some(KeyId::of(&key)) {
@@ -218,12 +232,15 @@ impl<'a> Copier<'a> {
     /// Replaces the unmerged segments, which end at `end`, by one.
     async fn merge(&mut self, end: Point, key: &WriteKey) -> Result<(), Error> {
         if self.unmerged_names.len() >= MIN_MERGED {
-            let kind = Kind::Segment { after: self.unmerged_after };
-            self.context.upload(end, kind, key, &self.unmerged_payload).await?;
+            // The small segments are handed over for deletion only once the merged one is stored.
+            // Until then, and for a while after, the archive has the entries twice.
+            let content = Content::Segment { after: self.unmerged_after };
+            self.context.upload(end, content, key, &self.unmerged_payload).await?;
             let mut replaced = self.context.replaced.lock();
             replaced.append(&mut self.unmerged_names);
             replaced.truncate(MAX_REPLACED);
         }
+
         *self = Self { registered_key: self.registered_key, ..Self::new(self.context) };
         Ok(())
     }

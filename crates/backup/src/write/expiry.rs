@@ -3,12 +3,17 @@
 //! The times in the names come from wall clocks, and a clock that is a month ahead would make
 //! everything look expired. So an object's age is the running time since its first [`Sighting`],
 //! and an object that has none is kept.
+//!
+//! Being old is not enough to expire. A moment is restored from the last checkpoint before it, so
+//! the oldest retained moment needs a checkpoint that is older than the retention. Each timeline
+//! therefore keeps the newest of its old checkpoints and all that follows it. Only a timeline that
+//! has ended, and whose end is old, goes as a whole; the leader's own never does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::catalog::{Catalog, Timeline};
-use crate::name::{Kind, Name, Point, TimelineId};
+use crate::name::{Content, Name, Point, TimelineId};
 use crate::note::Sighting;
 use crate::retention::Retention;
 
@@ -37,6 +42,8 @@ impl<'a> Ages<'a> {
 
     /// The objects that may be deleted, oldest first.
     pub(super) fn expired(&self, retention: Retention) -> Vec<Name> {
+        // Both kinds of retention come down to a horizon in running time. What was seen by then is
+        // old.
         let oldest_counted = match retention {
             Retention::Checkpoints(count) => {
                 self.own.checkpoints().iter().nth_back(count.get() - 1)
@@ -44,10 +51,12 @@ impl<'a> Ages<'a> {
             Retention::Age(_) | Retention::Unlimited => None,
         };
         let oldest_counted = oldest_counted.map(|checkpoint| checkpoint.end);
+
         let horizon = match retention {
             Retention::Age(age) => self.running.checked_sub(age),
             _ => oldest_counted.and_then(|oldest| self.first_seen(oldest)).map(|seen| seen.running),
         };
+
         let is_old = |point: Point| {
             let is_seen = self.first_seen(point).is_some_and(|seen| Some(seen.running) <= horizon);
             // A cluster that runs beside this one can have been seen along with the oldest
@@ -55,6 +64,7 @@ impl<'a> Ages<'a> {
             is_seen && oldest_counted.is_none_or(|oldest| point.time <= oldest.time)
         };
 
+        // The checkpoint that each timeline is cut at. One without an old checkpoint loses nothing.
         let mut oldest_needed = BTreeMap::new();
         for timeline in self.catalog.timelines() {
             let mut ends = timeline.checkpoints().iter().map(|checkpoint| checkpoint.end);
@@ -65,11 +75,12 @@ impl<'a> Ages<'a> {
         let others = self.ends.iter().filter(|(id, _)| **id != self.own.id());
         let over: BTreeSet<_> = others.filter(|(_, end)| is_old(**end)).map(|(id, _)| id).collect();
 
-        let is_expired = |Name { end, kind, .. }: &Name| {
+        // A segment that goes on beyond the cut is needed, even if it begins before it.
+        let is_expired = |Name { end, content, .. }: &Name| {
             over.contains(&end.timeline)
-                || oldest_needed.get(&end.timeline).is_some_and(|needed| match kind {
-                    Kind::Segment { .. } => end.link.slot <= needed.link.slot,
-                    Kind::Checkpoint { .. } | Kind::Part(_) => end < needed,
+                || oldest_needed.get(&end.timeline).is_some_and(|needed| match content {
+                    Content::Segment { .. } => end.link.slot <= needed.link.slot,
+                    Content::Checkpoint { .. } | Content::Part(_) => end < needed,
                 })
         };
         self.catalog.names().filter(is_expired).collect()
@@ -93,6 +104,7 @@ impl<'a> Ages<'a> {
         self.catalog.sightings().filter(|sighting| !needed.contains(sighting)).collect()
     }
 
+    /// The oldest sighting that covers `point`. The object is at least as old as that.
     fn first_seen(&self, point: Point) -> Option<Sighting> {
         self.sightings.get(&point.timeline)?.iter().find(|seen| seen.covers(point)).copied()
     }

@@ -40,6 +40,7 @@ impl HeldJournal {
     pub(super) async fn trim_postponed(&self) -> Result<(), JournalError> {
         let due = {
             let Bounds { archived, postponed } = &mut *self.bounds.lock();
+            // A trim that would also take the newest archived entry is carried out without it.
             postponed
                 .take_if(|before| *before <= archived.next())
                 .map(|before| before.min(*archived))
@@ -55,8 +56,11 @@ impl Journal for HeldJournal {
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         let mut bounds = self.bounds.lock();
         let allowed = before.min(bounds.archived);
+        // The engine does not repeat a trim, so the rest is remembered. Without that, an idle store
+        // would keep those entries until its next checkpoint.
         bounds.postponed = (allowed < before).then_some(before);
         drop(bounds);
+
         if allowed > Slot(1) { self.inner.trim(allowed) } else { async { Ok(()) }.boxed() }
     }
 

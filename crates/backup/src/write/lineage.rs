@@ -1,4 +1,9 @@
 //! Finds out which timeline of the archive a journal continues.
+//!
+//! Slots and revisions cannot tell: a store that was put back from an old copy uses the same
+//! numbers for other entries. An entry's nonce is random, so a journal that has the same [`Link`]
+//! as the archive has the same history up to there. When in doubt, as after a trim, the answer is
+//! no. That costs a checkpoint, while a wrong yes would join two histories into one that never was.
 
 use journal::{Journal, JournalError, Record, Slot};
 use state::Revision;
@@ -40,7 +45,8 @@ pub(super) async fn continued<'a>(
 ) -> Result<Option<&'a Timeline>, Error> {
     for timeline in catalog.timelines().rev() {
         // A checkpoint can be ahead of the segments, with entries that the journal has lost since.
-        let (head, end) = (timeline.head().link, timeline.end().link);
+        let head = timeline.head().link;
+        let end = timeline.end().link;
         if has(journal, head).await? && (end == head || has(journal, end).await?) {
             return Ok(Some(timeline));
         }
@@ -50,6 +56,7 @@ pub(super) async fn continued<'a>(
 
 /// True if the journal has this entry, and so continues the history that ends with it.
 pub(super) async fn has(journal: &dyn Journal, entry: Link) -> Result<bool, Error> {
+    // A read may lag, so only the tail can tell that the slot is free.
     if entry.slot >= journal.tail().await? {
         return Ok(false);
     }

@@ -11,7 +11,7 @@ use super::expiry::Ages;
 use super::lineage;
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
-use crate::name::{Kind, Name, Point};
+use crate::name::{Content, Name, Point};
 use crate::note::Note;
 use crate::retention::Retention;
 
@@ -33,10 +33,25 @@ pub(super) struct Maintenance<'a> {
     context: &'a Context,
     /// The newest entry that was applied when the timeline was opened.
     opened_at: Slot,
-    /// The archive's running time in the first listing, and the monotonic time of that listing.
-    running: Option<(Duration, Duration)>,
+    /// Set by the first listing.
+    running: Option<RunningTime>,
     /// The archive has refused to delete segments that a merged one replaces.
     keeps_replaced: bool,
+}
+
+/// Continues the archive's running time, from where the last leader has noted it.
+#[derive(Clone, Copy)]
+struct RunningTime {
+    /// The running time in the first listing.
+    noted: Duration,
+    /// The monotonic time of that listing.
+    since: Duration,
+}
+
+impl RunningTime {
+    fn at(self, now: Duration) -> Duration {
+        self.noted + now.saturating_sub(self.since)
+    }
 }
 
 impl<'a> Maintenance<'a> {
@@ -62,10 +77,16 @@ impl<'a> Maintenance<'a> {
         }
     }
 
+    /// Lists the archive, checks it, deletes what has expired, and writes a checkpoint if one is
+    /// due.
     async fn round(&mut self) -> Result<Next, Error> {
         let context = self.context;
-        // A listing is not atomic: it is complete only up to the head at its beginning.
+
+        // A listing is not atomic, and the copier goes on meanwhile. It is complete only up to the
+        // head at its beginning, so a later head could show a gap that is none.
         let head = context.head();
+
+        // What is deleted follows from this listing, so it has to be one of the right archive.
         context.confirm().await?;
         let catalog = context.store.catalog().await?;
         context.confirm().await?;
@@ -75,6 +96,10 @@ impl<'a> Maintenance<'a> {
             context.set_broken(Point::default());
             return Ok(Next::LeaveTimeline);
         };
+
+        // Somebody else has written beyond this member's head. That is harmless if it is an entry
+        // of this journal, as from another leader. Otherwise a copy of the cluster continues the
+        // timeline with another history.
         let listed = timeline.head().link;
         if listed > context.head().link && !lineage::has(&*context.journal, listed).await? {
             return Ok(Next::LeaveTimeline);
@@ -85,8 +110,8 @@ impl<'a> Maintenance<'a> {
         // checkpoints.
         if let Err(error) = self.expire(&catalog, timeline).await {
             context.stats.lock().failures += 1;
-            let remedy = "allow deletes, or set --archive-retention to forever or to more than the time for \
-                          which the archive locks objects";
+            let remedy = "allow deletes, or set --archive-retention to forever or to more than \
+                          the time for which the archive locks objects";
             tracing::warn!(%error, remedy, "cannot delete expired backups; the archive grows");
         }
         self.delete_replaced().await;
@@ -95,12 +120,15 @@ impl<'a> Maintenance<'a> {
         if remaining > 0 {
             return Ok(Next::After(remaining));
         }
+
         // The backlog may have an entry that ends this timeline. The current state would then be of
         // the next one.
         if context.head().link.slot < self.opened_at {
             return Ok(Next::After(1));
         }
+
         checkpoint::upload(context, &catalog, head.timeline, Pinned::now(context).await?).await?;
+        // The head has not moved, but if the timeline was broken, it counts as archived again.
         context.set_head(context.head());
         Ok(Next::After(0))
     }
@@ -114,13 +142,14 @@ impl<'a> Maintenance<'a> {
 
         let now = options.clock.monotonic();
         let noted = catalog.sightings().last().map(|last| last.running).unwrap_or_default();
-        let (before, since) = *self.running.get_or_insert((noted, now));
-        let ages = Ages::new(catalog, own, before + now.saturating_sub(since));
+        let running = self.running.get_or_insert(RunningTime { noted, since: now });
+        let ages = Ages::new(catalog, own, running.at(now));
 
         let (checkpoints, rest): (Vec<Name>, Vec<Name>) = ages
             .expired(options.retention)
             .into_iter()
-            .partition(|name| matches!(name.kind, Kind::Checkpoint { .. }));
+            .partition(|name| matches!(name.content, Content::Checkpoint { .. }));
+
         // In this order, an interruption leaves no checkpoint without its parts and segments.
         let mut deleted = store.delete_all(checkpoints).await;
         if deleted.is_ok() {
@@ -142,8 +171,8 @@ impl<'a> Maintenance<'a> {
         deleted
     }
 
-    /// A bucket that locks new objects refuses this. That is no failure, because they expire like
-    /// the others.
+    /// Deletes the segments that a merged one has replaced. A bucket that locks new objects refuses
+    /// this. That is no failure, because they expire like the others.
     async fn delete_replaced(&mut self) {
         let replaced = std::mem::take(&mut *self.context.replaced.lock());
         if let Err(error) = self.context.store.delete_all(replaced).await
@@ -163,6 +192,7 @@ pub(super) fn check_chain(context: &Context, timeline: &Timeline, head: Point) {
     }
 }
 
+/// The time between two listings. Ages are measured by them, so a short retention needs more.
 fn period(retention: Retention) -> Duration {
     match retention {
         Retention::Age(age) => PERIOD.min(age / 4),
@@ -175,7 +205,10 @@ fn period(retention: Retention) -> Duration {
 async fn wait(context: &Context, bytes: u64, limit: Duration) {
     let uploaded = || context.stats.lock().uploaded_bytes;
     let circumstances = || (context.store.key(), context.is_broken());
-    let (began, before, at_first) = (Instant::now(), uploaded(), circumstances());
+    let began = Instant::now();
+    let before = uploaded();
+    let at_first = circumstances();
+
     loop {
         sleep(context.options.interval).await;
         if let Err(error) = context.journal.trim_postponed().await {

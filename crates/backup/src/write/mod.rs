@@ -1,5 +1,22 @@
 //! The writing side. `archiver` runs `copier` and `maintenance` while the member is the leader, and
 //! `prover` tests what they have written.
+//!
+//! # Why the archive is complete
+//!
+//! The *head* is the last entry that was copied. Writes never wait for it; the journal does.
+//!
+//! 1. A timeline begins with a checkpoint, and each segment begins right after the head and names
+//!    it. So there is no gap (`copier`).
+//! 2. The head moves only after its object is stored, and the archive was found to be the right one
+//!    before and after that (`context`).
+//! 3. The journal is never trimmed past the head (`hold`). However long the archive is away, the
+//!    entries that it lacks are still there.
+//! 4. No progress is stored anywhere else. A new leader lists the archive, and continues a timeline
+//!    only if its journal has the very entry that the timeline ends with. Otherwise it begins a new
+//!    one (`lineage`).
+//!
+//! Objects can still be lost or damaged later. `maintenance` finds the first in its listings and
+//! `prover` the second by restoring, and both answer with a new checkpoint.
 
 mod archiver;
 mod checkpoint;

@@ -1,11 +1,16 @@
 //! Proves that the archive can be restored: the leader rebuilds the newest backup and compares it
 //! with its own state.
+//!
+//! Checksums show that objects are as they were written, but not that they add up to the store. The
+//! state machine is deterministic, so a replay up to the same entry must give the same digest, and
+//! that one comparison tests the objects, the keys and the code that reads them.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use basics::Backoff;
 use engine::{ValueFolder, ValueOptions};
 use journal::file::{Disk, RealDisk};
 use state::{Digest, Revision};
@@ -88,7 +93,8 @@ impl fmt::Display for Failure {
             Self::Interrupted => f.write_str("the proof was interrupted"),
             Self::NoRoom(text) => write!(
                 f,
-                "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on another machine"
+                "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on \
+                 another machine"
             ),
             Self::Unreadable(error) | Self::Unloadable(error) => error.fmt(f),
             Self::Disproved(text) => f.write_str(text),
@@ -110,7 +116,7 @@ impl Prover {
     /// Makes a proof whenever one is due, until the future or the archiver is dropped.
     pub async fn run(self) {
         let first_retry = self.interval.min(self.options.interval * RETRY_INTERVALS);
-        let mut retry = first_retry;
+        let mut retry = Backoff::new(first_retry, self.interval);
         let mut unloadable = 0;
 
         while self.wait_until_due().await {
@@ -123,31 +129,43 @@ impl Prover {
                 Ok(proof) => {
                     context.stats.lock().proof = Some(proof);
                     let Proof { timeline, revision, .. } = proof;
-                    tracing::info!(%timeline, %revision, "restored the newest backup and found it equal to the store");
-                    retry = first_retry;
+                    tracing::info!(
+                        %timeline,
+                        %revision,
+                        "restored the newest backup and found it equal to the store"
+                    );
+                    retry.reset();
                     continue;
                 }
                 Err(Failure::Interrupted) => continue,
                 Err(_) if context.leading_epoch().is_none() => continue,
                 Err(error @ Failure::Disproved(_)) => {
-                    tracing::error!(%error, "the newest backup does not restore the store; writing a new checkpoint");
+                    tracing::error!(
+                        %error,
+                        "the newest backup does not restore the store; writing a new checkpoint"
+                    );
                     context.set_broken(Point::default());
                 }
                 // Its objects may be in a cold storage class. If the cause is another, more
                 // checkpoints would not help.
                 Err(error) if unloadable == UNLOADABLE_ATTEMPTS => {
-                    tracing::warn!(%error, "the newest backup cannot be loaded; writing a new checkpoint");
+                    tracing::warn!(
+                        %error,
+                        "the newest backup cannot be loaded; writing a new checkpoint"
+                    );
                     context.set_broken(Point::default());
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot test whether the newest backup restores the store")
+                    tracing::warn!(
+                        %error,
+                        "cannot test whether the newest backup restores the store"
+                    );
                 }
             }
 
             context.stats.lock().proof_failures += 1;
             drop(context);
-            sleep(retry).await;
-            retry = self.interval.min(retry * 2);
+            sleep(retry.next_pause()).await;
         }
     }
 
@@ -179,9 +197,12 @@ impl Prover {
         }
     }
 
+    /// Makes one proof, and notes it in the archive.
     async fn prove(&self) -> Result<Proof, Failure> {
         // The cheapest reason to give up comes first.
         self.room_for_keys()?;
+
+        // The digest is of the newest state, which the copier reaches a moment later.
         let expected = self.expect().await?;
         while self.context(expected.timeline)?.head().link.slot < expected.link.slot {
             sleep(self.options.interval).await;
@@ -199,6 +220,7 @@ impl Prover {
         context.confirm().await.map_err(Failure::Unreadable)?;
 
         let Expected { timeline, link, revision, digest } = expected;
+        // The archive has just answered, so a failure to read is one of the backup's objects.
         let restored = restored.map_err(|failure| match failure {
             Failure::Unreadable(error) => Failure::Unloadable(error),
             other => other,
@@ -270,13 +292,15 @@ impl Prover {
         let missing = (values.keys + working).saturating_sub(spare);
         if missing > 0 {
             return Err(Failure::NoRoom(format!(
-                "a second copy of the keys does not fit into memory: raise --memory-limit by {} MiB",
+                "a second copy of the keys does not fit into memory: raise --memory-limit by {} \
+                 MiB",
                 missing.div_ceil(MIB)
             )));
         }
         Ok(spare - working)
     }
 
+    /// Fails if the temporary files for a backup of `bytes` could fill the member's disk.
     fn check_disk(&self, bytes: u64) -> Result<(), Failure> {
         let needed = bytes + SPARED_DISK.max(bytes / 2);
         match RealDisk.available(&self.scratch) {
