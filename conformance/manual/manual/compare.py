@@ -22,6 +22,9 @@ VARIABLE = re.compile(
     )
 )
 
+# Meridian's commands print such a line for each second that a step takes, before the one of 100 %.
+UNFINISHED_PROGRESS = re.compile(r"[a-z][^:]*: \d\d? %.* \(.*/s\)")
+
 
 def matches(expected: list[str], real: list[str]) -> bool:
     """Compares line by line. `…` is any lines if it stands alone, and otherwise any text."""
@@ -41,6 +44,6 @@ def _normalise(lines: list[str]) -> list[str]:
         # a dot for each second that it waits.
         words = " ".join(line.split())
         words = re.sub(r"([-─=.])\1{2,}", r"\1\1\1", words)
-        if words:
+        if words and not UNFINISHED_PROGRESS.fullmatch(words):
             normalised.append(VARIABLE.sub("#", words))
     return normalised

@@ -18,6 +18,7 @@ class Compare(unittest.TestCase):
             ("the leader is …, since 3 s", "the leader is m2, since 40 ms"),
             ("a\n…\nd", "a\nb\nc\nd"),
             ("a\n…\nd", "a\nd"),
+            ("", "verifying: 40 %, 3 s left (4 kB of 10 kB, 2 kB/s)"),
         ]:
             with self.subTest(expected):
                 self.assertTrue(matches(expected.splitlines(), real.splitlines()))
