@@ -264,9 +264,7 @@ pub async fn recover(
         let replayed =
             replay_timeline(journal, state, values, checkpoint, own_level, &mut |_, _, _| {}).await;
         match replayed {
-            Ok(found)
-                if let (Some(_), Some(folder)) = (found.state.superseded(), folder) =>
-            {
+            Ok(found) if let (Some(_), Some(folder)) = (found.state.superseded(), folder) => {
                 let superseded = Superseded::of(found.state).expect("the guard has checked it");
                 base::install(superseded, folder, objects, encryption, no_values).await?;
             }

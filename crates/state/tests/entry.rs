@@ -68,7 +68,8 @@ proptest! {
         let bytes = entry.encode();
         for length in 0..bytes.len() {
             let cut = Entry::decode(&bytes.slice(..length));
-            let damaged = matches!(cut, Err(DecodeError::Damaged { offset, .. }) if offset <= length);
+            let damaged =
+                matches!(cut, Err(DecodeError::Damaged { offset, .. }) if offset <= length);
             prop_assert!(damaged, "{length} of {} bytes: {cut:?}", bytes.len());
         }
         let more = Bytes::from([&bytes[..], &[0][..]].concat());
@@ -88,7 +89,11 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_byte_causes_no_panic(entry in entry(), at in any::<prop::sample::Index>(), to: u8) {
+    fn a_changed_byte_causes_no_panic(
+        entry in entry(),
+        at in any::<prop::sample::Index>(),
+        to: u8
+    ) {
         let mut bytes = entry.encode().to_vec();
         let at = at.index(bytes.len());
         bytes[at] = to;

@@ -176,7 +176,12 @@ proptest! {
                     prop_assert_eq!(&decoded, &entry);
                     let compacted = state.compact_revision();
                     let outcomes = state.apply(next(&state), &decoded);
-                    let applied = Applied { compacted, outcomes, view: state.view(), expected: naive.apply(&entry) };
+                    let applied = Applied {
+                        compacted,
+                        outcomes,
+                        view: state.view(),
+                        expected: naive.apply(&entry),
+                    };
                     applied.is_answered_from(&[&applied.view]);
                     if applied.outcomes.iter().any(Outcome::selects_records) {
                         waiting = Some(applied);
@@ -311,7 +316,8 @@ proptest! {
                         state.apply(next(&state), &entry(state.epoch(), (&calm, *clock, false)));
                     }
                 }
-                let outcomes = state.apply(next(&state), &entry(state.epoch(), (&[last], 0, false)));
+                let outcomes =
+                    state.apply(next(&state), &entry(state.epoch(), (&[last], 0, false)));
                 assert!(outcomes[0].result.is_ok(), "{outcomes:?}");
                 state.digest()
             });

@@ -9,22 +9,27 @@
 //! ```text
 //! put KEY [VALUE] [lease=N] [prev_kv] [ignore_value] [ignore_lease]
 //! del KEY [END] [prev_kv]
-//! txn [if COND, …] [then OP; …] [else OP; …]      OP: get, range, put, del, or (txn …) in parentheses
-//!   COND: TARGET(KEY [END]) OPERATOR VALUE        TARGET: version create mod lease value unknown; OPERATOR: = != < > ?
-//!                                                 (? and unknown are numbers that etcd does not know)
-//! compact REV | grant ID [ttl=N] | revoke ID | alarm on|off nospace|corrupt MEMBER | claim EPOCH MEMBER
-//! member ID [URL …] | downgrade VERSION | downgrade off          member: its peer URLs
+//! txn [if COND, …] [then OP; …] [else OP; …]
+//!   OP: get, range, put, del, or (txn …) in parentheses
+//!   COND: TARGET(KEY [END]) OPERATOR VALUE
+//!   TARGET: version create mod lease value unknown
+//!   OPERATOR: = != < > ?                          (? and unknown: numbers that etcd does not know)
+//! compact REV | grant ID [ttl=N] | revoke ID
+//! alarm on|off nospace|corrupt MEMBER | claim EPOCH MEMBER
+//! member ID [URL …]                               its peer URLs
+//! downgrade VERSION | downgrade off
 //! add ID [URL …] [learner|learners=N] | remove ID | promote ID | raise LEVEL
-//! publish ID NAME VERSION [level=N] [URL …]                      attributes of a member; its client URLs
-//! renew ID … | digest_due | digest_is POSITION KEYS REST
-//! get KEY | range KEY END                         [limit= rev= sort=none|asc|desc:key|version|create|mod|value
-//!                                                 keys_only count_only min_mod= max_mod= min_create= max_create=]
+//! publish ID NAME VERSION [level=N] [URL …]       attributes of a member; its client URLs
+//! renew ID … | digest_due | digest_is SLOT KEYS REST
+//! get KEY | range KEY END
+//!   [limit= rev= sort=none|asc|desc:key|version|create|mod|value]
+//!   [keys_only count_only min_mod= max_mod= min_create= max_create=]
 //! read txn …                                      a read-only transaction on a view
 //! events [from=REV] | lease ID | leases | alarms | cluster | hash [rev=REV] | digest | where
 //! epoch N | clock N                               epoch or clock of the following entries
 //! max_txn_ops N                                   the limit of operations, 128 at the beginning
 //! maintain                                        removes the compacted versions
-//! reload                                          continues with the state restored from a checkpoint
+//! reload                                          continues with the state from a checkpoint
 //! ```
 //!
 //! Strings with special bytes are quoted: `"\0"`, `"\xff"`, `"two words"`, `""`.

@@ -38,7 +38,7 @@ pub struct Block {
     pub contents: Vec<u8>,
     /// The line of its `BEGIN`, from 1.
     pub line: usize,
-    /// The headers mark the block as password-protected.
+    /// The headers say that the block is protected by a password.
     pub is_encrypted: bool,
 }
 

@@ -128,7 +128,11 @@ proptest! {
 
     #[test]
     fn a_database_is_read_as_it_was_written(
-        model in prop::collection::btree_map(prop::collection::vec(any::<u8>(), 1..20), keys(), 0..5),
+        model in prop::collection::btree_map(
+            prop::collection::vec(any::<u8>(), 1..20),
+            keys(),
+            0..5,
+        ),
         page_size in prop::sample::select(vec![1024usize, 4096, 16384, 65536]),
     ) {
         let read = read(file_of(&write(&model, page_size))).expect("a valid database");

@@ -125,16 +125,14 @@ impl Response {
     /// # Errors
     /// If the events can no longer be read.
     pub fn copied(self) -> Result<Response<Vec<Event>>, EventsLost> {
-        let Self { watch_id, revision, created, canceled, compact_revision, cancel_reason, events } =
-            self;
-        let events = events.map(|events| events.to_vec()).transpose()?.unwrap_or_default();
+        let events = self.events.map(|events| events.to_vec()).transpose()?.unwrap_or_default();
         Ok(Response {
-            watch_id,
-            revision,
-            created,
-            canceled,
-            compact_revision,
-            cancel_reason,
+            watch_id: self.watch_id,
+            revision: self.revision,
+            created: self.created,
+            canceled: self.canceled,
+            compact_revision: self.compact_revision,
+            cancel_reason: self.cancel_reason,
             events,
         })
     }

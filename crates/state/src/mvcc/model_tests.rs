@@ -143,7 +143,8 @@ enum Step {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
-        10 => (0..40u8, 0..2000u16, 0..3i64).prop_map(|(key, value, lease)| Step::Put { key, value, lease }),
+        10 => (0..40u8, 0..2000u16, 0..3i64)
+            .prop_map(|(key, value, lease)| Step::Put { key, value, lease }),
         3 => (0..40u8).prop_map(|key| Step::Delete { key }),
         1 => (0..40u8, 0..8u8).prop_map(|(from, n)| Step::DeleteRange { from, to: from + n }),
         8 => Just(Step::Commit),

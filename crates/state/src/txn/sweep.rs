@@ -145,7 +145,8 @@ mod tests {
             let txn = Txn { compare, ..Txn::default() };
             let conditions = Conditions::of(&txn, &mvcc);
             for compare in &txn.compare {
-                prop_assert_eq!(conditions.holds(compare), compare::holds(compare, &mvcc), "{:?}", compare);
+                let alone = compare::holds(compare, &mvcc);
+                prop_assert_eq!(conditions.holds(compare), alone, "{:?}", compare);
             }
         }
     }
