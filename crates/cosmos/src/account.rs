@@ -3,7 +3,7 @@
 
 use serde::Deserialize;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// The supported consistency levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,11 +62,11 @@ impl Account {
     /// consistency level is ignored.
     ///
     /// # Errors
-    /// [`Kind::Unsafe`], with the remedy, if acknowledged writes could be missed or contradicted.
+    /// [`FailureKind::Unsafe`], with the remedy, if acknowledged writes could be missed or contradicted.
     pub(crate) fn read(json: &[u8], emulator: bool) -> Result<Self, Failure> {
-        let unsafe_ = |what: String| Failure::new(Kind::Unsafe, what);
+        let unsafe_ = |what: String| Failure::new(FailureKind::Unsafe, what);
         let document: Document = serde_json::from_slice(json).map_err(|why| {
-            Failure::new(Kind::Ambiguous, format!("the account document is invalid: {why}"))
+            Failure::new(FailureKind::Ambiguous, format!("the account document is invalid: {why}"))
         })?;
         let writable = &document.writable_locations;
         if document.enable_multiple_write_locations || writable.len() > 1 {
@@ -78,7 +78,7 @@ impl Account {
         }
         let Some(write) = writable.first() else {
             let why = "the account names no region that takes writes";
-            return Err(Failure::new(Kind::Ambiguous, why));
+            return Err(Failure::new(FailureKind::Ambiguous, why));
         };
         let consistency = consistency(&document, emulator)?;
         let mut regions: Vec<String> =
@@ -108,7 +108,7 @@ fn consistency(document: &Document, emulator: bool) -> Result<Consistency, Failu
         if emulator {
             return Ok(Consistency::Strong);
         }
-        return Err(Failure::new(Kind::Ambiguous, "the account document has no consistency level"));
+        return Err(Failure::new(FailureKind::Ambiguous, "the account document has no consistency level"));
     };
     match policy.default_consistency_level.as_str() {
         "Strong" => Ok(Consistency::Strong),
@@ -121,7 +121,7 @@ fn consistency(document: &Document, emulator: bool) -> Result<Consistency, Failu
         }),
         _ if emulator => Ok(Consistency::Strong),
         other => Err(Failure::new(
-            Kind::Unsafe,
+            FailureKind::Unsafe,
             format!(
                 "the account's consistency is {other}, under which a read may miss what was \
                  acknowledged: set its default consistency to Strong (or Bounded Staleness)"
@@ -178,16 +178,16 @@ mod tests {
         for level in ["Session", "ConsistentPrefix", "Eventual"] {
             let refused = Account::read(&document(level, &one, &one, false), false);
             let refused = refused.expect_err(level);
-            assert_eq!(refused.kind, Kind::Unsafe);
+            assert_eq!(refused.kind, FailureKind::Unsafe);
             assert!(refused.text.contains(level) && refused.text.contains("Strong"), "{refused}");
         }
         let many = Account::read(&document("Strong", &one, &one, true), false).expect_err("many");
-        assert_eq!(many.kind, Kind::Unsafe);
+        assert_eq!(many.kind, FailureKind::Unsafe);
         let two = ["West Europe", "North Europe"];
         let two = Account::read(&document("Strong", &two, &two, false), false).expect_err("two");
         assert!(two.text.contains("multi-region writes off"), "{two}");
         let none = Account::read(&document("Strong", &[], &one, false), false).expect_err("none");
-        assert_eq!(none.kind, Kind::Ambiguous, "in the middle of a failover");
+        assert_eq!(none.kind, FailureKind::Ambiguous, "in the middle of a failover");
     }
 
     #[test]

@@ -10,7 +10,7 @@ const THROTTLED: Duration = Duration::from_millis(100);
 
 /// The class of a [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FailureKind {
     /// The request may have taken effect or still may: the response is missing or inconclusive.
     Ambiguous,
     /// The request was throttled (429) and had no effect.
@@ -37,7 +37,7 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The class of the error.
-    pub kind: Kind,
+    pub kind: FailureKind,
     /// For the log and the operator. Holds no secret.
     pub text: String,
     /// The retry delay that the service suggested.
@@ -45,7 +45,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub(crate) fn new(kind: Kind, text: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: FailureKind, text: impl Into<String>) -> Self {
         Self { kind, text: text.into(), after: None }
     }
 }
@@ -55,11 +55,11 @@ impl From<Failure> for remote::Failure {
     fn from(failure: Failure) -> Self {
         let Failure { kind, text, after } = failure;
         match kind {
-            Kind::Ambiguous => Self::Unknown(text),
-            Kind::Throttled => Self::Busy(after.unwrap_or(THROTTLED), text),
-            Kind::Full => Self::NoRoom(text),
-            Kind::Damaged => Self::Refused(JournalError::Damaged(text)),
-            Kind::Diverged => Self::Refused(JournalError::Diverged(text)),
+            FailureKind::Ambiguous => Self::Unknown(text),
+            FailureKind::Throttled => Self::Busy(after.unwrap_or(THROTTLED), text),
+            FailureKind::Full => Self::NoRoom(text),
+            FailureKind::Damaged => Self::Refused(JournalError::Damaged(text)),
+            FailureKind::Diverged => Self::Refused(JournalError::Diverged(text)),
             _ => Self::Refused(JournalError::Unavailable(text)),
         }
     }
@@ -69,11 +69,11 @@ impl From<Failure> for remote::Failure {
 impl From<remote::Failure> for Failure {
     fn from(failure: remote::Failure) -> Self {
         match failure {
-            remote::Failure::Unknown(text) => Self::new(Kind::Ambiguous, text),
+            remote::Failure::Unknown(text) => Self::new(FailureKind::Ambiguous, text),
             remote::Failure::Busy(after, text) => {
-                Self { after: Some(after), ..Self::new(Kind::Throttled, text) }
+                Self { after: Some(after), ..Self::new(FailureKind::Throttled, text) }
             }
-            remote::Failure::NoRoom(text) => Self::new(Kind::Full, text),
+            remote::Failure::NoRoom(text) => Self::new(FailureKind::Full, text),
             remote::Failure::Refused(why) => why.into(),
         }
     }
@@ -82,12 +82,12 @@ impl From<remote::Failure> for Failure {
 impl From<JournalError> for Failure {
     fn from(why: JournalError) -> Self {
         let (kind, text) = match why {
-            JournalError::Damaged(text) => (Kind::Damaged, text),
-            JournalError::Diverged(text) => (Kind::Diverged, text),
-            JournalError::Occupied(text) => (Kind::Address, text),
-            JournalError::Full(text) => (Kind::Full, text),
-            JournalError::Unavailable(text) => (Kind::Ambiguous, text),
-            other => (Kind::Rejected, other.to_string()),
+            JournalError::Damaged(text) => (FailureKind::Damaged, text),
+            JournalError::Diverged(text) => (FailureKind::Diverged, text),
+            JournalError::Occupied(text) => (FailureKind::Address, text),
+            JournalError::Full(text) => (FailureKind::Full, text),
+            JournalError::Unavailable(text) => (FailureKind::Ambiguous, text),
+            other => (FailureKind::Rejected, other.to_string()),
         };
         Self::new(kind, text)
     }

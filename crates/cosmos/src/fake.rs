@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote;
-use journal::remote::items::{Item, Items, Kind as ItemKind, Name, Purpose, Range};
+use journal::remote::items::{Item, Items, ItemKind, Name, Purpose, Range};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use crate::account::{Account, Consistency};
 use crate::container::Container as ContainerInfo;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;
 use crate::pace::Pace;
 use crate::stats::Stats;
@@ -303,7 +303,7 @@ impl State {
 }
 
 fn ambiguous(what: &str) -> Failure {
-    Failure::new(Kind::Ambiguous, what)
+    Failure::new(FailureKind::Ambiguous, what)
 }
 
 impl Fake {
@@ -370,10 +370,10 @@ fn failure(fault: Fault, stats: &Stats) -> Failure {
     match fault {
         Fault::Throttled => {
             stats.throttled(after);
-            Failure { after: Some(after), ..Failure::new(Kind::Throttled, "429") }
+            Failure { after: Some(after), ..Failure::new(FailureKind::Throttled, "429") }
         }
-        Fault::Full => Failure::new(Kind::Full, "the partition is full"),
-        Fault::Denied => Failure::new(Kind::Denied, "403: not allowed"),
+        Fault::Full => Failure::new(FailureKind::Full, "the partition is full"),
+        Fault::Denied => Failure::new(FailureKind::Denied, "403: not allowed"),
         _ => ambiguous("no answer"),
     }
 }

@@ -9,7 +9,7 @@ use journal::Nonce;
 use journal::remote::items::{Item, Name};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// The JSON document. System properties other than the ETag are ignored.
 #[derive(Serialize, Deserialize)]
@@ -42,9 +42,9 @@ pub(crate) fn encode(item: &Item) -> Vec<u8> {
 /// Decodes an item.
 ///
 /// # Errors
-/// [`Kind::Damaged`] if the format or the checksum is wrong.
+/// [`FailureKind::Damaged`] if the format or the checksum is wrong.
 pub(crate) fn decode(json: &[u8]) -> Result<Item, Failure> {
-    let damaged = |what: String| Failure::new(Kind::Damaged, what);
+    let damaged = |what: String| Failure::new(FailureKind::Damaged, what);
     let document: Document = serde_json::from_slice(json)
         .map_err(|why| damaged(format!("an item has an unknown format: {why}")))?;
     let place = format!("item {:?} of partition {:?}", document.id, document.pk);
@@ -112,8 +112,8 @@ mod tests {
             let changed = text.replacen(from, to, 1);
             assert_ne!(changed, text);
             let failure = decode(changed.as_bytes()).expect_err("the checksum tells");
-            assert_eq!(failure.kind, Kind::Damaged);
+            assert_eq!(failure.kind, FailureKind::Damaged);
         }
-        assert_eq!(decode(b"{\"id\":1}").expect_err("no item").kind, Kind::Damaged);
+        assert_eq!(decode(b"{\"id\":1}").expect_err("no item").kind, FailureKind::Damaged);
     }
 }

@@ -21,7 +21,7 @@ mod wire;
 pub use ::journal::remote::MAX_BODY;
 pub use ::journal::remote::items::Purpose;
 pub use address::{Address, AddressError, Credential};
-pub use failure::{Failure, Kind};
+pub use failure::{Failure, FailureKind};
 pub use guarantee::Guarantee;
 pub use init::Plan;
 pub use inspection::{Inspection, inspect};

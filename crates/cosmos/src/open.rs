@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::address::Address;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 use crate::wire::ServiceContainer;
 
@@ -27,7 +27,7 @@ pub(crate) async fn connect(
                 Ok(wire) => return Ok(wire),
                 Err(failure) => failure,
             };
-        let is_transient = matches!(failure.kind, Kind::Ambiguous | Kind::Throttled);
+        let is_transient = matches!(failure.kind, FailureKind::Ambiguous | FailureKind::Throttled);
         if !is_transient || began.elapsed() >= OPEN_TIMEOUT {
             return Err(failure);
         }

@@ -38,7 +38,7 @@ use sdk_client::{SdkClient, Shared};
 use crate::account::Account;
 use crate::address::Address;
 use crate::container::Container;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;
 use crate::item;
 use crate::pace::Pace;
@@ -144,7 +144,7 @@ impl ServiceContainer {
         let account = match self.accounts.read(&credentials, &self.stats).await {
             Ok(account) => account,
             Err(why) => {
-                if why.kind == Kind::Unsafe {
+                if why.kind == FailureKind::Unsafe {
                     self.close(&why);
                 }
                 return Err(why);
@@ -206,8 +206,8 @@ impl ServiceContainer {
         }
         let failure = answer::failure(error);
         match failure.kind {
-            Kind::Throttled => self.stats.throttled(failure.after.unwrap_or_default()),
-            Kind::Ambiguous | Kind::Denied => self.reload_now.notify_one(),
+            FailureKind::Throttled => self.stats.throttled(failure.after.unwrap_or_default()),
+            FailureKind::Ambiguous | FailureKind::Denied => self.reload_now.notify_one(),
             _ => {}
         }
         failure
@@ -324,7 +324,7 @@ impl ServiceContainer {
         let answer = sdk_client.container.replace_item(partition, &id, body, Some(options)).await;
         let Err(error) = answer else {
             let why = "the service replaced an item whose tag was another";
-            return Err(Failure::new(Kind::Damaged, why));
+            return Err(Failure::new(FailureKind::Damaged, why));
         };
         if !answer::is_changed(&error) {
             return Err(self.failed(purpose, &error));
@@ -427,7 +427,7 @@ fn writing(operation: &OperationOptions, tag: Option<&str>) -> ItemWriteOptions 
 fn raw(item: &Item) -> Result<Box<RawValue>, Failure> {
     let json = String::from_utf8(item::encode(item)).unwrap_or_default();
     RawValue::from_string(json)
-        .map_err(|why| Failure::new(Kind::Rejected, format!("an item is no JSON: {why}")))
+        .map_err(|why| Failure::new(FailureKind::Rejected, format!("an item is no JSON: {why}")))
 }
 
 #[cfg(test)]

@@ -81,6 +81,6 @@ async fn missing_container_is_reported_with_the_remedy() {
     let Err(refused) = ServiceContainer::open(nowhere, DEADLINE, Arc::default()).await else {
         panic!("there is no such container");
     };
-    assert_eq!(refused.kind, Kind::Missing, "{refused}");
+    assert_eq!(refused.kind, FailureKind::Missing, "{refused}");
     assert!(refused.text.contains("meridian cosmos init"), "{refused}");
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::Address;
 use crate::config::{self, Environment};
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 use crate::stats::{Operation, Stats};
 use crate::store::{Blob, Condition, Store};
 
@@ -65,7 +65,7 @@ impl Bucket {
     pub(crate) fn open(address: &Address) -> Result<Self, Error> {
         let runtime = RUNTIME.as_ref();
         let runtime = runtime
-            .map_err(|error| Error::new(Kind::Invalid, format!("cannot start threads: {error}")))?;
+            .map_err(|error| Error::new(ErrorKind::Invalid, format!("cannot start threads: {error}")))?;
 
         let (copy, env) = (address.clone(), Environment::of_process());
         let connect = move || config::build(&copy, &env, Arc::new(ReqwestConnector::default()));
@@ -73,7 +73,7 @@ impl Bucket {
     }
 
     pub(crate) fn new(address: Address, runtime: &Handle, connect: Connect) -> Result<Self, Error> {
-        let store = connect().map_err(|why| Error::new(Kind::Invalid, why))?;
+        let store = connect().map_err(|why| Error::new(ErrorKind::Invalid, why))?;
         let shared = Shared {
             address,
             runtime: runtime.clone(),
@@ -148,10 +148,10 @@ impl Bucket {
                     "cannot put {address}/{key}: the store says that the object exists, but does \
                      not return it"
                 );
-                Error::new(Kind::Unknown, why)
+                Error::new(ErrorKind::Unknown, why)
             }
             // A store may check the lock of an existing object before the condition.
-            Err(error) if error.kind == Kind::Locked => error,
+            Err(error) if error.kind == ErrorKind::Locked => error,
             Err(error) => return Err(error),
         };
 
@@ -164,7 +164,7 @@ impl Bucket {
 
     pub(crate) async fn exists(&self, key: &str) -> Result<bool, Error> {
         match self.beginning(key, 1).await {
-            Err(error) if error.kind == Kind::Cold => Ok(true),
+            Err(error) if error.kind == ErrorKind::Cold => Ok(true),
             found => Ok(found?.is_some()),
         }
     }
@@ -173,7 +173,7 @@ impl Bucket {
     pub(crate) async fn beginning(&self, key: &str, limit: u64) -> Result<Option<Blob>, Error> {
         match self.get(key, Some(limit)).await {
             // Stores reject a range of an empty object, and not all in the same way.
-            Err(error) if error.kind != Kind::Cold => self.get(key, None).await,
+            Err(error) if error.kind != ErrorKind::Cold => self.get(key, None).await,
             found => found,
         }
     }
@@ -198,7 +198,7 @@ impl Bucket {
             let listed = store.list(&prefix).await.map_err(|error| match error.kind {
                 // A prefix without objects has an empty listing. Taking this for one would hide
                 // every backup.
-                Kind::NoKey => misplaced(&error),
+                ErrorKind::NoKey => misplaced(&error),
                 _ => error,
             })?;
             Ok(listed.into_iter().filter_map(relative).collect::<Vec<_>>())
@@ -229,7 +229,7 @@ impl Bucket {
 
         result.await.map_err(|Error { kind, message }| {
             let place = match kind {
-                Kind::Cold | Kind::Locked => format!("{}/{key}", self.address()),
+                ErrorKind::Cold | ErrorKind::Locked => format!("{}/{key}", self.address()),
                 _ => format!("in {}", self.address()),
             };
             Error::new(kind, format!("cannot {} {place}: {message}", operation.name()))
@@ -252,14 +252,14 @@ impl Bucket {
             };
             if matches!(
                 (error.kind, operation),
-                (Kind::NoKey, Operation::Get | Operation::Delete)
-                    | (Kind::Condition, Operation::Put)
+                (ErrorKind::NoKey, Operation::Get | Operation::Delete)
+                    | (ErrorKind::Condition, Operation::Put)
             ) {
                 return Ok(None);
             }
 
             self.stats().count_failure();
-            if error.kind == Kind::Denied && !reloaded {
+            if error.kind == ErrorKind::Denied && !reloaded {
                 if let Err(why) = self.reload_credentials().await {
                     return Err(error.because(&why));
                 }
@@ -295,12 +295,12 @@ impl Bucket {
     }
 }
 
-/// Leaves [`Kind::Condition`] only to the responses that say that `condition` does not hold.
+/// Leaves [`ErrorKind::Condition`] only to the responses that say that `condition` does not hold.
 fn failed_write(error: Error, condition: &Condition) -> Error {
     match (error.kind, condition) {
         // S3 answers 404, not 412, if the object whose version is required has been deleted.
-        (Kind::NoKey, Condition::Version(_)) => Error { kind: Kind::Condition, ..error },
-        (Kind::NoKey, _) | (Kind::Condition, Condition::Always) => misplaced(&error),
+        (ErrorKind::NoKey, Condition::Version(_)) => Error { kind: ErrorKind::Condition, ..error },
+        (ErrorKind::NoKey, _) | (ErrorKind::Condition, Condition::Always) => misplaced(&error),
         _ => error,
     }
 }
@@ -308,7 +308,7 @@ fn failed_write(error: Error, condition: &Condition) -> Error {
 /// The failure for a response that would be no failure of another request.
 fn misplaced(error: &Error) -> Error {
     let why = format!("the store refused the request with an answer that does not fit it: {error}");
-    Error::new(Kind::Invalid, why)
+    Error::new(ErrorKind::Invalid, why)
 }
 
 /// Warns of the settings under which a bucket loses data or grows without limit.

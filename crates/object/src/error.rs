@@ -11,7 +11,7 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The class of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ErrorKind {
     /// The store itself reported that the key does not exist.
     NoKey,
     /// The condition of a write did not hold.
@@ -39,12 +39,12 @@ pub(crate) enum Kind {
 /// A failed request. The message contains no secret.
 #[derive(Clone, Debug)]
 pub(crate) struct Error {
-    pub(crate) kind: Kind,
+    pub(crate) kind: ErrorKind,
     pub(crate) message: String,
 }
 
 impl Error {
-    pub(crate) fn new(kind: Kind, message: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
 
@@ -61,9 +61,9 @@ impl Error {
         }
         let message = cause.to_string();
         if message.contains("invalid peer certificate") {
-            return Self::new(Kind::Invalid, format!("{message}: name the CA with ?ca_file=FILE"));
+            return Self::new(ErrorKind::Invalid, format!("{message}: name the CA with ?ca_file=FILE"));
         }
-        Self::new(Kind::Unknown, message)
+        Self::new(ErrorKind::Unknown, message)
     }
 
     /// Adds the reason why the credentials were not replaced, unless the message already is that
@@ -76,13 +76,13 @@ impl Error {
     }
 
     pub(crate) const fn is_transient(&self) -> bool {
-        matches!(self.kind, Kind::Throttled | Kind::Unknown)
+        matches!(self.kind, ErrorKind::Throttled | ErrorKind::Unknown)
     }
 
     /// The error of opening a bucket, where [`JournalError::Occupied`] tells that waiting does not
     /// help.
     pub(crate) fn at_open(self) -> JournalError {
-        if self.is_transient() || self.kind == Kind::Full {
+        if self.is_transient() || self.kind == ErrorKind::Full {
             return self.into();
         }
         JournalError::Occupied(self.message)
@@ -100,8 +100,8 @@ impl std::error::Error for Error {}
 impl From<Error> for Failure {
     fn from(Error { kind, message }: Error) -> Self {
         match kind {
-            Kind::Full => Self::NoRoom(message),
-            Kind::Throttled => Self::Busy(THROTTLE_PAUSE, message),
+            ErrorKind::Full => Self::NoRoom(message),
+            ErrorKind::Throttled => Self::Busy(THROTTLE_PAUSE, message),
             // Credentials can be renewed and settings corrected while a member runs.
             _ => Self::Unknown(message),
         }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::address::Address;
 use crate::bucket::Bucket;
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 use crate::items::{BucketItems, key};
 use crate::probe;
 use crate::stats::Stats;
@@ -127,7 +127,7 @@ async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Error> {
     let began = Instant::now();
     loop {
         let late =
-            |_| Err(Error::new(Kind::Unknown, "the store does not answer: check the endpoint"));
+            |_| Err(Error::new(ErrorKind::Unknown, "the store does not answer: check the endpoint"));
         match timeout(ATTEMPT_TIMEOUT, bucket.get(key, None)).await.unwrap_or_else(late) {
             Err(error) if error.is_transient() && began.elapsed() < START_TIMEOUT => {
                 tracing::warn!(%error, "waiting for the bucket of the journal");

@@ -16,7 +16,7 @@ use journal::{JournalError, Object, Objects, Pieces};
 
 use crate::address::Address;
 use crate::bucket::Bucket;
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 use crate::format::{MANIFEST_MAGIC, Manifest, escape, unescape};
 use crate::store::Condition;
 
@@ -113,7 +113,7 @@ impl BucketObjects {
         let mut created = self.create_if_absent(key, bytes.clone()).await?;
         if !created && self.bucket.stats().failures() != failures {
             created = match self.bucket.get(key, None).await {
-                Err(error) if error.kind == Kind::Cold => false,
+                Err(error) if error.kind == ErrorKind::Cold => false,
                 stored => stored?.is_some_and(|stored| stored.bytes == bytes),
             };
         }
@@ -128,7 +128,7 @@ impl BucketObjects {
     async fn create_if_absent(&self, key: &str, bytes: Bytes) -> Result<bool, Error> {
         if !self.lacks_conditions.load(Ordering::Relaxed) {
             match self.bucket.create(key, bytes.clone()).await {
-                Err(error) if error.kind == Kind::Unsupported => {}
+                Err(error) if error.kind == ErrorKind::Unsupported => {}
                 created => return created,
             }
         }
@@ -170,7 +170,7 @@ impl BucketObjects {
         let blob = match self.bucket.beginning(key, Manifest::LENGTH as u64).await {
             // An object in a cold storage class must still be listed and deleted. If it has parts,
             // they are then deleted as abandoned ones.
-            Err(error) if error.kind == Kind::Cold => None,
+            Err(error) if error.kind == ErrorKind::Cold => None,
             blob => blob?,
         };
         Ok(blob.and_then(|blob| Manifest::decode(&blob.bytes)))

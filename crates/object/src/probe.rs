@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 
 use crate::bucket::Bucket;
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 use crate::store::{Blob, Condition};
 
 /// Concurrent creates of one key, of which at most one may succeed.
@@ -68,5 +68,5 @@ fn unsafe_store(bucket: &Bucket, fault: &str) -> Error {
         bucket.store_name(),
         bucket.address()
     );
-    Error::new(Kind::Invalid, message)
+    Error::new(ErrorKind::Invalid, message)
 }

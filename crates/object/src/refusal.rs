@@ -3,7 +3,7 @@
 //! The status alone does not tell the cause. S3 answers 403 for wrong keys, a wrong clock, a locked
 //! object and an object in Glacier, so the code and the text of the body decide first.
 
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 
 const WRONG_CLOCK: &str =
     "the clock of this machine is wrong: set it, and keep it synchronized with NTP";
@@ -34,17 +34,17 @@ impl Refusal {
     /// The error if a token service has answered. Its 404 or 412 says nothing about an object.
     pub(crate) fn of_token_service(&self) -> Error {
         match self.status {
-            _ if self.blames_clock() => self.error(Kind::Invalid, WRONG_CLOCK),
-            408 | 429 | 499.. => self.error(Kind::Unknown, "the token service failed"),
+            _ if self.blames_clock() => self.error(ErrorKind::Invalid, WRONG_CLOCK),
+            408 | 429 | 499.. => self.error(ErrorKind::Unknown, "the token service failed"),
             _ => self.error(
-                Kind::Denied,
+                ErrorKind::Denied,
                 "the token service gives no credentials: check the identity and its role",
             ),
         }
     }
 
     /// An error that quotes the response.
-    pub(crate) fn error(&self, kind: Kind, remedy: &str) -> Error {
+    pub(crate) fn error(&self, kind: ErrorKind, remedy: &str) -> Error {
         let response = format!("{} {} {}", self.status, self.code, self.detail);
         let response = response.split_whitespace().collect::<Vec<_>>().join(" ");
         Error::new(kind, format!("{remedy} (HTTP {response})"))
@@ -62,7 +62,7 @@ impl Refusal {
     }
 
     /// Recognises the refusals that a setting of the bucket or the machine causes.
-    fn by_setting(&self) -> Option<(Kind, &'static str)> {
+    fn by_setting(&self) -> Option<(ErrorKind, &'static str)> {
         // The text of a 404 may repeat the key, which can contain any phrase.
         if !matches!(self.status, 400 | 403 | 409) {
             return None;
@@ -80,71 +80,71 @@ impl Refusal {
         let names_condition = self.mentions(&["if-none-match", "if-match", "notimplemented"]);
 
         Some(if self.blames_clock() {
-            (Kind::Invalid, WRONG_CLOCK)
+            (ErrorKind::Invalid, WRONG_CLOCK)
         } else if cold.contains(&self.code.as_str()) {
             let remedy = "the object is in a storage class that cannot be read directly: restore \
                           it (`aws s3api restore-object`, `az storage blob set-tier`), wait until \
                           that has finished and try again";
-            (Kind::Cold, remedy)
+            (ErrorKind::Cold, remedy)
         } else if self.status == 400 && self.mentions(&["content-md5", "contentmd5"]) {
             let cause = "the store demands a checksum, as it does for Object Lock, and does not \
                          accept x-amz-checksum-sha256: upgrade it, or use a bucket without a lock";
-            (Kind::NeedsChecksum, cause)
+            (ErrorKind::NeedsChecksum, cause)
         } else if self.mentions(&locked) {
             let remedy = "the object is locked by a retention period or a hold, and can be \
                           neither replaced nor deleted until that ends";
-            (Kind::Locked, remedy)
+            (ErrorKind::Locked, remedy)
         } else if self.status == 400 && names_condition {
-            (Kind::Unsupported, NO_CONDITIONS)
+            (ErrorKind::Unsupported, NO_CONDITIONS)
         } else if self.code.starts_with("KMS.") && self.code != "KMS.ThrottlingException" {
-            (Kind::Invalid, "the store cannot use the KMS key that encrypts the bucket")
+            (ErrorKind::Invalid, "the store cannot use the KMS key that encrypts the bucket")
         } else {
             return None;
         })
     }
 
-    /// A 404 means [`Kind::NoKey`] only with the store's code for it: a 404 of a gateway must not
+    /// A 404 means [`ErrorKind::NoKey`] only with the store's code for it: a 404 of a gateway must not
     /// make a slot appear free.
-    fn by_status(&self) -> (Kind, &'static str) {
+    fn by_status(&self) -> (ErrorKind, &'static str) {
         let no_space = ["quotaexceeded", "storagefull", "insufficientstorage"];
         let no_space = no_space.iter().any(|word| self.code.to_ascii_lowercase().contains(word));
 
         match (self.status, self.code.as_str()) {
-            (404, "NoSuchKey" | "BlobNotFound") => (Kind::NoKey, "the object does not exist"),
+            (404, "NoSuchKey" | "BlobNotFound") => (ErrorKind::NoKey, "the object does not exist"),
             (404, _) => (
-                Kind::Invalid,
+                ErrorKind::Invalid,
                 "the bucket does not exist: create it, or correct the URL or endpoint",
             ),
             (412, "orgPolicyConstraintFailed") => {
-                (Kind::Invalid, "a policy of the organization forbids the request")
+                (ErrorKind::Invalid, "a policy of the organization forbids the request")
             }
             (304 | 412, _) | (409, "BlobAlreadyExists") => {
-                (Kind::Condition, "the condition failed")
+                (ErrorKind::Condition, "the condition failed")
             }
             (429, _) | (403, "rateLimitExceeded") | (400, "KMS.ThrottlingException") => {
-                (Kind::Throttled, "the store limits the rate")
+                (ErrorKind::Throttled, "the store limits the rate")
             }
             _ if self.status == 507 || no_space => {
-                (Kind::Full, "the bucket is full: free space or raise its quota")
+                (ErrorKind::Full, "the bucket is full: free space or raise its quota")
             }
             (401 | 403, _) | (400, "ExpiredToken" | "InvalidToken" | "TokenRefreshRequired") => (
-                Kind::Denied,
+                ErrorKind::Denied,
                 "access denied: the credentials must be valid and have permission to read, \
                  write, list and delete objects",
             ),
             (301, _) | (400, "AuthorizationHeaderMalformed") => {
-                (Kind::Invalid, "the bucket is in another region: set ?region= or AWS_REGION")
+                (ErrorKind::Invalid, "the bucket is in another region: set ?region= or AWS_REGION")
             }
             (302..=308, _) => {
-                (Kind::Invalid, "the request was redirected: check the endpoint and the region")
+                (ErrorKind::Invalid, "the request was redirected: check the endpoint and the region")
             }
-            (501, _) => (Kind::Unsupported, NO_CONDITIONS),
+            (501, _) => (ErrorKind::Unsupported, NO_CONDITIONS),
             // S3 answers 409 while another conditional write to the key is in progress. That write
             // may still fail.
             (408 | 409 | 499.., _) | (400, "RequestTimeout" | "IncompleteBody" | "BadDigest") => {
-                (Kind::Unknown, "the store failed")
+                (ErrorKind::Unknown, "the store failed")
             }
-            _ => (Kind::Invalid, "the store rejected the request"),
+            _ => (ErrorKind::Invalid, "the store rejected the request"),
         }
     }
 }

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::{Client, Row, Statement};
 
-use crate::failure::{Failure, Kind, POOLER};
+use crate::failure::{Failure, FailureKind, POOLER};
 use crate::guarantee::Server;
 use crate::managed::Service;
 use crate::query::{SqlResult, Value, column, query};
@@ -52,7 +52,7 @@ impl Identity {
     pub(crate) fn check(&self, rows: &[Row]) -> SqlResult<String> {
         let row = rows.first().ok_or_else(no_row)?;
         if column::<Option<&str>>(row, 0)? != Some(&*self.0) {
-            return Err(Failure::new(Kind::Pooler, POOLER));
+            return Err(Failure::new(FailureKind::Pooler, POOLER));
         }
         column(row, 1)
     }
@@ -82,7 +82,7 @@ impl Barrier {
     pub(crate) async fn prepare(client: &Client, server: &Server) -> SqlResult<Option<Self>> {
         let commit = match prepare(client, sql::BARRIER).await {
             Ok(commit) => commit,
-            Err(failure) if failure.kind == Kind::Unsupported => {
+            Err(failure) if failure.kind == FailureKind::Unsupported => {
                 tracing::warn!("the database supports no read barrier; using plain reads");
                 return Ok(None);
             }
@@ -179,5 +179,5 @@ impl Record {
 }
 
 fn no_row() -> Failure {
-    Failure::new(Kind::Ambiguous, "the server sent no row")
+    Failure::new(FailureKind::Ambiguous, "the server sent no row")
 }

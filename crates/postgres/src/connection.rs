@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Row, Statement};
 
 use crate::database::Database;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::link::Link;
 use crate::query::{SqlResult, Value, change, query};
 use crate::statements::{self as sql, prepare};
@@ -75,7 +75,7 @@ impl Connection {
         let found = self.statements.iter().find(|(known, _)| *known == text);
         found
             .map(|(_, statement)| statement)
-            .ok_or_else(|| Failure::new(Kind::Local, "a statement was not prepared"))
+            .ok_or_else(|| Failure::new(FailureKind::Local, "a statement was not prepared"))
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -97,12 +97,12 @@ impl Connection {
         } else {
             self.database.stats.count_warning();
             let why = "the server warned that a write may not be on its standbys";
-            Err(Failure::new(Kind::Ambiguous, why))
+            Err(Failure::new(FailureKind::Ambiguous, why))
         };
         if let Err(failure) = &answer {
             self.database.note_failure(failure);
             // These leave the connection as it was.
-            if !matches!(failure.kind, Kind::Failed | Kind::Duplicate | Kind::Full) {
+            if !matches!(failure.kind, FailureKind::Failed | FailureKind::Duplicate | FailureKind::Full) {
                 self.mark_broken();
             }
         }
@@ -119,7 +119,7 @@ impl Connection {
         self.limited(asked).await
     }
 
-    /// Runs a modifying statement. An existing row gives [`Kind::Duplicate`].
+    /// Runs a modifying statement. An existing row gives [`FailureKind::Duplicate`].
     pub(crate) async fn change<const N: usize>(
         &self,
         text: Sql,
@@ -135,7 +135,7 @@ impl Connection {
     ) -> SqlResult<T> {
         let (warnings, deadline) = (self.link.warnings(), self.database.options.deadline);
         let answer = timeout(deadline, answer).await.unwrap_or_else(|_| {
-            Err(Failure::new(Kind::Ambiguous, format!("no answer within {deadline:?}")))
+            Err(Failure::new(FailureKind::Ambiguous, format!("no answer within {deadline:?}")))
         });
         self.validate(warnings, answer)
     }

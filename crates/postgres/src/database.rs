@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::address::Address;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};
 use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose, SqlResult};
@@ -99,7 +99,7 @@ impl Database {
         let named = !options.log.is_empty() && options.log.len() <= MAX_NAME;
         if !named || options.log.contains('\0') {
             let why = format!("a log's name has 1 to {MAX_NAME} bytes and no zero among them");
-            return Err(Failure::new(Kind::Local, why));
+            return Err(Failure::new(FailureKind::Local, why));
         }
         Ok(Self {
             log: Arc::from(options.log.as_str()),
@@ -141,7 +141,7 @@ impl Database {
         }
         let found = timeout(self.options.deadline, lifetime::of(&link.client())).await;
         let late =
-            |_| Failure::new(Kind::Unreachable, "the server does not tell its timeline in time");
+            |_| Failure::new(FailureKind::Unreachable, "the server does not tell its timeline in time");
         Ok(found.map_err(late)??.inspect(|found| *self.lifetime.lock() = Some(*found)))
     }
 
@@ -151,7 +151,7 @@ impl Database {
         match (*self.admitted.lock(), link.lifetime) {
             (Some(admitted), Some(found)) if history(admitted) != history(found) => {
                 let why = "the server was promoted or restored; appends wait until the member has checked it";
-                Err(Failure::new(Kind::Unreachable, why))
+                Err(Failure::new(FailureKind::Unreachable, why))
             }
             _ => Ok(()),
         }
@@ -159,7 +159,7 @@ impl Database {
 
     /// Repeats the pooler check on the next connection if this failure suggests a pooler.
     pub(crate) fn note_failure(&self, failure: &Failure) {
-        if failure.kind == Kind::Pooler {
+        if failure.kind == FailureKind::Pooler {
             self.direct.store(false, Ordering::Relaxed);
         }
     }
@@ -198,7 +198,7 @@ impl Database {
                 }
             }
             Err(failure) => {
-                if matches!(failure.kind, Kind::Unsafe | Kind::ReadOnly) {
+                if matches!(failure.kind, FailureKind::Unsafe | FailureKind::ReadOnly) {
                     tracing::error!(host = link.host, why = %failure, "the journal's database has changed");
                     let description = failure.text.clone();
                     let now = Guarantee { level: Level::Nothing, description };

@@ -21,7 +21,7 @@ use tokio_postgres::Row;
 
 use crate::connection::Connection;
 use crate::database::checksum;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Dialect;
 use crate::query::{SqlResult, Value, column, nonce_of, query, slot_of};
 use crate::schema::kind;
@@ -40,7 +40,7 @@ pub(crate) fn append(
     before: Value,
 ) -> BoxFuture<'static, SqlResult<Created>> {
     let Some(statement) = &connection.append else {
-        let why = Failure::new(Kind::Local, "the connection is not for appends");
+        let why = Failure::new(FailureKind::Local, "the connection is not for appends");
         return async { Err(why) }.boxed();
     };
     let (slot, length) = (entry.slot.0, entry.length() as u64);
@@ -67,16 +67,16 @@ pub(crate) fn append(
         match connection.validate(warnings, answer.await) {
             Ok(_) if connection.link.generation != connection.database.generation() => {
                 let why = "the server's settings are no longer safe";
-                Err(Failure::new(Kind::Ambiguous, why))
+                Err(Failure::new(FailureKind::Ambiguous, why))
             }
             Ok(1) if sent.elapsed() < PROMPT => Ok(Created::New),
             Ok(_) => Ok(Created::Nothing),
-            Err(failure) if failure.kind == Kind::Duplicate => Ok(Created::Nothing),
+            Err(failure) if failure.kind == FailureKind::Duplicate => Ok(Created::Nothing),
             // On other databases, a full disk does not prove that nothing was written.
             Err(failure)
-                if failure.kind == Kind::Full && connection.link.dialect != Dialect::Postgres =>
+                if failure.kind == FailureKind::Full && connection.link.dialect != Dialect::Postgres =>
             {
-                Err(Failure { kind: Kind::Ambiguous, ..failure })
+                Err(Failure { kind: FailureKind::Ambiguous, ..failure })
             }
             Err(failure) => Err(failure),
         }
@@ -180,7 +180,7 @@ fn read_entry(connection: &Connection, row: &Row) -> Result<Stored, JournalError
 }
 
 fn state(end: &[Row], trimmed: &[Row]) -> SqlResult<State> {
-    let lost = || Failure::new(Kind::Schema, "the log is no longer in the database");
+    let lost = || Failure::new(FailureKind::Schema, "the log is no longer in the database");
     let last = end.first().ok_or_else(lost)?;
     let first = Slot(slot_of(trimmed.first().ok_or_else(lost)?, 0)?);
     let slot = Slot(slot_of(last, 0)?);

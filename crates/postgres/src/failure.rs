@@ -8,7 +8,7 @@ use tokio_postgres::error::{DbError, Severity};
 
 /// The class of a [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FailureKind {
     /// The server does not respond; a retry may succeed.
     Unreachable,
     /// The server answers, but takes no writes; another one may, or this one later.
@@ -50,7 +50,7 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The class of the error.
-    pub kind: Kind,
+    pub kind: FailureKind,
     /// The cause and the remedy. Never contains a password.
     pub text: String,
 }
@@ -64,7 +64,7 @@ impl fmt::Display for Failure {
 impl std::error::Error for Failure {}
 
 impl Failure {
-    pub(crate) fn new(kind: Kind, text: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: FailureKind, text: impl Into<String>) -> Self {
         Self { kind, text: text.into() }
     }
 
@@ -73,12 +73,12 @@ impl Failure {
     pub fn is_transient(&self) -> bool {
         matches!(
             self.kind,
-            Kind::Unreachable
-                | Kind::ReadOnly
-                | Kind::Index
-                | Kind::Failed
-                | Kind::Ambiguous
-                | Kind::Full
+            FailureKind::Unreachable
+                | FailureKind::ReadOnly
+                | FailureKind::Index
+                | FailureKind::Failed
+                | FailureKind::Ambiguous
+                | FailureKind::Full
         )
     }
 
@@ -86,8 +86,8 @@ impl Failure {
     #[must_use]
     pub fn into_journal(self) -> JournalError {
         match self.kind {
-            Kind::Full => JournalError::Full(self.text),
-            Kind::Cluster => JournalError::Occupied(self.text),
+            FailureKind::Full => JournalError::Full(self.text),
+            FailureKind::Cluster => JournalError::Occupied(self.text),
             _ => JournalError::Unavailable(self.text),
         }
     }
@@ -96,7 +96,7 @@ impl Failure {
 /// Classifies a failure by its possible effect.
 impl From<Failure> for remote::Failure {
     fn from(failure: Failure) -> Self {
-        if failure.kind == Kind::Full {
+        if failure.kind == FailureKind::Full {
             Self::NoRoom(failure.text)
         } else if failure.is_transient() {
             Self::Unknown(failure.text)
@@ -108,29 +108,29 @@ impl From<Failure> for remote::Failure {
 
 /// Classifies an SQLSTATE of severity ERROR, which normally means that the statement was rolled
 /// back. An unlisted state is ambiguous.
-pub(crate) fn kind_of(state: &str) -> Kind {
+pub(crate) fn kind_of(state: &str) -> FailureKind {
     match state {
         // The second is the row type of a table that another member has just created.
-        "23505" | "42710" => Kind::Duplicate,
-        "53100" => Kind::Full,
-        "25006" => Kind::ReadOnly,
-        "28P01" => Kind::Password,
-        "28000" | "42501" => Kind::Rights,
-        "3D000" => Kind::Database,
-        "42P01" | "3F000" => Kind::Absent,
-        "42883" | "0A000" => Kind::Unsupported,
-        "42703" | "42P07" | "42804" => Kind::Schema,
+        "23505" | "42710" => FailureKind::Duplicate,
+        "53100" => FailureKind::Full,
+        "25006" => FailureKind::ReadOnly,
+        "28P01" => FailureKind::Password,
+        "28000" | "42501" => FailureKind::Rights,
+        "3D000" => FailureKind::Database,
+        "42P01" | "3F000" => FailureKind::Absent,
+        "42883" | "0A000" => FailureKind::Unsupported,
+        "42703" | "42P07" | "42804" => FailureKind::Schema,
         // ON CONFLICT finds no unique index.
-        "42P10" => Kind::Index,
+        "42P10" => FailureKind::Index,
         // Our prepared statement or setting is not in this session, or another's is.
-        "26000" | "42P05" | "42704" => Kind::Pooler,
+        "26000" | "42P05" | "42704" => FailureKind::Pooler,
         // The server is starting, stopping or out of connections.
-        "57P03" | "53300" | "53400" => Kind::Unreachable,
+        "57P03" | "53300" | "53400" => FailureKind::Unreachable,
         _ if state.starts_with("22") || state.starts_with("42") || state.starts_with("54") => {
-            Kind::Failed
+            FailureKind::Failed
         }
         // 40001, 40003, 08xxx, 57014, 57P01, XX000 and whatever else there may be.
-        _ => Kind::Ambiguous,
+        _ => FailureKind::Ambiguous,
     }
 }
 
@@ -182,8 +182,8 @@ fn of_database(error: &DbError) -> Failure {
         // The error ends the connection. Only errors during connection setup certainly had no
         // effect.
         _ => match kind_of(state) {
-            kind @ (Kind::Password | Kind::Rights | Kind::Database | Kind::Unreachable) => kind,
-            _ => Kind::Ambiguous,
+            kind @ (FailureKind::Password | FailureKind::Rights | FailureKind::Database | FailureKind::Unreachable) => kind,
+            _ => FailureKind::Ambiguous,
         },
     };
     let advice = advice(state, error.routine().unwrap_or_default());
@@ -220,7 +220,7 @@ impl From<tokio_postgres::Error> for Failure {
             }
             source = cause.source();
         }
-        Self::new(Kind::Ambiguous, text)
+        Self::new(FailureKind::Ambiguous, text)
     }
 }
 
@@ -231,22 +231,22 @@ mod tests {
     #[test]
     fn unlisted_sqlstates_are_ambiguous() {
         for (state, kind) in [
-            ("23505", Kind::Duplicate),
-            ("53100", Kind::Full),
-            ("40001", Kind::Ambiguous),
-            ("40003", Kind::Ambiguous),
-            ("08006", Kind::Ambiguous),
-            ("57014", Kind::Ambiguous),
-            ("57P01", Kind::Ambiguous),
-            ("XX000", Kind::Ambiguous),
-            ("58030", Kind::Ambiguous),
-            ("25006", Kind::ReadOnly),
-            ("28P01", Kind::Password),
-            ("42501", Kind::Rights),
-            ("3D000", Kind::Database),
-            ("22001", Kind::Failed),
-            ("42P10", Kind::Index),
-            ("26000", Kind::Pooler),
+            ("23505", FailureKind::Duplicate),
+            ("53100", FailureKind::Full),
+            ("40001", FailureKind::Ambiguous),
+            ("40003", FailureKind::Ambiguous),
+            ("08006", FailureKind::Ambiguous),
+            ("57014", FailureKind::Ambiguous),
+            ("57P01", FailureKind::Ambiguous),
+            ("XX000", FailureKind::Ambiguous),
+            ("58030", FailureKind::Ambiguous),
+            ("25006", FailureKind::ReadOnly),
+            ("28P01", FailureKind::Password),
+            ("42501", FailureKind::Rights),
+            ("3D000", FailureKind::Database),
+            ("22001", FailureKind::Failed),
+            ("42P10", FailureKind::Index),
+            ("26000", FailureKind::Pooler),
         ] {
             assert_eq!(kind_of(state), kind, "{state}");
         }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::managed::Service;
 
 /// The kind of server behind the PostgreSQL protocol.
@@ -115,7 +115,7 @@ pub(crate) fn evaluate(settings: &Settings) -> Result<Guarantee, Failure> {
             "durability=standby, and no synchronous standby is configured ({guarantee}): set \
              synchronous_standby_names on the server, or accept it with durability=detect"
         );
-        return Err(Failure::new(Kind::Unsafe, why));
+        return Err(Failure::new(FailureKind::Unsafe, why));
     }
     Ok(guarantee)
 }
@@ -140,7 +140,7 @@ fn derive_guarantee(settings: &Settings) -> Result<Guarantee, Failure> {
     }
     if !settings.fsync && !settings.unsafe_no_fsync {
         return Err(Failure::new(
-            Kind::Unsafe,
+            FailureKind::Unsafe,
             "the server runs with fsync=off and loses acknowledged writes when its machine \
              crashes: set fsync=on and reload it; if it is a service whose storage keeps them \
              all the same, say so with durability=storage",
@@ -226,12 +226,12 @@ pub(crate) async fn inspect_server(
     let text = |at: usize| state.get(at).cloned().flatten().unwrap_or_default();
     if text(0) == "t" {
         let why = "is a standby, not the primary: name the primary's host too, or all of them";
-        return Err(Failure::new(Kind::ReadOnly, why));
+        return Err(Failure::new(FailureKind::ReadOnly, why));
     }
     if text(1) == "on" {
         let why = "takes no writes (transaction_read_only is on): see \
                    default_transaction_read_only of server, database and role";
-        return Err(Failure::new(Kind::ReadOnly, why));
+        return Err(Failure::new(FailureKind::ReadOnly, why));
     }
     let mut service = Service::recognise(&text(8), &text(7));
     // The function is in no catalog. Only a server that Amazon runs is asked, since others log an
@@ -335,7 +335,7 @@ mod tests {
     #[test]
     fn fsync_off_is_refused() {
         let refused = evaluate(&Settings { fsync: false, ..settings() }).expect_err("refused");
-        assert_eq!(refused.kind, Kind::Unsafe);
+        assert_eq!(refused.kind, FailureKind::Unsafe);
         let anyway = Settings { fsync: false, unsafe_no_fsync: true, ..settings() };
         assert_eq!(evaluate(&anyway).expect("asked for").level, Level::Nothing);
     }
@@ -359,7 +359,7 @@ mod tests {
     fn durability_standby_requires_a_synchronous_standby() {
         let asked = Settings { durability: Durability::Standby, ..settings() };
         let refused = evaluate(&asked).expect_err("there is none");
-        assert_eq!(refused.kind, Kind::Unsafe);
+        assert_eq!(refused.kind, FailureKind::Unsafe);
         assert!(refused.text.contains("synchronous_standby_names"), "{refused}");
         assert!(evaluate(&Settings { standby_names: "s2".into(), ..asked }).is_ok());
     }

@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 
 use crate::address::{Address, SslMode};
 use crate::database::Options;
-use crate::failure::{Failure, Kind, POOLER};
+use crate::failure::{Failure, FailureKind, POOLER};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::link::{Link, Purpose};
 use crate::query::{SqlResult, column, nonce_of};
@@ -167,7 +167,7 @@ async fn check_pooler(client: &Client, address: &Address) -> SqlResult<()> {
     // A lack of connections is reported from the catalog.
     let Ok(link) = Link::open(address, Purpose::Inspection).await else { return Ok(()) };
     let (other, own) = (link.client(), backend_pid(client).await?);
-    let pooler = || Failure::new(Kind::Pooler, POOLER);
+    let pooler = || Failure::new(FailureKind::Pooler, POOLER);
     let begun = other.batch_execute("BEGIN").await;
     begun.map_err(|error| if error.as_db_error().is_some() { pooler() } else { error.into() })?;
     let shared = backend_pid(&other).await? == own || backend_pid(client).await? != own;
@@ -186,7 +186,7 @@ async fn lacks(client: &Client, log: &str, applied: Mark) -> SqlResult<bool> {
         LEFT JOIN meridian_journal j ON j.log = l.log AND slot = $2 WHERE l.log = $1";
     let rows = client.query_typed(query, &[(&log, Type::TEXT), (&slot, Type::INT8)]).await;
     let rows = match rows.map_err(Failure::from) {
-        Err(failure) if failure.kind == Kind::Absent => return Ok(true),
+        Err(failure) if failure.kind == FailureKind::Absent => return Ok(true),
         rows => rows?,
     };
     let Some(row) = rows.first() else { return Ok(true) };

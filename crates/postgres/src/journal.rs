@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::address::Address;
 use crate::backend::PostgresBackend;
 use crate::database::{Database, Options};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;
 use crate::lifetime::Lifetime;
 use crate::link::Link;
@@ -57,7 +57,7 @@ impl PostgresJournal {
         let prepared = timeout(limit, schema::prepare(&connection, link.dialect, log, cluster));
         prepared.await.map_err(|_| {
             let why = format!("no answer within {limit:?}; is a synchronous standby missing?");
-            Failure::new(Kind::Unreachable, format!("the tables cannot be written to: {why}"))
+            Failure::new(FailureKind::Unreachable, format!("the tables cannot be written to: {why}"))
         })??;
         // The first connection of a new database has found no tables.
         database.record_lifetime(&link).await?;
@@ -70,7 +70,7 @@ impl PostgresJournal {
         let backend = Arc::new(PostgresBackend::new(Arc::clone(&database), link));
         let client =
             Client::open(Arc::<PostgresBackend>::clone(&backend), stats, options).await.map_err(
-                |error| Failure::new(Kind::Unreachable, format!("the log cannot be read: {error}")),
+                |error| Failure::new(FailureKind::Unreachable, format!("the log cannot be read: {error}")),
             )?;
         let monitor = backend.monitor_settings();
         let monitor =

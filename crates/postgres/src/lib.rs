@@ -34,7 +34,7 @@ mod tls;
 pub use ::journal::remote::MAX_BODY;
 pub use address::{Address, AddressError};
 pub use database::Options;
-pub use failure::{Failure, Kind};
+pub use failure::{Failure, FailureKind};
 pub use guarantee::{Guarantee, Level};
 pub use inspection::{Catalog, Inspection, inspect};
 pub use journal::PostgresJournal;

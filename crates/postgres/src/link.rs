@@ -19,7 +19,7 @@ use tokio_postgres::tls::NoTls;
 use tokio_postgres::{AsyncMessage, Client, Config, Connection, Statement};
 
 use crate::address::{Address, ChannelBinding, SslMode};
-use crate::failure::{Failure, Kind, POOLER, is_durability_warning};
+use crate::failure::{Failure, FailureKind, POOLER, is_durability_warning};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::host::Host;
 use crate::lifetime::Lifetime;
@@ -108,7 +108,7 @@ impl Link {
         let found = tokio::net::lookup_host((host.name.as_str(), host.port));
         let unknown = |why: String| {
             let why = format!("its name cannot be resolved ({why}): check the host's name");
-            Failure::new(Kind::Unreachable, why)
+            Failure::new(FailureKind::Unreachable, why)
         };
         let found = tokio::time::timeout(address.timeouts.connect, found)
             .await
@@ -149,7 +149,7 @@ impl Link {
     ) -> SqlResult<Self> {
         let limit = address.timeouts.connect.saturating_add(SETUP_TIMEOUT);
         let opening = tokio::time::timeout(limit, Self::to(address, host, ip, purpose));
-        let late = || Failure::new(Kind::Unreachable, format!("not ready within {limit:?}"));
+        let late = || Failure::new(FailureKind::Unreachable, format!("not ready within {limit:?}"));
         opening.await.unwrap_or_else(|_| Err(late()))
     }
 
@@ -189,7 +189,7 @@ impl Link {
                 "{} Meridian sessions are blocked, so no more are opened: is a synchronous standby missing?",
                 server.stuck
             );
-            return Err(Failure::new(Kind::Unreachable, why));
+            return Err(Failure::new(FailureKind::Unreachable, why));
         }
         if server.dialect == Dialect::Postgres {
             schema::check_indexes(&self.client).await?;
@@ -208,14 +208,14 @@ impl Link {
         let Some(session) = &self.session else { return Ok(()) };
         other.client.batch_execute("BEGIN").await.map_err(|error| match error.as_db_error() {
             // A real server accepts `BEGIN`.
-            Some(_) => Failure::new(Kind::Pooler, POOLER),
+            Some(_) => Failure::new(FailureKind::Pooler, POOLER),
             None => error.into(),
         })?;
         let kept = tokio::time::timeout(SETUP_TIMEOUT, session.check_identity(&self.client)).await;
         kept.unwrap_or_else(|_| {
             let why = "a second session is not served while another one has a transaction open: a pooler must \
                        give each member at least four connections";
-            Err(Failure::new(Kind::Pooler, why))
+            Err(Failure::new(FailureKind::Pooler, why))
         })
     }
 
@@ -306,7 +306,7 @@ async fn connect(
 ) -> SqlResult<(Client, JoinHandle<()>)> {
     let mut with_tls = None;
     if !host.name.starts_with('/') && address.ssl.mode != SslMode::Disable {
-        let tls = Tls::read(&address.ssl).map_err(|why| Failure::new(Kind::Local, why))?;
+        let tls = Tls::read(&address.ssl).map_err(|why| Failure::new(FailureKind::Local, why))?;
         let error = match config.connect(tls.clone()).await {
             Ok((client, connection)) => {
                 return Ok((client, tokio::spawn(drive(connection, Arc::clone(warnings)))));
@@ -353,7 +353,7 @@ fn both_failed(with_tls: Failure, plain: Failure) -> Failure {
     if with_tls == plain {
         return plain;
     }
-    let kind = if plain.kind == Kind::Rights { with_tls.kind } else { plain.kind };
+    let kind = if plain.kind == FailureKind::Rights { with_tls.kind } else { plain.kind };
     Failure::new(kind, format!("{with_tls}; and without TLS: {plain}"))
 }
 
@@ -362,7 +362,7 @@ async fn first_of<T, F: Future<Output = (String, SqlResult<T>)>>(
     mut attempts: impl ExactSizeIterator<Item = F>,
 ) -> SqlResult<T> {
     let mut reasons = Vec::new();
-    let mut kind = Kind::Unreachable;
+    let mut kind = FailureKind::Unreachable;
     let mut running = FuturesUnordered::new();
     loop {
         running.extend(attempts.next());
@@ -391,7 +391,7 @@ fn unreachable(error: tokio_postgres::Error) -> Failure {
         .and_then(|source| source.downcast_ref::<std::io::Error>())
         .is_some_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
     let failure = Failure::from(error);
-    if !matches!(failure.kind, Kind::Ambiguous | Kind::Failed) {
+    if !matches!(failure.kind, FailureKind::Ambiguous | FailureKind::Failed) {
         return failure;
     }
     let text = failure.text;
@@ -400,18 +400,18 @@ fn unreachable(error: tokio_postgres::Error) -> Failure {
         let why = "the server asks for a password and there is none: use password_file=FILE, \
                    passfile=FILE, ~/.pgpass or PGPASSWORD; a passfile that others can access is \
                    ignored until you chmod 0600 it";
-        return Failure::new(Kind::Password, why);
+        return Failure::new(FailureKind::Password, why);
     } else if says("does not support TLS") {
-        (Kind::Local, ": set ssl=on on the server, or sslmode=prefer in the address")
+        (FailureKind::Local, ": set ssl=on on the server, or sslmode=prefer in the address")
     } else if says("certificate") {
-        (Kind::Local, "")
+        (FailureKind::Local, "")
     } else if refused {
         let why = ": nothing listens there; check the port, and listen_addresses of the server";
-        (Kind::Unreachable, why)
+        (FailureKind::Unreachable, why)
     } else if says("unexpected message") || says("parsing response") || says("bytes remaining") {
-        (Kind::Unreachable, ": the server is not PostgreSQL; check the port")
+        (FailureKind::Unreachable, ": the server is not PostgreSQL; check the port")
     } else {
-        (Kind::Unreachable, "")
+        (FailureKind::Unreachable, "")
     };
     Failure::new(kind, format!("{text}{advice}"))
 }
@@ -421,7 +421,7 @@ fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> SqlResult<Co
     let password = address
         .passwords
         .find(&environment, host, &address.database, &address.user)
-        .map_err(|why| Failure::new(Kind::Local, why))?;
+        .map_err(|why| Failure::new(FailureKind::Local, why))?;
     let mut config = Config::new();
     config
         .host(&host.name)

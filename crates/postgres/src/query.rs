@@ -11,7 +11,7 @@ use journal::Nonce;
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, Row, Statement};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// The result of a statement.
 pub(crate) type SqlResult<T> = Result<T, Failure>;
@@ -91,13 +91,13 @@ pub(crate) fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
     at: usize,
 ) -> SqlResult<T> {
     row.try_get(at).map_err(|error| {
-        Failure::new(Kind::Schema, format!("a table has unexpected columns: {error}"))
+        Failure::new(FailureKind::Schema, format!("a table has unexpected columns: {error}"))
     })
 }
 
 pub(crate) fn slot_of(row: &Row, at: usize) -> SqlResult<u64> {
     u64::try_from(column::<i64>(row, at)?)
-        .map_err(|_| Failure::new(Kind::Schema, "a slot is below zero"))
+        .map_err(|_| Failure::new(FailureKind::Schema, "a slot is below zero"))
 }
 
 /// Decodes a nonce. A value of the wrong length becomes 0, which no append uses.

@@ -9,7 +9,7 @@ use journal::remote::{Key, Note, Owner, Record};
 use tokio_postgres::Row;
 
 use crate::connection::Connection;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::query::{SqlResult, Value, column, nonce_of, slot_of};
 use crate::statements as sql;
 
@@ -48,7 +48,7 @@ fn read(row: &Row) -> SqlResult<Record> {
 /// Treats a duplicate row as success.
 fn ignore_duplicate(changed: SqlResult<u64>) -> SqlResult<()> {
     match changed {
-        Err(failure) if failure.kind == Kind::Duplicate => Ok(()),
+        Err(failure) if failure.kind == FailureKind::Duplicate => Ok(()),
         changed => changed.map(drop),
     }
 }
@@ -122,7 +122,7 @@ pub(crate) async fn create_record(connection: &Connection, record: Record) -> Sq
     let (log, name) = (connection.database.text(), name(&record.key));
     let values = [log, name, record.upload.into(), started, size.into(), chunks];
     match connection.change(sql::OBJECT, values).await {
-        Err(failure) if failure.kind == Kind::Duplicate => Ok(false),
+        Err(failure) if failure.kind == FailureKind::Duplicate => Ok(false),
         created => created.map(|_| true),
     }
 }
@@ -142,7 +142,7 @@ pub(crate) async fn records(connection: &Connection, uploads: bool) -> SqlResult
 /// Only upload records are ever replaced.
 pub(crate) async fn replace_record(connection: &Connection, record: Record) -> SqlResult<bool> {
     let Note::Upload { touched } = record.note else {
-        return Err(Failure::new(Kind::Local, "an object is never replaced"));
+        return Err(Failure::new(FailureKind::Local, "an object is never replaced"));
     };
     let Some(Ok(before)) = record.version.map(|version| version.parse()) else {
         return Ok(false);

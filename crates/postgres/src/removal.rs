@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::connection::Connection;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Dialect;
 use crate::query::{SqlResult, nonce_of, slot_of};
 use crate::statements as sql;
@@ -103,5 +103,5 @@ async fn vacuum(connection: &Connection) -> SqlResult<()> {
     }
     // The vacuum may still be running and would block the next statement.
     connection.mark_broken();
-    Err(Failure::new(Kind::Ambiguous, format!("not done within {VACUUM_DEADLINE:?}")))
+    Err(Failure::new(FailureKind::Ambiguous, format!("not done within {VACUUM_DEADLINE:?}")))
 }

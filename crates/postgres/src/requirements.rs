@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use tokio_postgres::Client;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::query::{SqlResult, column};
 
 /// `server_version_num` of the first version with all storage settings of the tables.
@@ -39,5 +39,5 @@ pub(crate) async fn check(client: &Client, version: u32) -> SqlResult<()> {
         "the role may not call pg_logical_emit_message, which every read needs: as an \
          administrator of this database, run {grant}"
     );
-    Err(Failure::new(Kind::Rights, why))
+    Err(Failure::new(FailureKind::Rights, why))
 }

@@ -4,7 +4,7 @@
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Dialect;
 
 /// The version of a log's rows that this program writes, and the newest that it reads.
@@ -69,7 +69,7 @@ pub(crate) async fn prepare(
             begin(client, log, cluster).await?;
             let found = row(client, log).await?;
             let found = found.ok_or_else(|| {
-                Failure::new(Kind::Schema, format!("the log {log:?} is missing after its creation"))
+                Failure::new(FailureKind::Schema, format!("the log {log:?} is missing after its creation"))
             })?;
             check(log, cluster, &found)?;
         }
@@ -116,13 +116,13 @@ pub(crate) async fn check_indexes(client: &Client) -> Result<(), Failure> {
         let why = format!(
             "{table} is an unlogged table, which a crash empties: ALTER TABLE {table} SET LOGGED"
         );
-        return Err(Failure::new(Kind::Unsafe, why));
+        return Err(Failure::new(FailureKind::Unsafe, why));
     }
     let why = format!(
         "{table} has no valid unique index on its key, so two members could write the same entry: if the \
          database is being restored, the index comes last; otherwise restore it from docs/postgres.md, Tables"
     );
-    Err(Failure::new(Kind::Index, why))
+    Err(Failure::new(FailureKind::Index, why))
 }
 
 pub(crate) const NAMES: [&str; 5] =
@@ -146,7 +146,7 @@ async fn rows(client: &Client, table: &str) -> Result<Option<bool>, Failure> {
         Ok(all) => Ok(Some(
             all.iter().any(|each| matches!(each, tokio_postgres::SimpleQueryMessage::Row(_))),
         )),
-        Err(failure) if failure.kind == Kind::Absent => Ok(None),
+        Err(failure) if failure.kind == FailureKind::Absent => Ok(None),
         Err(failure) => Err(failure),
     }
 }
@@ -168,7 +168,7 @@ async fn refuse_if_lost(client: &Client) -> Result<(), Failure> {
     }
     let lost = lost.join(", ");
     Err(Failure::new(
-        Kind::Schema,
+        FailureKind::Schema,
         format!(
             "{used} has rows and {lost} is not there: it was dropped or renamed, or the role may \
              not see its schema. Put it back, or restore the database; nothing is made in its place"
@@ -187,14 +187,14 @@ async fn create(client: &Client, dialect: Dialect) -> Result<(), Failure> {
                     if attempt < 20
                         && matches!(
                             failure.kind,
-                            Kind::Duplicate | Kind::Schema | Kind::Ambiguous
+                            FailureKind::Duplicate | FailureKind::Schema | FailureKind::Ambiguous
                         ) =>
                 {
                     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
                 }
                 Err(mut failure) => {
                     failure.text = format!("cannot create the tables: {}", failure.text);
-                    if failure.kind == Kind::Rights {
+                    if failure.kind == FailureKind::Rights {
                         failure.text += "; to let it make them, ALTER DATABASE ... OWNER TO the role, or GRANT \
                                          CREATE ON SCHEMA public TO it";
                     }
@@ -224,7 +224,7 @@ async fn row(client: &Client, log: &str) -> Result<Option<LogRow>, Failure> {
     let query = "SELECT version, cluster FROM meridian_log WHERE log = $1";
     let rows = client.query_typed(query, &[(&log, Type::TEXT)]).await?;
     let Some(row) = rows.first() else { return Ok(None) };
-    let wrong = |_| Failure::new(Kind::Schema, "meridian_log has unexpected columns");
+    let wrong = |_| Failure::new(FailureKind::Schema, "meridian_log has unexpected columns");
     let (version, cluster) = (row.try_get(0).map_err(wrong)?, row.try_get(1).map_err(wrong)?);
     Ok(Some(LogRow { version, cluster }))
 }
@@ -233,7 +233,7 @@ fn check(log: &str, cluster: &str, found: &LogRow) -> Result<(), Failure> {
     if found.version > VERSION {
         let (theirs, ours) = (found.version, VERSION);
         return Err(Failure::new(
-            Kind::Schema,
+            FailureKind::Schema,
             format!(
                 "the log {log:?} was written by a newer version (its rows are version {theirs}, \
                  ours {ours}): start the newer program"
@@ -243,7 +243,7 @@ fn check(log: &str, cluster: &str, found: &LogRow) -> Result<(), Failure> {
     if found.cluster != cluster {
         let theirs = &found.cluster;
         return Err(Failure::new(
-            Kind::Cluster,
+            FailureKind::Cluster,
             format!(
                 "the log {log:?} in this database belongs to cluster {theirs}, we are {cluster}: \
                  give --initial-cluster-token another value, or another database"
@@ -274,7 +274,7 @@ async fn insert_if_absent(
 ) -> Result<(), Failure> {
     match client.execute_typed(text, values).await.map_err(Failure::from) {
         Ok(_) => Ok(()),
-        Err(failure) if failure.kind == Kind::Duplicate => Ok(()),
+        Err(failure) if failure.kind == FailureKind::Duplicate => Ok(()),
         Err(failure) => Err(failure),
     }
 }

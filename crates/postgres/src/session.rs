@@ -14,7 +14,7 @@ use tokio_postgres::{Client, Statement};
 
 use crate::address::Timeouts;
 use crate::barrier::{Barrier, Identity};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::guarantee::{Durability, Server};
 use crate::query::{SqlResult, Value, column, nonce_of, query};
 use crate::requirements;
@@ -139,7 +139,7 @@ impl Session {
 
 fn changed() -> Failure {
     let why = "the server's configuration was read again meanwhile, and commits may not have waited for a standby";
-    Failure::new(Kind::Ambiguous, why)
+    Failure::new(FailureKind::Ambiguous, why)
 }
 
 /// Returns SQL that applies the settings that this server version has. They prevent weaker commits,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use parking_lot::{Mutex, MutexGuard};
-use postgres_journal::{Failure, Kind, Level, Options, PostgresJournal};
+use postgres_journal::{Failure, FailureKind, Level, Options, PostgresJournal};
 
 use crate::server::{
     Reset, address, count, free_port, logged as messages, name, open, open_at, port, run, runtime,
@@ -62,17 +62,17 @@ fn without_its_unique_index_a_table_is_not_written_to() {
     let outcome = append(&journal, 2, b"body");
     assert!(matches!(outcome, Append::Unknown(_)), "{outcome:?}");
     let refused = refusal(&url);
-    assert_eq!(refused.kind, Kind::Index);
+    assert_eq!(refused.kind, FailureKind::Index);
     assert!(refused.text.contains("meridian_journal has no valid unique index"), "{refused}");
     // An index on other columns, or a partial one, does not count.
     run("CREATE UNIQUE INDEX other ON restored.meridian_journal (log, slot, nonce)");
     run("CREATE UNIQUE INDEX part ON restored.meridian_journal (log, slot) WHERE slot > 5");
-    assert_eq!(refusal(&url).kind, Kind::Index);
+    assert_eq!(refusal(&url).kind, FailureKind::Index);
     assert_eq!(count("SELECT count(*) FROM restored.meridian_journal"), 2);
     run(&format!("{table} ADD PRIMARY KEY (log, slot)"));
     settle(&journal, 2);
     run(&format!("{table} SET UNLOGGED"));
-    assert_eq!(refusal(&url).kind, Kind::Unsafe);
+    assert_eq!(refusal(&url).kind, FailureKind::Unsafe);
     run("DROP SCHEMA restored CASCADE");
 }
 
@@ -82,7 +82,7 @@ fn a_pooler_is_refused_unless_it_keeps_a_session_together() {
     let pooler = |mode: &str| script("pooler", &port(), &[&free_port().to_string(), mode]);
     for mode in ["transaction", "statement"] {
         let refused = refusal(&pooler(mode));
-        assert_eq!(refused.kind, Kind::Pooler, "{mode}: {refused}");
+        assert_eq!(refused.kind, FailureKind::Pooler, "{mode}: {refused}");
         assert!(refused.text.contains("pooler in transaction or statement mode"), "{refused}");
     }
     let journal = open_at(&pooler("session"), options()).expect("a session is kept");
@@ -132,7 +132,7 @@ fn the_language_of_the_server_makes_no_difference() {
     settle(&journal, 1);
     assert_eq!(block_on(journal.read(Slot(1), 100)).expect("read").len(), 1);
     let nowhere = url.replace("/meridian", "/nowhere");
-    assert_eq!(refusal(&nowhere).kind, Kind::Database);
+    assert_eq!(refusal(&nowhere).kind, FailureKind::Database);
 }
 
 #[test]
@@ -371,7 +371,7 @@ impl Drop for Standby {
 #[test]
 fn removed_standby_is_detected_and_stops_writes_if_required() {
     let Some(_alone) = alone() else { return };
-    assert_eq!(refusal(&with("durability=standby")).kind, Kind::Unsafe);
+    assert_eq!(refusal(&with("durability=standby")).kind, FailureKind::Unsafe);
     let standby = Standby::start();
     set("SET synchronous_standby_names = 's2'");
     let reset = Reset("synchronous_standby_names");
@@ -507,7 +507,7 @@ fn common_mistakes_get_the_right_advice() {
     run("DO $$ BEGIN CREATE ROLE meridian_cert LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
          THEN NULL; END $$");
     let rejected = advice(url.replace("postgres@", "meridian_cert@"), "pg_hba.conf does not let");
-    assert_eq!(rejected, Kind::Rights);
+    assert_eq!(rejected, FailureKind::Rights);
     advice(url.replace("postgres@", "nobody-known@"), "CREATE ROLE");
     advice(url.replace("/meridian", "/nowhere"), "CREATE DATABASE");
     run("DO $$ BEGIN CREATE ROLE meridian_bare LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; \

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures::executor::block_on;
 use journal::{Append, Journal, JournalError, Nonce, Slot};
-use postgres_journal::{Kind, Options};
+use postgres_journal::{FailureKind, Options};
 
 use crate::server::{address, logged, name, open_at as open, run, run_at, url};
 
@@ -28,7 +28,7 @@ fn other(from: &str, to: &str) -> String {
     changed
 }
 
-fn kind(url: &str, options: Options) -> (Kind, String) {
+fn kind(url: &str, options: Options) -> (FailureKind, String) {
     let failure = open(url, options).expect_err(url);
     (failure.kind, failure.text)
 }
@@ -54,7 +54,7 @@ fn a_host_that_does_not_answer_is_waited_for_and_then_named() {
     let began = Instant::now();
     let open_timeout = Duration::from_millis(1500);
     let (kind, text) = kind(&url, Options { open_timeout, ..options() });
-    assert_eq!(kind, Kind::Unreachable);
+    assert_eq!(kind, FailureKind::Unreachable);
     let named = |host: &str, port: u16| text.contains(&format!("{host}:{port}"));
     assert!(named("127.0.0.1", ports[0]) && named("localhost", ports[1]), "{text}");
     assert!(began.elapsed() >= Duration::from_millis(900), "no second attempt was made");
@@ -74,10 +74,10 @@ fn no_such_database_and_no_such_role() {
         return;
     }
     let (unknown, text) = kind(&other("/meridian", "/nowhere"), options());
-    assert_eq!(unknown, Kind::Database);
+    assert_eq!(unknown, FailureKind::Database);
     assert!(text.contains("3D000") && text.contains("create the database"), "{text}");
     let (role, text) = kind(&other("postgres@", "nobody-known@"), options());
-    assert_eq!(role, Kind::Rights, "{text}");
+    assert_eq!(role, FailureKind::Rights, "{text}");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn missing_privileges_are_named_and_the_minimum_suffices() {
          meridian_object, meridian_chunk FROM meridian_least");
     let least = other("postgres@", "meridian_least@");
     let (none, text) = kind(&least, options());
-    assert_eq!(none, Kind::Rights);
+    assert_eq!(none, FailureKind::Rights);
     assert!(text.contains("42501") && text.contains("docs/postgres.md"), "{text}");
     run("GRANT SELECT, INSERT, UPDATE ON meridian_log TO meridian_least; GRANT SELECT, INSERT, \
          DELETE ON meridian_journal, meridian_part, meridian_object, meridian_chunk \
@@ -115,7 +115,7 @@ fn read_only_server_is_reported() {
         url().expect("looked at before")
     );
     let (read_only, text) = kind(&url, options());
-    assert_eq!(read_only, Kind::ReadOnly);
+    assert_eq!(read_only, FailureKind::ReadOnly);
     assert!(text.contains("takes no writes"), "{text}");
 }
 
@@ -134,7 +134,7 @@ fn a_log_of_another_cluster_or_a_newer_version_is_refused() {
     assert!(matches!(failure.into_journal(), JournalError::Occupied(_)));
     run(&format!("UPDATE meridian_log SET version = 99 WHERE log = '{}'", ours.log));
     let (schema, text) = kind(&url, ours);
-    assert_eq!(schema, Kind::Schema);
+    assert_eq!(schema, FailureKind::Schema);
     assert!(text.contains("newer version") && text.contains("99"), "{text}");
 }
 
@@ -149,7 +149,7 @@ fn foreign_tables_are_refused() {
     );
     let url = format!("{}&options=-c%20search_path%3Dsomebody", url().expect("looked at before"));
     let (schema, text) = kind(&url, options());
-    assert_eq!(schema, Kind::Schema, "{text}");
+    assert_eq!(schema, FailureKind::Schema, "{text}");
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn dropped_table_is_not_recreated() {
     for table in ["log", "journal"] {
         run(&format!("ALTER TABLE bereft.meridian_{table} RENAME TO hidden"));
         let (schema, text) = kind(&url, ours.clone());
-        assert_eq!(schema, Kind::Schema, "{text}");
+        assert_eq!(schema, FailureKind::Schema, "{text}");
         assert!(text.contains(&format!("meridian_{table} is not there")), "{text}");
         run(&format!("ALTER TABLE bereft.hidden RENAME TO meridian_{table}"));
         drop(open(&url, ours.clone()).expect("it is back"));
@@ -203,17 +203,17 @@ fn a_wrong_password_is_named_and_a_file_may_be_renewed() {
     let file = dir.path().join("password");
     let url = secret(&format!("&password_file={}", file.display()));
     let (absent, text) = kind(&url, options());
-    assert_eq!(absent, Kind::Local, "{text}");
+    assert_eq!(absent, FailureKind::Local, "{text}");
     std::fs::write(&file, "not-the-word\n").expect("written");
     let (wrong, text) = kind(&url, options());
-    assert_eq!(wrong, Kind::Password);
+    assert_eq!(wrong, FailureKind::Password);
     assert!(text.contains("28P01") && text.contains("password_file"), "{text}");
     assert!(!text.contains("not-the-word"), "{text}");
     std::fs::write(&file, "first-word\n").expect("written");
     let journal = open(&url, options()).expect("the right one");
     assert!(!format!("{journal:?}").contains("first-word"));
     let (none, text) = kind(&secret(""), options());
-    assert_eq!(none, Kind::Password);
+    assert_eq!(none, FailureKind::Password);
     assert!(text.contains("there is none"), "{text}");
 }
 
@@ -271,7 +271,7 @@ fn certificate_is_verified_according_to_sslmode() {
         with("require", &foreign, "localhost"),
     ] {
         let (wrong, text) = kind(&url, options());
-        assert_eq!(wrong, Kind::Local, "{url}: {text}");
+        assert_eq!(wrong, FailureKind::Local, "{url}: {text}");
     }
 }
 
@@ -285,7 +285,7 @@ fn client_certificate_authenticates() {
     let full = format!("sslmode=verify-full&sslrootcert={}", file("ca.pem"));
     let bare = url.replacen("sslmode=disable", &full, 1);
     let (refused, text) = kind(&bare, options());
-    assert_eq!(refused, Kind::Rights, "{text}");
+    assert_eq!(refused, FailureKind::Rights, "{text}");
     let ours = format!(
         "{bare}&sslcert={}&sslkey={}",
         file("meridian_cert.pem"),
@@ -309,7 +309,7 @@ fn sslmode_prefer_tries_again_without_tls() {
     drop(open(&with("meridian_notls", "sslmode=prefer"), options()).expect("without TLS"));
     for mode in ["sslmode=require", "sslmode=prefer&channel_binding=require"] {
         let (refused, text) = kind(&with("meridian_notls", mode), options());
-        assert!(refused == Kind::Rights && !text.contains("without TLS"), "{mode}: {text}");
+        assert!(refused == FailureKind::Rights && !text.contains("without TLS"), "{mode}: {text}");
     }
 
     // The handshake fails, because another CA has signed the server's certificate.
@@ -317,7 +317,7 @@ fn sslmode_prefer_tries_again_without_tls() {
         format!("sslmode=prefer&sslrootcert={}", certs.join("meridian_cert.pem").display());
     drop(open(&with("postgres", &foreign), options()).expect("without TLS"));
     let (wrong, text) = kind(&with("meridian_cert", &foreign), options());
-    assert_eq!(wrong, Kind::Local, "{text}");
+    assert_eq!(wrong, FailureKind::Local, "{text}");
     assert!(text.contains("see sslrootcert") && text.contains("and without TLS"), "{text}");
 }
 
@@ -342,7 +342,7 @@ fn a_passfile_that_others_can_read_is_ignored_with_a_warning() {
 
     let url = secret(&parameter);
     let (none, text) = kind(&url, options());
-    assert!(none == Kind::Password && text.contains("chmod 0600"), "{text}");
+    assert!(none == FailureKind::Password && text.contains("chmod 0600"), "{text}");
     chmod(0o600);
     drop(open(&url, options()).expect("the file is used"));
 }
@@ -367,7 +367,7 @@ fn a_role_without_the_right_to_the_barrier_is_told_the_grant() {
 
     let url = administrator.replacen("postgres@", "meridian_hardened@", 1);
     let (refused, text) = kind(&url, options());
-    assert_eq!(refused, Kind::Rights, "{text}");
+    assert_eq!(refused, FailureKind::Rights, "{text}");
 
     run_at(&administrator, &text[text.find("GRANT EXECUTE").expect(&text)..]);
     let journal = open(&url, options()).expect("granted");

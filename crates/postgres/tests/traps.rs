@@ -14,7 +14,7 @@ use futures::executor::block_on;
 use futures::future::join_all;
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use parking_lot::{Mutex, MutexGuard};
-use postgres_journal::{Kind, Level, Options, PostgresJournal};
+use postgres_journal::{FailureKind, Level, Options, PostgresJournal};
 
 use crate::proxy::{Mode, Proxy};
 use crate::server::{Reset, address, count, name, open, open_at, run, runtime, set, until, url};
@@ -306,7 +306,7 @@ fn the_guarantee_is_what_the_settings_say() {
     set("SET fsync = off");
     let reset = Reset("fsync");
     let refused = open(options.clone()).expect_err("it loses what it acknowledged");
-    assert_eq!(refused.kind, Kind::Unsafe);
+    assert_eq!(refused.kind, FailureKind::Unsafe);
     let anyway = Options { unsafe_no_fsync: true, ..options.clone() };
     assert_eq!(open(anyway).expect("asked for").guarantee().level, Level::Nothing);
     drop(reset);

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use journal::remote::items::{Item, Kind as ItemKind, Layout};
+use journal::remote::items::{Item, ItemKind, Layout};
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use tokio::time::sleep;
 
 use super::{append, body, fill, open, open_with, options};
 use crate::fake::Container;
-use crate::{CosmosJournal, Kind, Options, Purpose};
+use crate::{CosmosJournal, FailureKind, Options, Purpose};
 
 fn layout() -> Layout {
     Layout::new(&options().log).expect("a log")
@@ -155,7 +155,7 @@ async fn a_log_without_its_mark_or_of_another_cluster_is_not_opened() {
     fill(&journal, 3).await;
     let theirs = Options { cluster: "another".into(), ..options() };
     let refused = open_with(&container, theirs).await.expect_err("not ours");
-    assert!(refused.kind == Kind::Address && refused.text.contains("another"), "{refused}");
+    assert!(refused.kind == FailureKind::Address && refused.text.contains("another"), "{refused}");
     container.tamper(&layout().beginning(), |item| {
         item.body =
             String::from_utf8_lossy(&item.body).replace("\"version\":1", "\"version\":2").into();
@@ -164,7 +164,7 @@ async fn a_log_without_its_mark_or_of_another_cluster_is_not_opened() {
     assert!(refused.text.contains("newer"), "{refused}");
     container.remove(&layout().beginning());
     let refused = open_with(&container, options()).await.expect_err("no mark");
-    assert!(refused.kind == Kind::Damaged && refused.text.contains("no mark"), "{refused}");
+    assert!(refused.kind == FailureKind::Damaged && refused.text.contains("no mark"), "{refused}");
     assert_damaged(journal.trim(Slot(2)).await, "the mark");
 }
 

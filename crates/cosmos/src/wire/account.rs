@@ -12,7 +12,7 @@ use super::credentials::{self, Credentials};
 use super::sdk_client::endpoint;
 use crate::account::Account;
 use crate::address::Address;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 
 /// The version of the service's REST API that the request is written in.
@@ -48,7 +48,7 @@ impl AccountReader {
         request.insert_header("x-ms-version", VERSION);
         let host = self.endpoint.host_str().unwrap_or_default();
         let unreachable = |why: String| {
-            Failure::new(Kind::Ambiguous, format!("the account at {host} does not answer: {why}"))
+            Failure::new(FailureKind::Ambiguous, format!("the account at {host} does not answer: {why}"))
         };
         let asked = async {
             let answer = self.client.execute_request(&request).await?;
@@ -62,7 +62,7 @@ impl AccountReader {
         match u16::from(answer.status()) {
             200 => Account::read(answer.body().as_ref(), self.emulator),
             status @ (401 | 403) => Err(Failure::new(
-                Kind::Denied,
+                FailureKind::Denied,
                 skew(answer.headers()).map(|skew| wrong_clock(host, skew)).unwrap_or_else(|| {
                     format!(
                         "the account at {host} denies access ({status}): is the key or identity \

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use azure_data_cosmos::CosmosError;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// Substatus codes; see "HTTP status codes for Azure Cosmos DB".
 mod sub {
@@ -40,7 +40,7 @@ fn sub_status(error: &CosmosError) -> u16 {
     error.status().sub_status().map_or(0, |sub| sub.value())
 }
 
-/// Classifies an error. Any error of uncertain effect is [`Kind::Ambiguous`].
+/// Classifies an error. Any error of uncertain effect is [`FailureKind::Ambiguous`].
 pub(super) fn failure(error: &CosmosError) -> Failure {
     let (status, sub) = (status(error), sub_status(error));
     let text = describe(error, status, sub);
@@ -49,14 +49,14 @@ pub(super) fn failure(error: &CosmosError) -> Failure {
             let after = error
                 .response()
                 .and_then(|response| response.headers().retry_after_ms.map(Duration::from_millis));
-            return Failure { kind: Kind::Throttled, text, after: Some(after.unwrap_or(PAUSE)) };
+            return Failure { kind: FailureKind::Throttled, text, after: Some(after.unwrap_or(PAUSE)) };
         }
-        (403, sub::WRITE_FORBIDDEN | sub::ACCOUNT_NOT_FOUND) => Kind::Ambiguous,
-        (403, sub::PARTITION_FULL) => Kind::Full,
-        (401 | 403, _) => Kind::Denied,
-        (404, sub::OWNER_NOT_FOUND) => Kind::Missing,
-        (400 | 413, _) if error.is_from_wire() => Kind::Rejected,
-        _ => Kind::Ambiguous,
+        (403, sub::WRITE_FORBIDDEN | sub::ACCOUNT_NOT_FOUND) => FailureKind::Ambiguous,
+        (403, sub::PARTITION_FULL) => FailureKind::Full,
+        (401 | 403, _) => FailureKind::Denied,
+        (404, sub::OWNER_NOT_FOUND) => FailureKind::Missing,
+        (400 | 413, _) if error.is_from_wire() => FailureKind::Rejected,
+        _ => FailureKind::Ambiguous,
     };
     Failure::new(kind, text)
 }

@@ -16,7 +16,7 @@ use super::credentials::Credentials;
 use super::sdk_client::{self, SdkClient};
 use crate::account::Account;
 use crate::address::Address;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 use crate::throughput::Throughput;
 
@@ -68,7 +68,7 @@ fn classify(policy: &IndexingPolicy) -> Indexing {
 fn validate(properties: &ContainerProperties, address: &Address) -> Result<(), Failure> {
     let refuse = |what: &str| {
         let text = format!("the container {} {what}", address.container);
-        Err(Failure::new(Kind::Unsafe, text))
+        Err(Failure::new(FailureKind::Unsafe, text))
     };
     let paths: Vec<&str> = properties.partition_key.paths().iter().map(AsRef::as_ref).collect();
     if paths != [PARTITION_KEY] {
@@ -180,7 +180,7 @@ impl Control {
              account's key only, not for Entra ID: name the key with key_file=FILE, or make it by \
              template (deploy/azure)"
         );
-        Failure::new(Kind::Missing, what)
+        Failure::new(FailureKind::Missing, what)
     }
 
     pub(crate) async fn create_database(&self) -> Result<(), Failure> {

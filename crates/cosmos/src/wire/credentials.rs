@@ -17,7 +17,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::address::{Address, Credential};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// The scope of Entra ID tokens; the same in every cloud.
 const SCOPE: &str = "https://cosmos.azure.com/.default";
@@ -69,7 +69,7 @@ impl Credentials {
             Self::Key(key) => format!("type=master&ver=1.0&sig={}", sign(key, date)?),
             Self::Token(token) => {
                 let token = token.get_token(&[SCOPE], None).await.map_err(|why| {
-                    Failure::new(Kind::Denied, format!("cannot get an Entra ID token: {why}"))
+                    Failure::new(FailureKind::Denied, format!("cannot get an Entra ID token: {why}"))
                 })?;
                 format!("type=aad&ver=1.0&sig={}", token.token.secret())
             }
@@ -82,7 +82,7 @@ impl Credentials {
 /// date, in lower case.
 fn sign(key: &str, date: &str) -> Result<String, Failure> {
     let bytes = STANDARD.decode(key).map_err(|_| {
-        Failure::new(Kind::Denied, "the key file does not hold a key of an account (base64)")
+        Failure::new(FailureKind::Denied, "the key file does not hold a key of an account (base64)")
     })?;
     let text = format!("get\n\n\n{}\n\n", date.to_lowercase());
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &bytes), text.as_bytes());
@@ -107,19 +107,19 @@ pub(super) fn date() -> String {
 
 fn key(file: &Path) -> Result<String, Failure> {
     let text = text::read(file)
-        .map_err(|why| Failure::new(Kind::Address, format!("cannot read the key_file {why}")))?;
+        .map_err(|why| Failure::new(FailureKind::Address, format!("cannot read the key_file {why}")))?;
     let key = text.trim();
     if key.is_empty() || STANDARD.decode(key).is_err() {
         let file = file.display();
         let what = format!("{file} does not hold a key of an account: one line of base64");
-        return Err(Failure::new(Kind::Address, what));
+        return Err(Failure::new(FailureKind::Address, what));
     }
     Ok(key.to_owned())
 }
 
 fn identity(client_id: Option<String>) -> Result<Arc<dyn TokenCredential>, Failure> {
     let none = |why: azure_core::Error| {
-        Failure::new(Kind::Denied, format!("no Entra ID identity, and no key_file: {why}"))
+        Failure::new(FailureKind::Denied, format!("no Entra ID identity, and no key_file: {why}"))
     };
     if std::env::var_os(FEDERATED).is_some() {
         let options = WorkloadIdentityCredentialOptions { client_id, ..Default::default() };
@@ -160,6 +160,6 @@ mod tests {
             std::fs::write(&file, bytes).expect("written");
             assert_eq!(key(file.path()).expect("a key"), "a2V5", "{bytes:?}");
         }
-        assert_eq!(key(Path::new("/nowhere")).expect_err("not there").kind, Kind::Address);
+        assert_eq!(key(Path::new("/nowhere")).expect_err("not there").kind, FailureKind::Address);
     }
 }

@@ -17,7 +17,7 @@ use super::answer::failure;
 use super::credentials::Credentials;
 use crate::account::Account;
 use crate::address::Address;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// A container client with its request options.
 pub(super) struct SdkClient {
@@ -63,7 +63,7 @@ impl SdkClient {
                  cosmos init '{address}'`",
                 address.container, address.database
             );
-            Failure::new(Kind::Missing, what)
+            Failure::new(FailureKind::Missing, what)
         })?;
         let writing = options(deadline);
         let mut reading = options(deadline);
@@ -108,7 +108,7 @@ pub(super) async fn client(
 
 pub(super) fn endpoint(address: &Address) -> Result<Url, Failure> {
     address.endpoint.parse().map_err(|why| {
-        Failure::new(Kind::Address, format!("{} is not a valid endpoint: {why}", address.endpoint))
+        Failure::new(FailureKind::Address, format!("{} is not a valid endpoint: {why}", address.endpoint))
     })
 }
 

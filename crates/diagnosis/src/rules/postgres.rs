@@ -1,6 +1,6 @@
 //! Rules for PostgreSQL.
 
-use postgres_journal::{Catalog, Inspection, Kind, Level};
+use postgres_journal::{Catalog, Inspection, FailureKind, Level};
 
 use crate::findings::Findings;
 use wire::doctor::Severity::{Critical, Notice, Warning};
@@ -27,9 +27,9 @@ pub(super) fn check(found: &Inspection, out: &mut Findings) {
 fn check_access(found: &Inspection, out: &mut Findings) {
     for refusal in &found.refusals {
         let check = match refusal.kind {
-            Kind::Pooler => "pooler",
-            Kind::Index => "unique-index",
-            Kind::Unsafe => "durability",
+            FailureKind::Pooler => "pooler",
+            FailureKind::Index => "unique-index",
+            FailureKind::Unsafe => "durability",
             _ => "database",
         };
         out.add(Critical, check, format!("The database cannot be used: {refusal}"), "");

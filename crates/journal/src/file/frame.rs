@@ -39,7 +39,7 @@ pub(crate) const HEADER_BYTES: usize = 48;
 pub(crate) const MAX_BODY: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum FrameKind {
     /// The entry of a slot.
     Record,
     /// The end of the log; the body is the successor. It takes a frame number of its own.
@@ -48,7 +48,7 @@ pub(crate) enum Kind {
     Mark,
 }
 
-impl Kind {
+impl FrameKind {
     const fn number(self) -> u32 {
         match self {
             Self::Record => 1,
@@ -69,7 +69,7 @@ impl Kind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
-    pub(crate) kind: Kind,
+    pub(crate) kind: FrameKind,
     /// For a mark, the next free slot.
     pub(crate) slot: Slot,
     /// Everything up to here had been synced when this frame was written.
@@ -87,7 +87,7 @@ impl FrameHeader {
 
     fn parse(bytes: &[u8]) -> Option<Self> {
         let length = u32_at(bytes, 4) as usize;
-        let kind = Kind::from_number(u32_at(bytes, 40))?;
+        let kind = FrameKind::from_number(u32_at(bytes, 40))?;
         if length > MAX_BODY || u32_at(bytes, 44) != 0 {
             return None;
         }

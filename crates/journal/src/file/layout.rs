@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 
 use super::closed::ClosedFile;
 use super::disk::{Disk, DiskFile};
-use super::frame::{Found, FrameReader, Kind};
+use super::frame::{Found, FrameReader, FrameKind};
 use super::segment::Segment;
 use crate::{JournalError, Record, Slot, Successor};
 
@@ -134,7 +134,7 @@ impl RecordCollector {
                 Found::Frame(header) => header,
                 Found::Empty | Found::Invalid => return Err(range.damaged(offset)),
             };
-            if header.kind == Kind::Record && header.slot >= self.next {
+            if header.kind == FrameKind::Record && header.slot >= self.next {
                 if header.slot != self.next {
                     return Err(range.damaged(offset));
                 }

@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::disk::{Disk, DiskFile};
-use super::frame::{Found, FrameHeader, FrameReader, Kind, seed};
+use super::frame::{Found, FrameHeader, FrameReader, FrameKind, seed};
 use super::layout::{Damage, Layout, close_older, damaged};
 use super::recent::RecentNonces;
 use super::segment::{self, HEADER, Header, HeaderError, Segment};
@@ -249,13 +249,13 @@ impl Scanner {
         while self.undeclared.front().is_some_and(|(slot, _)| *slot <= self.declared) {
             self.undeclared.pop_front();
         }
-        if header.kind == Kind::Mark {
+        if header.kind == FrameKind::Mark {
             return Ok(());
         }
         if self.sealed.is_some() {
             return Err(damaged(&segment.path, offset, "a record follows the seal").into());
         }
-        if header.kind == Kind::Seal {
+        if header.kind == FrameKind::Seal {
             let successor = Successor(String::from_utf8_lossy(body).into_owned());
             self.sealed = Some((header.slot, successor));
         } else {

@@ -10,7 +10,7 @@ use futures::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 
 use super::disk::Disk;
-use super::frame::{Found, FrameReader, Kind, seed};
+use super::frame::{Found, FrameReader, FrameKind, seed};
 use super::layout::{self, Damage, Layout};
 use super::recovery::{self, ScanError, Scanner, TornTail};
 use super::segment::Segment;
@@ -205,7 +205,7 @@ impl Survey {
         let mut offset = segment.seek(slot);
         while offset < segment.end {
             let Ok(Found::Frame(header)) = reader.frame(offset) else { return None };
-            if header.kind == Kind::Record && header.slot == slot {
+            if header.kind == FrameKind::Record && header.slot == slot {
                 return Some((segment.path.clone(), offset));
             }
             offset += header.frame_bytes();

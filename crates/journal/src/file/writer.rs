@@ -20,7 +20,7 @@ use parking_lot::RwLock;
 use super::FileOptions;
 use super::disk::{BLOCK, Disk, DiskFile};
 use super::flush::Flush;
-use super::frame::{self, FrameHeader, Kind, MAX_BODY};
+use super::frame::{self, FrameHeader, FrameKind, MAX_BODY};
 use super::layout::{self, Layout};
 use super::queue::{AppendRequest, Queue, Request, SealReply, Taken};
 use super::recent::RecentNonces;
@@ -238,7 +238,7 @@ impl Writer {
                 continue;
             }
             self.full = None;
-            self.buffer_frame(Kind::Record, append.nonce, &append.body);
+            self.buffer_frame(FrameKind::Record, append.nonce, &append.body);
             self.parts.recent.push(append.slot, append.nonce);
             self.replies.append(append, Append::Committed);
             if let Some(appends) = self.waiting.remove(&self.next) {
@@ -258,13 +258,13 @@ impl Writer {
         }
     }
 
-    fn buffer_frame(&mut self, kind: Kind, nonce: Nonce, body: &[u8]) {
+    fn buffer_frame(&mut self, kind: FrameKind, nonce: Nonce, body: &[u8]) {
         let header =
             FrameHeader { kind, slot: self.next, durable: self.durable, nonce, length: body.len() };
         let offset = self.block() + self.buffer.len() as u64;
         frame::encode(&mut self.buffer, self.seed, &header, body);
         self.frames.push((header, offset));
-        if kind != Kind::Mark {
+        if kind != FrameKind::Mark {
             self.next = self.next.next();
         }
     }
@@ -293,7 +293,7 @@ impl Writer {
         }
         self.make_room(successor.0.len())?;
         let end = self.next;
-        self.buffer_frame(Kind::Seal, Nonce(0), successor.0.as_bytes());
+        self.buffer_frame(FrameKind::Seal, Nonce(0), successor.0.as_bytes());
         self.sealed = Some((end, successor.clone()));
         self.refuse_waiting(&JournalError::Sealed(successor.clone()));
         Ok(end)
@@ -408,7 +408,7 @@ impl Writer {
         self.file.sync()?;
         Ok(Flush {
             durable: Slot(self.next.0 - 1),
-            records: self.frames.iter().filter(|(header, _)| header.kind == Kind::Record).count(),
+            records: self.frames.iter().filter(|(header, _)| header.kind == FrameKind::Record).count(),
             bytes: block + used as u64 - self.end,
             write: written - started,
             sync: written.elapsed(),
@@ -426,7 +426,7 @@ impl Writer {
         let last = layout.segments.len() - 1;
         let segment = &mut layout.segments[last];
         for (header, offset) in &self.frames {
-            if header.kind == Kind::Record {
+            if header.kind == FrameKind::Record {
                 segment.index_record(header.slot, *offset);
             }
         }
@@ -440,7 +440,7 @@ impl Writer {
         let room = self.end + MARK_BYTES <= self.size;
         if self.failure.is_none() && self.parts.declared < self.durable {
             if room {
-                self.buffer_frame(Kind::Mark, Nonce(0), &[]);
+                self.buffer_frame(FrameKind::Mark, Nonce(0), &[]);
                 self.flush();
             }
             self.parts.declared = self.durable;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::remote::items::{Item, ItemBackend, ItemOptions, Items, Kind, Name, Purpose, Range};
+use journal::remote::items::{Item, ItemBackend, ItemOptions, Items, ItemKind, Name, Purpose, Range};
 use journal::remote::{Client, Failure, Options, Remote};
 use journal::{Journal, Nonce, Slot};
 use parking_lot::Mutex;
@@ -256,7 +256,7 @@ impl Log for Stored {
         bucket.objects.retain(|key, held| {
             let name = Name { partition: String::new(), id: key.clone() };
             let item = decode(name, held.clone());
-            !matches!(item.kind, Kind::BODY | Kind::CHUNKS) || item.slot < from.0
+            !matches!(item.kind, ItemKind::BODY | ItemKind::CHUNKS) || item.slot < from.0
         });
         true
     }

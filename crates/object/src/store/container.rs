@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 
 /// The lifetime of credentials that name none.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(30 * 60);
@@ -54,7 +54,7 @@ impl ContainerCredentials {
         let body = response.into_body().bytes().await.map_err(|e| Error::from_causes(&e))?;
         parse(&body).ok_or_else(|| {
             let why = "AWS_CONTAINER_CREDENTIALS_FULL_URI answers without valid credentials";
-            Error::new(Kind::Invalid, why)
+            Error::new(ErrorKind::Invalid, why)
         })
     }
 }

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::transport::Transport;
 use super::{Blob, Condition, Lifecycle, Store};
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 
 /// A client of one bucket. Without `credentials` its requests are anonymous.
 pub(crate) struct GoogleStore {
@@ -37,11 +37,11 @@ fn encode(text: &str) -> PercentEncode<'_> {
 fn detect_missing_key(error: Error) -> Error {
     let response = error.message.split_once("(HTTP 404 ").map_or("", |(_, response)| response);
     let missing = response.contains("No such object") || response.ends_with("Not Found)");
-    if missing { Error::new(Kind::NoKey, "the object does not exist") } else { error }
+    if missing { Error::new(ErrorKind::NoKey, "the object does not exist") } else { error }
 }
 
 fn malformed() -> Error {
-    Error::new(Kind::Invalid, "the response is not from Google Cloud Storage: check the endpoint")
+    Error::new(ErrorKind::Invalid, "the response is not from Google Cloud Storage: check the endpoint")
 }
 
 impl GoogleStore {
@@ -57,7 +57,7 @@ impl GoogleStore {
 
     async fn send(&self, request: Builder, body: Vec<u8>) -> Result<Blob, Error> {
         let request = request.body(body.into());
-        let request = request.map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
+        let request = request.map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
         let response = self.client.execute(request).await.map_err(|e| Error::from_causes(&e))?;
         let generation = response.headers().get("x-goog-generation");
         let version = generation.and_then(|value| value.to_str().ok()).unwrap_or_default().into();

@@ -12,7 +12,7 @@ use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, UpdateVersi
 
 use super::transport::Transport;
 use super::{Blob, Condition, Lifecycle, Store};
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 use crate::refusal::Refusal;
 
 /// A client of `object_store` that sends its requests through `transport`.
@@ -73,7 +73,7 @@ impl From<object_store::Error> for Error {
     fn from(error: object_store::Error) -> Self {
         match error {
             object_store::Error::NotImplemented { .. } => {
-                Self::new(Kind::Unsupported, error.to_string())
+                Self::new(ErrorKind::Unsupported, error.to_string())
             }
             _ => Self::from_causes(&error),
         }
@@ -85,7 +85,7 @@ impl From<object_store::Error> for Error {
 /// STATUS)`.
 fn failed_delete(error: object_store::Error, key: &str) -> Error {
     if matches!(error, object_store::Error::NotFound { .. }) {
-        return Error::new(Kind::NoKey, error.to_string());
+        return Error::new(ErrorKind::NoKey, error.to_string());
     }
 
     let in_batch = |text: &str| {
@@ -97,7 +97,7 @@ fn failed_delete(error: object_store::Error, key: &str) -> Error {
 }
 
 fn path(key: &str) -> Result<Path, Error> {
-    Path::parse(key).map_err(|error| Error::new(Kind::Invalid, error.to_string()))
+    Path::parse(key).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))
 }
 
 #[async_trait]
@@ -112,7 +112,7 @@ impl Store for LibraryStore {
         };
 
         match self.write(key, bytes.clone(), mode.clone()).await {
-            Err(error) if error.kind == Kind::NeedsChecksum && self.send_checksums()? => {
+            Err(error) if error.kind == ErrorKind::NeedsChecksum && self.send_checksums()? => {
                 self.write(key, bytes, mode).await
             }
             result => result,

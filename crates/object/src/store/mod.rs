@@ -46,17 +46,17 @@ pub struct Blob {
 /// A client of one bucket, with fixed settings. Keys are relative to the bucket.
 #[async_trait]
 pub(crate) trait Store: Send + Sync + 'static {
-    /// Writes an object, or fails with `Kind::Condition`.
+    /// Writes an object, or fails with `ErrorKind::Condition`.
     async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<(), Error>;
 
-    /// Reads an object, or its first `limit` bytes, or fails with `Kind::NoKey`.
+    /// Reads an object, or its first `limit` bytes, or fails with `ErrorKind::NoKey`.
     async fn get(&self, key: &str, limit: Option<u64>) -> Result<Blob, Error>;
 
     /// The objects directly below `prefix`, which is empty or ends with a slash, with full keys and
     /// in any order.
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error>;
 
-    /// Deletes an object. May fail with `Kind::NoKey`.
+    /// Deletes an object. May fail with `ErrorKind::NoKey`.
     async fn delete(&self, key: &str) -> Result<(), Error>;
 
     /// Obtains temporary credentials, if the client uses any and has none yet.

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
 use super::patience::{Patience, STALL};
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 use crate::refusal::Refusal;
 
 /// Bytes of an error response after which the rest is ignored.
@@ -160,7 +160,7 @@ impl JudgingClient {
 
         let Ok(response) = timeout(limit, self.inner.execute(request)).await else {
             patience.expired(bytes);
-            return Err(Error::new(Kind::Unknown, format!("no response within {limit:?}")));
+            return Err(Error::new(ErrorKind::Unknown, format!("no response within {limit:?}")));
         };
         let response = response.map_err(|error| Error::from_causes(&error))?;
         if response.status().is_success() {
@@ -188,7 +188,7 @@ impl JudgingClient {
                 Err(_) => format!("nothing arrived for {STALL:?}"),
             };
             let message = format!("the response broke off after {} bytes: {why}", received.len());
-            return Err(Error::new(Kind::Unknown, message));
+            return Err(Error::new(ErrorKind::Unknown, message));
         }
         Ok(received.freeze())
     }
@@ -223,7 +223,7 @@ fn check_write(head: &Parts, body: &str) -> Result<(), Error> {
         return Ok(());
     }
     let refusal = Refusal::parse(head.status.as_u16(), body);
-    Err(refusal.error(Kind::Unknown, "the response does not confirm the write"))
+    Err(refusal.error(ErrorKind::Unknown, "the response does not confirm the write"))
 }
 
 /// Refuses what the library would take for an empty or a complete listing.
@@ -235,7 +235,7 @@ fn check_listing(body: &str) -> Result<(), Error> {
     } else {
         return Ok(());
     };
-    Err(Error::new(Kind::Invalid, why))
+    Err(Error::new(ErrorKind::Invalid, why))
 }
 
 fn lifecycle(headers: &HeaderMap) -> Lifecycle {

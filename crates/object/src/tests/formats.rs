@@ -5,7 +5,7 @@ use journal::remote::items::{Item, Name};
 
 use super::memory::refused;
 use crate::Address;
-use crate::error::Kind;
+use crate::error::ErrorKind;
 use crate::format::{decode_item, encode_item, escape, unescape};
 
 #[test]
@@ -44,15 +44,15 @@ fn invalid_urls_are_refused_without_showing_secrets() {
 #[test]
 fn responses_are_classified_by_status_and_code() {
     for (status, body, kind) in [
-        (404, "<Code>BlobNotFound</Code>", Kind::NoKey),
-        (404, "<Code>NoSuchBucket</Code>", Kind::Invalid),
-        (404, "<html>no such route</html>", Kind::Invalid),
-        (409, "<Code>BlobAlreadyExists</Code>", Kind::Condition),
-        (409, "<Code>ConditionalRequestConflict</Code>", Kind::Unknown),
-        (400, "<Code>ExpiredToken</Code>", Kind::Denied),
-        (403, "<Code>QuotaExceeded</Code>", Kind::Full),
-        (403, r#"{"error":{"errors":[{"reason":"rateLimitExceeded"}]}}"#, Kind::Throttled),
-        (503, "<Code>SlowDown</Code>", Kind::Unknown),
+        (404, "<Code>BlobNotFound</Code>", ErrorKind::NoKey),
+        (404, "<Code>NoSuchBucket</Code>", ErrorKind::Invalid),
+        (404, "<html>no such route</html>", ErrorKind::Invalid),
+        (409, "<Code>BlobAlreadyExists</Code>", ErrorKind::Condition),
+        (409, "<Code>ConditionalRequestConflict</Code>", ErrorKind::Unknown),
+        (400, "<Code>ExpiredToken</Code>", ErrorKind::Denied),
+        (403, "<Code>QuotaExceeded</Code>", ErrorKind::Full),
+        (403, r#"{"error":{"errors":[{"reason":"rateLimitExceeded"}]}}"#, ErrorKind::Throttled),
+        (503, "<Code>SlowDown</Code>", ErrorKind::Unknown),
     ] {
         assert_eq!(refused(status, body).kind, kind, "{status} {body}");
     }

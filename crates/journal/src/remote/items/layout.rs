@@ -22,9 +22,9 @@ const CHUNKS: u32 = 6;
 const VERSION: u32 = 1;
 
 /// The values of [`Item::kind`].
-pub struct Kind;
+pub struct ItemKind;
 
-impl Kind {
+impl ItemKind {
     /// A slot: its body.
     pub const BODY: u32 = 0;
     /// A slot whose body is stored in chunks: a pointer to them.
@@ -170,7 +170,7 @@ impl Beginning {
     /// # Errors
     /// When it is damaged, of a newer version or of another cluster.
     pub fn read(item: &Item, cluster: &str) -> Result<Self, Failure> {
-        let beginning: Self = from_json(item, Kind::BEGINNING)?;
+        let beginning: Self = from_json(item, ItemKind::BEGINNING)?;
         if beginning.version > VERSION {
             let theirs = beginning.version;
             let why = format!(

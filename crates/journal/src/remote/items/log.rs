@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::extent::{Extent, Moment};
-use super::layout::{Beginning, Kind, Layout, damaged, segment_end};
+use super::layout::{Beginning, ItemKind, Layout, damaged, segment_end};
 use super::trims::TrimHistory;
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
 use crate::remote::{Failure, Mark, Retry, Role, SOON};
@@ -87,7 +87,7 @@ impl ItemLog {
     pub(super) fn beginning_item(&self, beginning: &Beginning, tag: Option<String>) -> Item {
         let body = serde_json::to_vec(beginning).unwrap_or_default().into();
         let (name, nonce) = (self.layout.beginning(), Nonce(rand::random()));
-        Item { name, slot: 0, nonce, kind: Kind::BEGINNING, body, tag }
+        Item { name, slot: 0, nonce, kind: ItemKind::BEGINNING, body, tag }
     }
 
     /// Reads the mark and its tag, and updates the cached first slot.
@@ -223,7 +223,7 @@ impl ItemLog {
                 SlotState::Trimmed => low = low.max(self.first()),
                 SlotState::Item(item) => {
                     self.saw(&item);
-                    if item.kind == Kind::END {
+                    if item.kind == ItemKind::END {
                         return Ok(probe);
                     }
                     low = low.max(probe + 1);
@@ -273,7 +273,7 @@ impl ItemLog {
         let items = known.clone().map(|mark| self.header(purpose, mark.slot.0));
         let mut compared = Vec::new();
         for (mark, item) in known.zip(join_all(items).await) {
-            let nonce = item?.filter(|item| item.kind != Kind::END).map(|item| item.nonce);
+            let nonce = item?.filter(|item| item.kind != ItemKind::END).map(|item| item.nonce);
             if nonce.is_some() || mark.slot.0 >= self.beginning(purpose).await?.0.first {
                 compared.push((*mark, nonce));
             }
@@ -284,7 +284,7 @@ impl ItemLog {
     /// Notes that a slot is taken.
     pub(super) fn saw(&self, item: &Item) {
         let mut extent = self.extent.lock();
-        if item.kind == Kind::END {
+        if item.kind == ItemKind::END {
             let successor = String::from_utf8_lossy(&item.body).into_owned();
             extent.ends(item.slot, Successor(successor));
         } else {

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 
-pub use layout::{Beginning, Kind, Layout};
+pub use layout::{Beginning, ItemKind, Layout};
 use log::ItemLog;
 use session::ItemSession;
 
@@ -66,7 +66,7 @@ pub struct Item {
     pub slot: u64,
     /// The nonce of the append or upload that created the item.
     pub nonce: Nonce,
-    /// A [`Kind`], unless a newer version wrote the item.
+    /// A [`ItemKind`], unless a newer version wrote the item.
     pub kind: u32,
     /// The content.
     pub body: Bytes,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 
-use super::layout::{Kind, from_json};
+use super::layout::{ItemKind, from_json};
 use super::log::ItemLog;
 use super::{Item, Name, Purpose, Range};
 use crate::Nonce;
@@ -42,12 +42,12 @@ fn json(value: &impl Serialize) -> Bytes {
 
 impl Record {
     pub(super) fn read(item: Item) -> Result<Self, Failure> {
-        let (key, note) = if item.kind == Kind::UPLOAD {
-            let UploadBody { touched, cleared } = from_json(&item, Kind::UPLOAD)?;
+        let (key, note) = if item.kind == ItemKind::UPLOAD {
+            let UploadBody { touched, cleared } = from_json(&item, ItemKind::UPLOAD)?;
             let touched = if cleared { 0 } else { touched };
             (Key::Upload(item.nonce), Note::Upload { touched })
         } else {
-            let ObjectBody { name, size, sum, pieces } = from_json(&item, Kind::OBJECT)?;
+            let ObjectBody { name, size, sum, pieces } = from_json(&item, ItemKind::OBJECT)?;
             (Key::Object(name), Note::Object { size, chunks: pieces, checksum: Some(sum) })
         };
         Ok(Self { key, upload: item.nonce, note, version: item.tag })
@@ -66,10 +66,10 @@ pub(super) fn record_item(log: &ItemLog, record: Record) -> Result<Item, Failure
     let (slot, kind, body) = match (record.note, record.key) {
         (Note::Object { size, chunks, checksum }, Key::Object(name)) => {
             let sum = checksum.unwrap_or_default();
-            (0, Kind::OBJECT, json(&ObjectBody { name, size, sum, pieces: chunks }))
+            (0, ItemKind::OBJECT, json(&ObjectBody { name, size, sum, pieces: chunks }))
         }
         (Note::Upload { touched }, _) => {
-            (1, Kind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
+            (1, ItemKind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
         }
         (Note::Object { .. }, Key::Upload(_)) => {
             return Err(Failure::Unknown(
@@ -103,11 +103,11 @@ pub(super) async fn put_chunk(
     let name = chunk_name(log, owner, number);
     let (purpose, item) = match owner {
         Owner::Entry(slot, nonce) => {
-            let (slot, kind) = (slot.0, Kind::CHUNK);
+            let (slot, kind) = (slot.0, ItemKind::CHUNK);
             (Purpose::Append, Item { name, slot, nonce, kind, body, tag: None })
         }
         Owner::Upload(nonce) => {
-            let (slot, kind) = (number, Kind::PIECE);
+            let (slot, kind) = (number, ItemKind::PIECE);
             (Purpose::Objects, Item { name, slot, nonce, kind, body, tag: None })
         }
     };

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::join;
 
-use super::layout::{Kind, damaged, segment_end};
+use super::layout::{ItemKind, damaged, segment_end};
 use super::log::{ItemLog, SlotState};
 use super::{Item, Purpose, Range, records, removal};
 use crate::remote::backend::{
@@ -123,9 +123,9 @@ async fn append(log: &ItemLog, entry: Stored, after: [Mark; 2]) -> Result<Create
     }
     let (name, nonce) = (log.layout.slot(slot), entry.nonce);
     let kind = match entry.content {
-        Content::Body => Kind::BODY,
-        Content::Chunks => Kind::CHUNKS,
-        Content::End => Kind::END,
+        Content::Body => ItemKind::BODY,
+        Content::Chunks => ItemKind::CHUNKS,
+        Content::End => ItemKind::END,
     };
     let item = Item { name, slot, nonce, kind, body: entry.bytes, tag: None };
     if !log.items.create(Purpose::Append, item.clone()).await? {
@@ -242,9 +242,9 @@ async fn range(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Item>, Fail
 /// The content type of a slot's item; `None` if this version does not know it.
 fn content(item: &Item) -> Option<Content> {
     match item.kind {
-        Kind::BODY => Some(Content::Body),
-        Kind::CHUNKS => Some(Content::Chunks),
-        Kind::END => Some(Content::End),
+        ItemKind::BODY => Some(Content::Body),
+        ItemKind::CHUNKS => Some(Content::Chunks),
+        ItemKind::END => Some(Content::End),
         _ => None,
     }
 }
