@@ -10,7 +10,7 @@
 use std::path::Path;
 
 use encryption::Encryption;
-use journal::remote::Mark;
+use journal::remote::EntryId;
 use journal::{Journal, JournalError};
 use state::{KvRef, Revision, Slot, State, View};
 
@@ -172,7 +172,7 @@ impl Repair {
 /// state is kept, and lose the acknowledged writes after it.
 fn applied_state(
     folder: &Path,
-    last: Option<Mark>,
+    last: Option<EntryId>,
     encryption: &Encryption,
 ) -> Result<Option<State>, StoreError> {
     // Without that record, nothing tells whether the member has applied more after its checkpoint.
@@ -230,7 +230,7 @@ fn side(state: &State) -> Side {
 }
 
 /// Whether the journal has the entry `last`, if that can be told.
-async fn holds(journal: &dyn Journal, last: Mark) -> Result<Option<bool>, StoreError> {
+async fn holds(journal: &dyn Journal, last: EntryId) -> Result<Option<bool>, StoreError> {
     match journal.read(last.slot, 1).await {
         Ok(records) => Ok(match records.first() {
             Some(record) => last.nonce.map(|nonce| nonce == record.nonce),
@@ -271,6 +271,6 @@ fn is_same_event(our: &KvRef<'_>, their: &KvRef<'_>) -> bool {
 
 /// The last entry that the member with this checkpoint folder has recorded as applied.
 #[must_use]
-pub fn last_applied(folder: &Path) -> Option<Mark> {
+pub fn last_applied(folder: &Path) -> Option<EntryId> {
     checkpoint::read_applied(folder)
 }

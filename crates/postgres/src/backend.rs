@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote::{
-    self, Backend, BatchResult, Created, Key, Limits, Mark, Owner, ReadBatch, Record, Response,
+    self, Backend, BatchResult, Created, Key, Limits, EntryId, Owner, ReadBatch, Record, Response,
     Retry, Role, Session, Stored,
 };
 use journal::{Nonce, Slot};
@@ -141,12 +141,12 @@ impl Session for LogSession {
         self.0.is_open()
     }
 
-    fn append(&self, entry: Stored, after: [Mark; 2]) -> Response<Created> {
+    fn append(&self, entry: Stored, after: [EntryId; 2]) -> Response<Created> {
         let before = match after[1] {
-            Mark { slot: Slot(0), .. } => Value::Bytes(Bytes::new()),
-            Mark { nonce: Some(nonce), .. } => nonce.into(),
+            EntryId { slot: Slot(0), .. } => Value::Bytes(Bytes::new()),
+            EntryId { nonce: Some(nonce), .. } => nonce.into(),
             // The row before the first slot is never removed, so there is always a nonce.
-            Mark { nonce: None, .. } => return async { Ok(Created::Nothing) }.boxed(),
+            EntryId { nonce: None, .. } => return async { Ok(Created::Nothing) }.boxed(),
         };
         // Send now instead of on first poll, so that statements keep the order of the calls.
         let answer = entries::append(&self.0, entry, before);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join_all};
-use journal::remote::{BatchResult, Content, Created, Mark, ReadBatch, State, Stored};
+use journal::remote::{BatchResult, Content, Created, EntryId, ReadBatch, State, Stored};
 use journal::{JournalError, Nonce, Slot, Successor};
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -141,7 +141,7 @@ pub(crate) async fn read_batch(
     if connection.link.is_reconfigured() {
         connection.database.reconfigured.notify_one();
     }
-    let found = |mark: Mark| SqlResult::Ok((mark, optional_nonce(&end, 3)?));
+    let found = |mark: EntryId| SqlResult::Ok((mark, optional_nonce(&end, 3)?));
     Ok(BatchResult {
         state: state(&end, &trimmed)?,
         reads: reads.into_iter().map(|rows: Vec<Row>| read_entries(connection, &rows)).collect(),

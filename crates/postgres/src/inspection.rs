@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use journal::remote::Mark;
+use journal::remote::EntryId;
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
@@ -100,7 +100,7 @@ const CATALOG: &str = "SELECT quote_ident(current_user), \
 pub async fn inspect(
     address: &Address,
     options: &Options,
-    applied: Option<Mark>,
+    applied: Option<EntryId>,
 ) -> Result<Inspection, Failure> {
     let link = Link::open(address, Purpose::Inspection).await?;
     let client = link.client();
@@ -180,7 +180,7 @@ async fn backend_pid(client: &Client) -> SqlResult<i32> {
 }
 
 /// Returns true if the journal has no entry or another one in an untrimmed slot.
-async fn lacks(client: &Client, log: &str, applied: Mark) -> SqlResult<bool> {
+async fn lacks(client: &Client, log: &str, applied: EntryId) -> SqlResult<bool> {
     let slot = i64::try_from(applied.slot.0).unwrap_or(i64::MAX);
     let query = "SELECT trim_to > $2, nonce IS NULL, nonce FROM meridian_log l \
         LEFT JOIN meridian_journal j ON j.log = l.log AND slot = $2 WHERE l.log = $1";

@@ -14,7 +14,7 @@ use journal::file::ManualDriver;
 use super::trace::Trace;
 use super::{Nanos, Node, SECOND, capture, entropy, heap};
 
-/// The default of `FileOptions::mark_after`.
+/// The default of `FileOptions::confirm_after`.
 const MARK_AFTER: Nanos = SECOND;
 
 enum Command {

@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use journal::file::{Disk, RealDisk, is_full};
-use journal::remote::Mark;
+use journal::remote::EntryId;
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
 
@@ -28,12 +28,12 @@ impl AppliedFile {
     }
 
     /// True if a write of `mark` would change the file, and no other write is under way.
-    pub(crate) fn lacks(&self, mark: Mark) -> bool {
+    pub(crate) fn lacks(&self, mark: EntryId) -> bool {
         self.written.try_lock().is_some_and(|written| *written < mark.slot)
     }
 
     /// Records `mark` durably, unless a later entry is already recorded.
-    pub(crate) fn write(&self, mark: Mark) {
+    pub(crate) fn write(&self, mark: EntryId) {
         let mut written = self.written.lock();
         // Each write has a thread of its own, so an older one can get the lock after a newer one.
         if mark.slot <= *written {
@@ -51,7 +51,7 @@ impl AppliedFile {
 }
 
 /// Replaces the file, or on a full disk overwrites it in place.
-fn write(folder: &Path, mark: Mark) -> io::Result<()> {
+fn write(folder: &Path, mark: EntryId) -> io::Result<()> {
     match replace(folder, mark) {
         Err(error) if is_full(&error) => overwrite(folder, mark).map_err(|_| error),
         result => result,
@@ -59,7 +59,7 @@ fn write(folder: &Path, mark: Mark) -> io::Result<()> {
 }
 
 /// Needs no new block. The text lies in one sector, and its checksum shows if it was torn.
-fn overwrite(folder: &Path, mark: Mark) -> io::Result<()> {
+fn overwrite(folder: &Path, mark: EntryId) -> io::Result<()> {
     let text = text(mark);
     let mut file = File::options().write(true).open(folder.join(NAME))?;
     file.write_all(text.as_bytes())?;
@@ -68,7 +68,7 @@ fn overwrite(folder: &Path, mark: Mark) -> io::Result<()> {
 }
 
 /// Syncs before the rename, so that a crash leaves either the old record or the new one.
-fn replace(folder: &Path, mark: Mark) -> io::Result<()> {
+fn replace(folder: &Path, mark: EntryId) -> io::Result<()> {
     RealDisk.create_dir(folder)?;
     let (path, new) = (folder.join(NAME), folder.join("applied.new"));
     let mut file = File::create(&new)?;
@@ -87,7 +87,7 @@ pub(super) fn remove(folder: &Path) -> io::Result<()> {
 }
 
 /// The recorded entry. A damaged file is ignored with a warning, because it holds no user data.
-pub fn read(folder: &Path) -> Option<Mark> {
+pub fn read(folder: &Path) -> Option<EntryId> {
     let path = folder.join(NAME);
     let found = match fs::read_to_string(&path) {
         Ok(found) => parse(&found),
@@ -100,17 +100,17 @@ pub fn read(folder: &Path) -> Option<Mark> {
     found
 }
 
-fn text(mark: Mark) -> String {
+fn text(mark: EntryId) -> String {
     let nonce =
         mark.nonce.map_or_else(|| "unknown".to_owned(), |Nonce(nonce)| format!("{nonce:032x}"));
     let lines = format!("slot {}\nnonce {nonce}\n", mark.slot);
     format!("{lines}checksum {:08x}\n", crc32c::crc32c(lines.as_bytes()))
 }
 
-fn parse(text: &str) -> Option<Mark> {
+fn parse(text: &str) -> Option<EntryId> {
     let line = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let nonce = u128::from_str_radix(line("nonce ")?, 16).ok().map(Nonce);
-    let mark = Mark { slot: Slot(line("slot ")?.parse().ok()?), nonce };
+    let mark = EntryId { slot: Slot(line("slot ")?.parse().ok()?), nonce };
     // Writing the text again tests its checksum and its exact form at once.
     (self::text(mark) == text).then_some(mark)
 }
@@ -125,7 +125,7 @@ mod tests {
         let folder = dir.path().join("checkpoints");
         assert_eq!(read(&folder), None);
         let file = AppliedFile::new(folder.clone());
-        let mark = |slot, nonce: Option<u128>| Mark { slot: Slot(slot), nonce: nonce.map(Nonce) };
+        let mark = |slot, nonce: Option<u128>| EntryId { slot: Slot(slot), nonce: nonce.map(Nonce) };
         for kept in [mark(7, Some(u128::MAX)), mark(8, None), mark(9, Some(0))] {
             file.write(kept);
             file.write(mark(6, Some(1)));

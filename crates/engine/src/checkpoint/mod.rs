@@ -43,7 +43,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use encryption::Encryption;
-use journal::remote::Mark;
+use journal::remote::EntryId;
 use journal::{Journal, Objects};
 use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
@@ -160,7 +160,7 @@ impl Checkpointer {
     }
 
     /// Records the last applied entry, at most once per interval.
-    pub(crate) fn follow(&mut self, last: Mark, now: Duration) {
+    pub(crate) fn follow(&mut self, last: EntryId, now: Duration) {
         let Some(applied) = &self.applied else { return };
         if now.saturating_sub(self.kept) < self.keep_every || !applied.lacks(last) {
             return;
@@ -175,7 +175,7 @@ impl Checkpointer {
     }
 
     /// Records the last applied entry at shutdown.
-    pub(crate) fn remember(&self, last: Mark) {
+    pub(crate) fn remember(&self, last: EntryId) {
         if let Some(applied) = &self.applied {
             applied.write(last);
         }

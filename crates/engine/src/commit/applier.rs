@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use journal::remote::Mark;
+use journal::remote::EntryId;
 use state::{Command, Entry, Outcome, Reply, State};
 
 use super::backlog::is_compaction;
@@ -42,7 +42,7 @@ pub(crate) struct Applier {
     compacting_since: Option<Duration>,
     /// The newest entry applied since the start. It is recorded in the data directory, so that the
     /// next start notices if the journal has lost it (`lost_entries.rs`).
-    last: Mark,
+    last: EntryId,
 }
 
 /// When an entry passed the stages before apply.
@@ -73,7 +73,7 @@ impl Applier {
             mover,
             scrubber,
             compacting_since: None,
-            last: Mark::default(),
+            last: EntryId::default(),
         }
     }
 
@@ -105,7 +105,7 @@ impl Applier {
             return outcomes;
         }
 
-        self.last = Mark { slot: stored.slot, nonce: stored.nonce };
+        self.last = EntryId { slot: stored.slot, nonce: stored.nonce };
         self.update_leases(&entry.commands, &outcomes);
         if let [command] = &entry.commands[..]
             && matches!(command.bare(), Command::Timeline(_))

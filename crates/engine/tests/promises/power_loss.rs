@@ -20,7 +20,7 @@ const PUTS: usize = 8;
 fn open(disk: &Recorder) -> Arc<FileJournal> {
     let options = FileOptions {
         segment_bytes: 12 << 10,
-        mark_after: Duration::from_millis(5),
+        confirm_after: Duration::from_millis(5),
         on_fault: Arc::new(|what| panic!("the disk failed: {what}")),
         ..FileOptions::default()
     };

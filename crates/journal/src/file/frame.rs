@@ -11,8 +11,8 @@
 //! 4      4      length of the body, at most 64 MiB
 //! 8      8      slot
 //! 16     8      durable: every slot up to this one had been synced when the frame was written
-//! 24     16     nonce of the append; 0 in a seal and in a mark
-//! 40     4      kind: 1 record, 2 seal, 3 mark
+//! 24     16     nonce of the append; 0 in a seal and in a confirmation
+//! 40     4      kind: 1 record, 2 seal, 3 confirmation
 //! 44     4      zero
 //! 48     …      body
 //!        …      zeros up to a multiple of 8
@@ -22,10 +22,10 @@
 //!
 //! * **record**: the body of the slot.
 //! * **seal**: the end of the log. The body is the successor's address (UTF-8, at most 4,096
-//!   bytes). It has the slot number of the tail, which stays free for ever. Only marks may follow.
-//! * **mark**: no body; its slot is the next free number and is not taken. Written and synced when
+//!   bytes). It has the slot number of the tail, which stays free for ever. Only confirmations may follow.
+//! * **confirmation**: no body; its slot is the next free number and is not taken. Written and synced when
 //!   the journal was idle for a second and when it is closed, for the sake of `durable`. Every
-//!   frame leaves room for a mark behind it.
+//!   frame leaves room for a confirmation behind it.
 
 use std::io;
 
@@ -45,7 +45,7 @@ pub(crate) enum FrameKind {
     /// The end of the log; the body is the successor. It takes a frame number of its own.
     Seal,
     /// Carries only `durable`. Written when the journal is idle or closes.
-    Mark,
+    Confirmation,
 }
 
 impl FrameKind {
@@ -53,7 +53,7 @@ impl FrameKind {
         match self {
             Self::Record => 1,
             Self::Seal => 2,
-            Self::Mark => 3,
+            Self::Confirmation => 3,
         }
     }
 
@@ -61,7 +61,7 @@ impl FrameKind {
         match number {
             1 => Some(Self::Record),
             2 => Some(Self::Seal),
-            3 => Some(Self::Mark),
+            3 => Some(Self::Confirmation),
             _ => None,
         }
     }
@@ -70,7 +70,7 @@ impl FrameKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
     pub(crate) kind: FrameKind,
-    /// For a mark, the next free slot.
+    /// For a confirmation, the next free slot.
     pub(crate) slot: Slot,
     /// Everything up to here had been synced when this frame was written.
     pub(crate) durable: Slot,

@@ -41,15 +41,15 @@ impl ManualDriver {
         self.writer.step() || self.worker.step()
     }
 
-    /// Writes a mark, as the writer thread does when it has been idle for
-    /// [`FileOptions::mark_after`].
+    /// Writes a confirmation, as the writer thread does when it has been idle for
+    /// [`FileOptions::confirm_after`].
     pub fn idle(&mut self) {
-        self.writer.mark();
+        self.writer.confirm();
     }
 
-    /// Flushes all queued requests and writes a mark, as the writer thread does on close.
+    /// Flushes all queued requests and writes a confirmation, as the writer thread does on close.
     pub fn finish(&mut self) {
         while self.writer.step() {}
-        self.writer.mark();
+        self.writer.confirm();
     }
 }

@@ -72,9 +72,9 @@ pub type OnFault = Arc<dyn Fn(&str) + Send + Sync>;
 pub struct FileOptions {
     /// The size of one file; a body that does not fit gets a larger one of its own.
     pub segment_bytes: u64,
-    /// The idle time after which a mark records that the last batch is durable. From then on,
+    /// The idle time after which a confirmation records that the last batch is durable. From then on,
     /// damage to that batch cannot be mistaken for a torn tail.
-    pub mark_after: Duration,
+    pub confirm_after: Duration,
     /// How long appends are refused after the disk was found full, before it is tried again.
     pub retry_full: Duration,
     /// Supplies segments for small entries while the disk is full. The default is none.
@@ -94,7 +94,7 @@ impl Default for FileOptions {
     fn default() -> Self {
         Self {
             segment_bytes: 16 << 20,
-            mark_after: Duration::from_secs(1),
+            confirm_after: Duration::from_secs(1),
             retry_full: Duration::from_millis(500),
             reserve: Reserve::default(),
             on_fault: Arc::new(|_| {}),
@@ -108,7 +108,7 @@ impl fmt::Debug for FileOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("FileOptions")
             .field("segment_bytes", &self.segment_bytes)
-            .field("mark_after", &self.mark_after)
+            .field("confirm_after", &self.confirm_after)
             .field("retry_full", &self.retry_full)
             .finish_non_exhaustive()
     }

@@ -18,7 +18,7 @@
 //!
 //! Frames that no later frame declares durable are written again and synced before they are shown,
 //! because a killed process or a failed sync can leave pages that are readable but not on the disk.
-//! Damage to the very last batch looks like an incomplete write until the next frame or mark is
+//! Damage to the very last batch looks like an incomplete write until the next frame or confirmation is
 //! written. Every later read verifies the checksum again.
 
 use std::collections::VecDeque;
@@ -249,7 +249,7 @@ impl Scanner {
         while self.undeclared.front().is_some_and(|(slot, _)| *slot <= self.declared) {
             self.undeclared.pop_front();
         }
-        if header.kind == FrameKind::Mark {
+        if header.kind == FrameKind::Confirmation {
             return Ok(());
         }
         if self.sealed.is_some() {

@@ -41,8 +41,8 @@ const KEEP_BYTES: usize = 1 << 20;
 /// The maximum length of a successor's address.
 const MAX_SUCCESSOR: usize = 4096;
 
-/// Room that is always left for a mark.
-const MARK_BYTES: u64 = frame::HEADER_BYTES as u64;
+/// Room that is always left for a confirmation.
+const CONFIRMATION_BYTES: u64 = frame::HEADER_BYTES as u64;
 
 /// The resources and recovered state that a [`Writer`] takes over.
 pub(crate) struct WriterParts {
@@ -131,14 +131,14 @@ impl Writer {
     pub(crate) fn run(mut self) {
         loop {
             let timeout =
-                (self.parts.declared < self.durable).then_some(self.parts.options.mark_after);
+                (self.parts.declared < self.durable).then_some(self.parts.options.confirm_after);
             match self.parts.queue.take(timeout) {
                 Taken::Batch(requests) => self.process_batch(requests),
-                Taken::Idle => self.mark(),
+                Taken::Idle => self.confirm(),
                 Taken::Closed => break,
             }
         }
-        self.mark();
+        self.confirm();
     }
 
     fn process_batch(&mut self, requests: Vec<Request>) {
@@ -264,7 +264,7 @@ impl Writer {
         let offset = self.block() + self.buffer.len() as u64;
         frame::encode(&mut self.buffer, self.seed, &header, body);
         self.frames.push((header, offset));
-        if kind != FrameKind::Mark {
+        if kind != FrameKind::Confirmation {
             self.next = self.next.next();
         }
     }
@@ -304,7 +304,7 @@ impl Writer {
         if self.buffer.len() >= FLUSH_BYTES || self.frames.len() >= FLUSH_FRAMES {
             self.flush();
         }
-        let need = frame::frame_bytes(length) + MARK_BYTES;
+        let need = frame::frame_bytes(length) + CONFIRMATION_BYTES;
         let used = self.block() + self.buffer.len() as u64;
         if used > self.size / 2 {
             self.parts.spares.request(self.parts.options.segment_bytes);
@@ -419,7 +419,7 @@ impl Writer {
         let block = self.block();
         self.end = block + self.buffer.len() as u64;
         self.buffer.drain(..(self.block() - block) as usize);
-        assert!(self.end + MARK_BYTES <= self.size || self.frames.len() == 1, "room for a mark");
+        assert!(self.end + CONFIRMATION_BYTES <= self.size || self.frames.len() == 1, "room for a confirmation");
         self.parts.declared = self.durable;
         self.durable = Slot(self.next.0 - 1);
         let mut layout = self.parts.layout.write();
@@ -435,12 +435,12 @@ impl Writer {
         layout.sealed = self.sealed.as_ref().map(|(_, successor)| successor.clone());
     }
 
-    /// Writes a mark if no frame declares the last batch durable yet.
-    pub(super) fn mark(&mut self) {
-        let room = self.end + MARK_BYTES <= self.size;
+    /// Writes a confirmation if no frame declares the last batch durable yet.
+    pub(super) fn confirm(&mut self) {
+        let room = self.end + CONFIRMATION_BYTES <= self.size;
         if self.failure.is_none() && self.parts.declared < self.durable {
             if room {
-                self.buffer_frame(FrameKind::Mark, Nonce(0), &[]);
+                self.buffer_frame(FrameKind::Confirmation, Nonce(0), &[]);
                 self.flush();
             }
             self.parts.declared = self.durable;

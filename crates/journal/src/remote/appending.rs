@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use super::backend::{Content, Created, Response, Role, Session, State, Stored};
 use super::connection::Connection;
 use super::failure::{Failure, unavailable};
-use super::known::Mark;
+use super::known::EntryId;
 use super::log::Log;
 use super::reading::{Found, Reads};
 use super::retry::{AdaptiveTimeout, SOON};
@@ -50,7 +50,7 @@ pub(super) struct Pending {
     pub(super) reply: oneshot::Sender<Append>,
     /// The entry in the slot before, if it was read for this append. Without a nonce if it was
     /// trimmed.
-    before: Option<Mark>,
+    before: Option<EntryId>,
     /// How often its slot was read and found free.
     free: u32,
 }
@@ -320,15 +320,15 @@ impl Appender {
 
     /// Returns an older entry that the member relies on and the required predecessor, or `None` if
     /// the predecessor must be read first.
-    fn before(&self, append: &Pending) -> Option<[Mark; 2]> {
+    fn before(&self, append: &Pending) -> Option<[EntryId; 2]> {
         let slot = Slot(append.slot().0 - 1);
         if slot == Slot(0) {
-            return Some([Mark::default(); 2]);
+            return Some([EntryId::default(); 2]);
         }
         if self.log.is_unchecked() && append.before.is_none() {
             return None;
         }
-        let mark = |nonce| Mark { slot, nonce: Some(nonce) };
+        let mark = |nonce| EntryId { slot, nonce: Some(nonce) };
         let sent = self.sent.iter().rev().find(|sent| sent.append.slot() == slot);
         let read = sent.map(|sent| mark(sent.append.entry.nonce)).or(append.before);
         let before = read.or_else(|| self.log.known.nonce(slot).map(mark))?;
@@ -486,7 +486,7 @@ impl Appender {
                 let is_trimmed = slot <= state.first;
                 let slot = Slot(slot.0 - 1);
                 append.before =
-                    (before.is_some() || is_trimmed).then_some(Mark { slot, nonce: before });
+                    (before.is_some() || is_trimmed).then_some(EntryId { slot, nonce: before });
                 self.wait(append);
             }
         }

@@ -14,7 +14,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 
 use super::failure::Failure;
-use super::known::Mark;
+use super::known::EntryId;
 use super::retry::Retry;
 use crate::{JournalError, Nonce, Slot, Successor};
 
@@ -133,7 +133,7 @@ pub struct ReadBatch {
     /// Requests a linearizable tail.
     pub tail: bool,
     /// Entries that the member relies on, the older one first.
-    pub known: Vec<Mark>,
+    pub known: Vec<EntryId>,
 }
 
 /// The result of a [`ReadBatch`]. It is at least as new as the database at one instant after the
@@ -148,7 +148,7 @@ pub struct BatchResult {
     pub slots: Vec<Option<(Nonce, Content)>>,
     /// The nonces in the slots of the known entries, read after everything else. The older entry
     /// may be omitted if [`Session::append`] depends on its predecessor, or if no entry was found.
-    pub known: Vec<(Mark, Option<Nonce>)>,
+    pub known: Vec<(EntryId, Option<Nonce>)>,
 }
 
 /// The bounds of the log.
@@ -223,7 +223,7 @@ pub trait Session: Send + Sync + 'static {
     /// request reads both entries first.
     ///
     /// The caller applies a timeout. Requests take effect in the order of the calls.
-    fn append(&self, entry: Stored, after: [Mark; 2]) -> Response<Created>;
+    fn append(&self, entry: Stored, after: [EntryId; 2]) -> Response<Created>;
 
     /// Reads entries and the state of the log. The caller applies a timeout.
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult>;

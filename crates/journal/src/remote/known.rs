@@ -7,14 +7,14 @@ use crate::{JournalError, Nonce, Slot};
 
 /// An entry that the member relies on. Slot 0 is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Mark {
+pub struct EntryId {
     /// Its slot.
     pub slot: Slot,
     /// Its nonce; `None` if the member received the entry without one.
     pub nonce: Option<Nonce>,
 }
 
-/// The state of the database at one instant after a [`Mark`] was taken.
+/// The state of the database at one instant after a [`EntryId`] was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The first slot that can be read.
@@ -25,7 +25,7 @@ pub struct Found {
     pub nonce: Option<Nonce>,
 }
 
-/// Remembers the newest [`Mark`] of one client, and that the database was found to contradict it.
+/// Remembers the newest [`EntryId`] of one client, and that the database was found to contradict it.
 ///
 /// The rule: the journal may neither end before the mark nor hold another nonce there. Entries are
 /// only appended behind an entry whose nonce the client knows, so equal nonces in one slot mean
@@ -35,9 +35,9 @@ pub struct Known(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    last: Mark,
+    last: EntryId,
     /// The newest before `last`.
-    before: Mark,
+    before: EntryId,
     diverged: Option<JournalError>,
 }
 
@@ -49,7 +49,7 @@ impl Known {
         let learns_nonce = slot == state.last.slot && state.last.nonce.is_none();
         if slot > state.last.slot {
             state.before = state.last;
-            state.last = Mark { slot, nonce };
+            state.last = EntryId { slot, nonce };
         } else if learns_nonce {
             state.last.nonce = nonce;
         }
@@ -57,13 +57,13 @@ impl Known {
 
     /// The newest entry. To be taken before the database is asked, and given to
     /// [`compare`](Self::compare).
-    pub fn last(&self) -> Mark {
+    pub fn last(&self) -> EntryId {
         self.0.lock().last
     }
 
     /// The newest entry, and the one that was the newest before it. To be compared both where an
     /// append does not depend on the entry before: that one may be lost while the append lands.
-    pub fn last_two(&self) -> [Mark; 2] {
+    pub fn last_two(&self) -> [EntryId; 2] {
         let state = self.0.lock();
         [state.before, state.last]
     }
@@ -87,7 +87,7 @@ impl Known {
     /// # Errors
     /// [`JournalError::Diverged`] if the database contradicts it. Nothing is concluded yet: an
     /// answer may come from a server that is not the current one.
-    pub fn compare(&self, mark: Mark, found: Found) -> Result<(), JournalError> {
+    pub fn compare(&self, mark: EntryId, found: Found) -> Result<(), JournalError> {
         // Nothing was relied on, or it was trimmed and cannot be compared any more.
         if mark.slot == Slot(0) || mark.slot < found.first {
             return Ok(());
@@ -149,7 +149,7 @@ mod tests {
     fn trimmed_entries_and_a_new_member_are_not_compared() {
         let trimmed = Found { nonce: None, ..FOUND };
         assert_eq!(compare(2, Some(6), trimmed), Ok(()));
-        assert_eq!(Known::default().compare(Mark::default(), trimmed), Ok(()));
+        assert_eq!(Known::default().compare(EntryId::default(), trimmed), Ok(()));
     }
 
     #[test]
@@ -160,10 +160,10 @@ mod tests {
         assert_eq!(known.nonce(Slot(8)), Some(Nonce(7)));
         known.note(Slot(8), Some(Nonce(5)));
         known.note(Slot(5), Some(Nonce(5)));
-        let eighth = Mark { slot: Slot(8), nonce: Some(Nonce(7)) };
+        let eighth = EntryId { slot: Slot(8), nonce: Some(Nonce(7)) };
         assert_eq!(known.last(), eighth);
         known.note(Slot(12), None);
-        assert_eq!(known.last_two(), [eighth, Mark { slot: Slot(12), nonce: None }]);
+        assert_eq!(known.last_two(), [eighth, EntryId { slot: Slot(12), nonce: None }]);
         assert_eq!((known.nonce(Slot(8)), known.nonce(Slot(12))), (Some(Nonce(7)), None));
     }
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use super::backend::{Backend, BatchResult, Limits, ReadBatch, State};
-use super::known::{Found, Known, Mark};
+use super::known::{Found, Known, EntryId};
 use super::stats::Stats;
 use crate::{JournalError, Nonce, Slot, Successor};
 
@@ -99,7 +99,7 @@ impl Log {
 
     /// The entries that an answer of the database has to be compared with: none if the backend
     /// loses none, unless `always` asks for them.
-    pub(super) fn relied_on(&self, always: bool) -> Vec<Mark> {
+    pub(super) fn relied_on(&self, always: bool) -> Vec<EntryId> {
         if !always && !self.backend.can_lose() && !self.is_unchecked() {
             return Vec::new();
         }

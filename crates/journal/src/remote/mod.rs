@@ -31,7 +31,7 @@ pub use backend::{
 pub use chunks::Pointer;
 pub use client::{Client, Options, Remote};
 pub use failure::Failure;
-pub use known::{Found, Known, Mark};
+pub use known::{Found, Known, EntryId};
 pub use retry::{Retry, SOON};
 pub use stats::Stats;
 

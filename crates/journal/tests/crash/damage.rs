@@ -32,7 +32,7 @@ fn logs(seed: u64) -> (Files, Files, Vec<Record>) {
     drop(journal);
     let closed = segments();
     assert!(closed.len() > 2, "the test needs several segments");
-    assert!(running != closed, "closing leaves a mark");
+    assert!(running != closed, "closing leaves a confirmation");
     (running, closed, records)
 }
 
@@ -153,13 +153,13 @@ fn no_flipped_bit_goes_unnoticed() {
     for (name, contents) in &closed {
         let ends = frame_ends(contents);
         let frames = ends[ends.len() - 1];
-        let mark = if *name == newest { frames - 48 } else { frames };
+        let confirmation = if *name == newest { frames - 48 } else { frames };
         let header = (0..64).chain((64..4096).step_by(61));
         for offset in header.chain((4096..(frames + 64).min(contents.len())).step_by(2)) {
             let mut files = closed.clone();
             files.get_mut(name).expect("file")[offset] ^= 1 << random.below(8);
             let case = format!("{} flipped at byte {offset}", name.display());
-            if offset < mark {
+            if offset < confirmation {
                 assert_refused(files, name, &case);
                 seen += 1;
             } else {

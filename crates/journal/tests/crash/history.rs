@@ -21,7 +21,7 @@ pub(crate) const SEGMENT: u64 = 12288;
 pub(crate) fn options() -> FileOptions {
     FileOptions {
         segment_bytes: SEGMENT,
-        mark_after: Duration::from_secs(3600),
+        confirm_after: Duration::from_secs(3600),
         retry_full: Duration::ZERO,
         on_fault: Arc::new(|what| panic!("the disk failed: {what}")),
         ..FileOptions::default()

@@ -14,7 +14,7 @@ use super::extent::{Extent, Moment};
 use super::layout::{Beginning, ItemKind, Layout, damaged, segment_end};
 use super::trims::TrimHistory;
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
-use crate::remote::{Failure, Mark, Retry, Role, SOON};
+use crate::remote::{Failure, EntryId, Retry, Role, SOON};
 use crate::{JournalError, Nonce, Successor};
 
 /// The most attempts to find the tail while the write region changes.
@@ -31,7 +31,7 @@ pub(super) enum SlotState {
 }
 
 /// The newest entries that the member relies on, with the nonces in their slots.
-pub(super) type Compared = Vec<(Mark, Option<Nonce>)>;
+pub(super) type Compared = Vec<(EntryId, Option<Nonce>)>;
 
 /// One client's access to a log, with its cached first slot and tail. The client's sessions share
 /// it.
@@ -170,7 +170,7 @@ impl ItemLog {
 
     /// The first free slot, and the nonces in the slots of known entries: all from the region that
     /// takes writes.
-    pub(super) async fn state(&self, known: &[Mark]) -> Result<(u64, Compared), Failure> {
+    pub(super) async fn state(&self, known: &[EntryId]) -> Result<(u64, Compared), Failure> {
         for _ in 0..REGIONS {
             let region = self.items.region();
             self.recede(known).await?;
@@ -193,7 +193,7 @@ impl ItemLog {
     /// Searches the tail after the newest known entry, which a follower has from the leader, and
     /// compares that entry at the same time. If it is not there, the search is repeated from the
     /// slots that this client has seen itself.
-    async fn find_tail_and_compare(&self, known: &[Mark]) -> Result<(u64, Compared), Failure> {
+    async fn find_tail_and_compare(&self, known: &[EntryId]) -> Result<(u64, Compared), Failure> {
         let seen = self.tail();
         let from = known.iter().map(|mark| mark.slot.0 + 1).fold(seen, u64::max);
         let (tail, compared) =
@@ -244,7 +244,7 @@ impl ItemLog {
 
     /// Lowers the cached tail if the service has lost slots that this client saw but never returned
     /// to the member.
-    async fn recede(&self, known: &[Mark]) -> Result<(), Failure> {
+    async fn recede(&self, known: &[EntryId]) -> Result<(), Failure> {
         let relied_on = known.iter().map(|mark| mark.slot.0 + 1).fold(self.first(), u64::max);
         let tail = self.tail();
         if !self.items.may_lose() || self.end().is_some() || tail <= relied_on {
@@ -266,7 +266,7 @@ impl ItemLog {
     pub(super) async fn compared(
         &self,
         purpose: Purpose,
-        known: &[Mark],
+        known: &[EntryId],
     ) -> Result<Compared, Failure> {
         let first = self.first();
         let known = known.iter().filter(|mark| mark.slot.0 >= first);

@@ -13,7 +13,7 @@ use super::{Item, Purpose, Range, records, removal};
 use crate::remote::backend::{
     BatchResult, Content, Created, Key, Owner, ReadBatch, Record, Response, Session, State, Stored,
 };
-use crate::remote::{Failure, Mark};
+use crate::remote::{Failure, EntryId};
 use crate::{Nonce, Slot};
 
 /// The most slots that one read returns.
@@ -47,7 +47,7 @@ impl Session for ItemSession {
         true
     }
 
-    fn append(&self, entry: Stored, after: [Mark; 2]) -> Response<Created> {
+    fn append(&self, entry: Stored, after: [EntryId; 2]) -> Response<Created> {
         self.run(|log| async move { append(&log, entry, after).await })
     }
 
@@ -110,7 +110,7 @@ impl Session for ItemSession {
 }
 
 /// Creates a slot. The one before it is known to be taken.
-async fn append(log: &ItemLog, entry: Stored, after: [Mark; 2]) -> Result<Created, Failure> {
+async fn append(log: &ItemLog, entry: Stored, after: [EntryId; 2]) -> Result<Created, Failure> {
     let slot = entry.slot.0;
     // A trimmed slot may have been deleted, so creating it would prove nothing.
     if slot < log.refresh(Purpose::Append).await? {
@@ -141,9 +141,9 @@ async fn append(log: &ItemLog, entry: Stored, after: [Mark; 2]) -> Result<Create
 }
 
 /// Returns true if the journal still contains all of `entries`.
-async fn holds(log: &ItemLog, entries: &[Mark]) -> Result<bool, Failure> {
+async fn holds(log: &ItemLog, entries: &[EntryId]) -> Result<bool, Failure> {
     let compared = log.compared(Purpose::Append, entries).await?;
-    let same = |(mark, found): &(Mark, Option<Nonce>)| {
+    let same = |(mark, found): &(EntryId, Option<Nonce>)| {
         found.is_some() && (mark.nonce.is_none() || mark.nonce == *found)
     };
     Ok(compared.iter().all(same))
