@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::FailureSignal;
-use journal::remote::items::{ItemBackend, ItemOptions, Items};
+use journal::remote::items::{ItemBackend, ItemOptions, ItemSizes, Items};
 use journal::remote::{Client, Remote};
 use tokio::runtime::Handle;
 
@@ -51,7 +51,8 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        let items = ItemOptions::new("etcd-cluster".into(), String::new(), [INLINE, CHUNK]);
+        let sizes = ItemSizes { inline: INLINE, chunk: CHUNK };
+        let items = ItemOptions::new("etcd-cluster".into(), String::new(), sizes);
         Self {
             log: items.log,
             cluster: items.cluster,

@@ -8,7 +8,7 @@ use futures::channel::oneshot;
 use futures::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 
-use crate::remote::{Found, Known};
+use crate::remote::{Observed, Known};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
 /// The limit on appends that wait for an earlier slot.
@@ -69,10 +69,10 @@ impl Log {
     /// Checks that the log still holds the last entry that a client knows.
     fn check(&self, known: &Known) -> Result<(), JournalError> {
         known.check()?;
-        let mark = known.last();
-        let nonce = self.at(mark.slot).map(|record| record.nonce);
-        let found = Found { first: self.first(), tail: self.tail(), nonce };
-        known.compare(mark, found).inspect_err(|error| known.conclude(error))
+        let newest = known.last();
+        let nonce = self.at(newest.slot).map(|record| record.nonce);
+        let found = Observed { first: self.first(), tail: self.tail(), nonce };
+        known.compare(newest, found).inspect_err(|error| known.conclude(error))
     }
 
     fn append(&mut self, request: AppendRequest) {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::remote::items::{Beginning, ItemBackend, ItemOptions, Items, Layout, Purpose};
+use journal::remote::items::{Beginning, ItemBackend, ItemOptions, ItemSizes, Items, Layout, Purpose};
 use journal::remote::{Client, Failure, Options, Remote};
 use journal::{FailureSignal, Journal, JournalError};
 use tokio::time::{Instant, sleep, timeout};
@@ -42,7 +42,8 @@ impl std::fmt::Debug for BucketJournal {
 }
 
 pub(crate) fn options(cluster: &str) -> ItemOptions {
-    ItemOptions::new(LOG.to_owned(), cluster.to_owned(), [OBJECT_SIZE; 2])
+    let sizes = ItemSizes { inline: OBJECT_SIZE, chunk: OBJECT_SIZE };
+    ItemOptions::new(LOG.to_owned(), cluster.to_owned(), sizes)
 }
 
 impl BucketJournal {
@@ -140,8 +141,8 @@ async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Error> {
 
 /// Refuses the journal of another cluster before the probe writes beside it.
 async fn check_owner(items: &BucketItems, layout: &Layout, cluster: &str) -> Result<(), Failure> {
-    let Some(mark) = items.get(Purpose::Tail, layout.beginning()).await? else { return Ok(()) };
-    Beginning::read(&mark, cluster).map(drop)
+    let Some(item) = items.get(Purpose::Tail, layout.beginning()).await? else { return Ok(()) };
+    Beginning::read(&item, cluster).map(drop)
 }
 
 /// Refuses a journal with entries after its first free slot. A lifecycle rule or an incomplete copy

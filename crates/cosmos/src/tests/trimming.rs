@@ -29,7 +29,7 @@ fn is_trimmed(outcome: &Append) -> bool {
     matches!(outcome, Append::Unknown(JournalError::Trimmed { .. }))
 }
 
-/// Options for a client that does not reread the trim mark in the background.
+/// Options for a client that does not reread the log's beginning in the background.
 fn without_removal() -> Options {
     Options { remove_every: Duration::from_secs(1_000_000), ..options() }
 }
@@ -160,7 +160,7 @@ async fn only_one_of_several_members_deletes() {
         assert_eq!((beginning(&container).removed, item_counts(&container).0), (1001, 0));
         spent += journals.iter().map(|one| one.stats().charge(Purpose::Trim)).sum::<f64>();
     }
-    // Members that start together each waste one batch, and all reread the mark periodically.
+    // Members that start together each waste one batch, and all reread the beginning periodically.
     assert!(spent < 5.0 * (1000.0 + 2.0 * 260.0 + 3.0 * 30.0), "{spent}");
 }
 

@@ -58,7 +58,7 @@ use spare::{ActivateSegmentError, FillMode, Place, Remover, Spares};
 use writer::{Writer, WriterParts};
 
 use crate::failure::FailureSignal;
-use crate::remote::{Found, Known};
+use crate::remote::{Observed, Known};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
 /// The smallest segment: the header and one page of frames.
@@ -306,15 +306,15 @@ impl Journal for FileJournal {
     /// Checks the entry immediately. No other process writes the files, so one check is enough.
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
         self.known.note(slot, nonce);
-        let mark = self.known.last();
+        let newest = self.known.last();
         let (first, tail) = {
             let layout = self.layout.read();
             (layout.first(), layout.tail)
         };
         // A later read reports the error.
-        let Ok(records) = layout::read(&self.layout, self.seed, mark.slot, 1) else { return };
+        let Ok(records) = layout::read(&self.layout, self.seed, newest.slot, 1) else { return };
         let stored = records.first().map(|record| record.nonce);
-        if let Err(reason) = self.known.compare(mark, Found { first, tail, nonce: stored }) {
+        if let Err(reason) = self.known.compare(newest, Observed { first, tail, nonce: stored }) {
             self.known.conclude(&reason);
         }
     }

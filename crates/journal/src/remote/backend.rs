@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, ready};
 
 use super::failure::Failure;
 use super::known::EntryId;
-use super::retry::Retry;
+use super::retry::{Retry, TimeoutRange};
 use crate::{JournalError, Nonce, Slot, Successor};
 
 /// The response to a request that has already been sent.
@@ -27,8 +27,8 @@ pub trait Backend: Send + Sync + 'static {
     fn connect(&self, role: Role) -> BoxFuture<'_, Result<Arc<dyn Session>, Failure>>;
 
     /// Returns true if the database can lose acknowledged entries while sessions are open. Every
-    /// response is then compared with the member's known entries; otherwise only the first after a
-    /// start.
+    /// response is then compared with the member's known entries (`known.rs`). Otherwise that is
+    /// done only after a start, and before trimmed slots are deleted.
     fn can_lose(&self) -> bool {
         true
     }
@@ -59,7 +59,7 @@ pub enum Role {
     Background,
 }
 
-/// See [`Backend::limits`].
+/// The sizes and times that differ between backends. The client reads them once, when it opens.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The exclusive upper bound of slot numbers.
@@ -78,11 +78,11 @@ pub struct Limits {
     /// reads then share one; otherwise each read is its own request.
     pub one_instant: bool,
     /// The minimum interval between two shared [`ReadBatch`]s.
-    pub look_interval: Duration,
-    /// The initial and maximum timeout of a [`ReadBatch`].
-    pub look_within: [Duration; 2],
-    /// A hint for the operator, appended to timeout errors as a question.
-    pub look_advice: &'static str,
+    pub batch_interval: Duration,
+    /// The timeout of a [`ReadBatch`].
+    pub batch_timeout: TimeoutRange,
+    /// A hint for the operator, appended as a question to the error of a batch that timed out.
+    pub batch_advice: &'static str,
     /// The timeouts of background requests.
     pub retry: Retry,
     /// The interval of [`Session::remove`], if trimmed slots cannot be deleted immediately.
@@ -118,17 +118,58 @@ pub struct Stored {
 pub enum Created {
     /// The slot holds the entry, and is durable.
     New,
-    /// The request changed nothing: the slot is taken or trimmed, or the entry before it is not the
-    /// expected one.
+    /// The response does not settle the append, so the client reads the slot. Usually nothing was
+    /// created: the slot is taken, perhaps by an earlier attempt of the same append, or trimmed, or
+    /// the entry before it is not the expected one. A backend also says this if it did create the
+    /// slot but cannot rule out that it has been trimmed.
     Nothing,
+}
+
+/// The entries that the log must hold for an append to create its slot. They chain the new entry to
+/// the history that its member knows; see `known.rs`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Expected {
+    /// The entry in the slot before the new one; slot 0 for the first entry of a log. It has no
+    /// nonce if it was trimmed.
+    pub predecessor: EntryId,
+    /// An older entry that the member relies on, or slot 0. Only a backend that cannot check and
+    /// create in one request needs it.
+    pub older: EntryId,
+}
+
+/// A request for consecutive entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadRange {
+    /// The first slot.
+    pub from: Slot,
+    /// The approximate limit of the bodies' total size, in bytes.
+    pub limit: usize,
+}
+
+/// What an occupied slot holds, without its bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Occupant {
+    /// The nonce of the append that created the slot.
+    pub nonce: Nonce,
+    /// Callers only tell [`Content::End`] from the rest, so any entry may be reported as a body.
+    pub content: Content,
+}
+
+/// A known entry, and what the database holds in its slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownSlot {
+    /// The entry as the client knows it.
+    pub known: EntryId,
+    /// The nonce in that slot; `None` if the slot is free.
+    pub stored: Option<Nonce>,
 }
 
 /// A batch of reads for [`Session::read_batch`].
 #[derive(Clone, Debug, Default)]
 pub struct ReadBatch {
-    /// Ranges of entries: the first slot and the approximate limit in bytes.
-    pub reads: Vec<(Slot, usize)>,
-    /// Slots of which only the nonce and the content are needed.
+    /// Ranges of entries.
+    pub reads: Vec<ReadRange>,
+    /// Slots of which only the [`Occupant`] is needed.
     pub slots: Vec<Slot>,
     /// Requests a linearizable tail.
     pub tail: bool,
@@ -144,11 +185,14 @@ pub struct BatchResult {
     pub state: State,
     /// For each read, its entries in order or the damage found. The client checks for gaps.
     pub reads: Vec<Result<Vec<Stored>, JournalError>>,
-    /// For each requested slot, its nonce and kind if it is occupied.
-    pub slots: Vec<Option<(Nonce, Content)>>,
-    /// The nonces in the slots of the known entries, read after everything else. The older entry
-    /// may be omitted if [`Session::append`] depends on its predecessor, or if no entry was found.
-    pub known: Vec<(EntryId, Option<Nonce>)>,
+    /// For each requested slot, its occupant if it has one.
+    pub slots: Vec<Option<Occupant>>,
+    /// The slots of the known entries. They must be read *after* `reads` and `slots`: otherwise a
+    /// loss in between would let entries of the new history pass.
+    ///
+    /// A trimmed entry may be omitted. So may the older entry, if [`Session::append`] checks its
+    /// predecessor and creates the slot in one step, or if the reads found nothing.
+    pub known: Vec<KnownSlot>,
 }
 
 /// The bounds of the log.
@@ -178,6 +222,15 @@ pub enum Key {
     Object(String),
     /// An upload that is in progress or whose chunks are being deleted.
     Upload(Nonce),
+}
+
+/// The two kinds of [`Record`], which are listed separately.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordKind {
+    /// Records with a [`Key::Object`].
+    Object,
+    /// Records with a [`Key::Upload`].
+    Upload,
 }
 
 /// The metadata of an object or an upload.
@@ -218,17 +271,17 @@ pub trait Session: Send + Sync + 'static {
     /// Returns false once the session is unusable, for example after an ambiguous response.
     fn is_open(&self) -> bool;
 
-    /// Creates a slot if it is free and its predecessor, `after[1]`, exists. `after[0]` is an older
-    /// entry that the member relies on, or slot 0. A backend that cannot check and create in one
-    /// request reads both entries first.
+    /// Creates a slot if it is free and the log holds the `expected` entries. A backend that cannot
+    /// check and create in one request reads both entries first.
     ///
     /// The caller applies a timeout. Requests take effect in the order of the calls.
-    fn append(&self, entry: Stored, after: [EntryId; 2]) -> Response<Created>;
+    fn append(&self, entry: Stored, expected: Expected) -> Response<Created>;
 
     /// Reads entries and the state of the log. The caller applies a timeout.
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult>;
 
-    /// Marks the slots before `first` as trimmed. They are below the tail.
+    /// Durably records that the log begins at `first`, and deletes nothing. Does nothing if the log
+    /// ends before that slot, as it may after a loss.
     fn trim(&self, first: Slot) -> Response<()>;
 
     /// Deletes some trimmed data, within a time limit of its own. Returns true if more can be
@@ -254,7 +307,7 @@ pub trait Session: Send + Sync + 'static {
     fn record(&self, key: Key) -> Response<Option<Record>>;
 
     /// The records of all objects, or of all uploads.
-    fn records(&self, uploads: bool) -> Response<Vec<Record>>;
+    fn records(&self, kind: RecordKind) -> Response<Vec<Record>>;
 
     /// Replaces a record that is still of this version; false if it is not.
     fn replace_record(&self, record: Record) -> Response<bool>;

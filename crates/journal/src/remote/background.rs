@@ -1,4 +1,8 @@
-//! Idempotent requests on a separate session: chunks, objects and trims.
+//! Requests on a separate session: chunks, objects and trims.
+//!
+//! Unlike appends, they are simply repeated after an unknown outcome. Each is idempotent, or its
+//! caller allows for an earlier attempt having succeeded. Every attempt first checks that no loss
+//! of entries has been concluded, so that such a member changes nothing more in the database.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +67,7 @@ impl Background {
         }
     }
 
+    /// Makes one attempt. A session that does not respond in time is dropped.
     async fn once<T>(
         &self,
         within: Duration,
@@ -95,7 +100,8 @@ impl Background {
             self.log.backend.background_turn().await;
             let lowest = self.request(|session| session.lowest_chunk(upload)).await?;
             let Some(lowest) = lowest else { return Ok(()) };
-            let (owner, end) = (Owner::Upload(upload), lowest + DELETED_AT_ONCE);
+            let owner = Owner::Upload(upload);
+            let end = lowest + DELETED_AT_ONCE;
             self.request(|session| session.delete_chunks(owner, lowest..end)).await?;
         }
     }

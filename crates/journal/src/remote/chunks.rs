@@ -1,5 +1,8 @@
 //! Bodies that are too long for a slot: stored in chunks first, the slot then holds a [`Pointer`]
 //! to them.
+//!
+//! Chunks are named by the slot *and* the nonce of their append. Members that compete for a slot
+//! therefore never overwrite each other's chunks, and a retry writes the same bytes again.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -42,7 +45,8 @@ impl Pointer {
             return None;
         }
         let length = usize::try_from(bytes.get_u64_le()).ok()?;
-        let (checksum, chunk) = (bytes.get_u32_le(), bytes.get_u32_le() as usize);
+        let checksum = bytes.get_u32_le();
+        let chunk = bytes.get_u32_le() as usize;
         (length <= MAX_BODY && chunk > 0).then_some(Self { length, checksum, chunk })
     }
 
@@ -93,12 +97,14 @@ pub(super) async fn read_body(
     if entry.content != Content::Chunks {
         return Ok(entry.bytes);
     }
+
     let damaged = |what: &str| {
         let slot = entry.slot;
         JournalError::Damaged(format!("slot {slot} in the database {what}; restore the database"))
     };
     let pointer = Pointer::decode(&entry.bytes);
     let pointer = pointer.ok_or_else(|| damaged("does not say where its body is"))?;
+
     let owner = Owner::Entry(entry.slot, entry.nonce);
     let chunk = |number| background.transfer(move |session| session.chunk(owner, number));
     let mut chunks = stream::iter((0..pointer.chunks()).map(chunk)).buffered(AT_ONCE);
@@ -106,13 +112,14 @@ pub(super) async fn read_body(
     while let Some(chunk) = chunks.try_next().await.map_err(Failure::into_journal)? {
         body.extend_from_slice(&chunk.ok_or_else(|| damaged("misses a chunk of its body"))?);
     }
+
     if body.len() != pointer.length || crc32c::crc32c(&body) != pointer.checksum {
         return Err(damaged("has another body than its checksum says"));
     }
     Ok(body.freeze())
 }
 
-/// Deletes the chunks of an append that was lost.
+/// Deletes the chunks of an append that has lost its slot to another entry.
 pub(super) async fn delete_body(background: &Background, entry: &Stored) {
     let Some(pointer) = Pointer::decode(&entry.bytes) else { return };
     let owner = Owner::Entry(entry.slot, entry.nonce);

@@ -80,16 +80,19 @@ impl Client {
         let log = Arc::new(Log::new(backend, stats, options.deadline));
         let background = Arc::new(Background::new(Arc::clone(&log)));
         let reads = Reads::start(&log, Arc::clone(&background), &options.failure);
+
         let (appends, requests) = mpsc::channel(MAX_WAITING);
         let runtime = options.appends_from.as_ref().unwrap_or(&log.runtime);
         let appender = Appender::new(Arc::clone(&log), reads.clone()).run(requests);
         runtime.spawn(options.failure.guard_task("the journal's appender", appender));
+
         let removal = log.limits.remove_every.map(|every| {
             let removal = remove(Arc::clone(&background), reads.clone(), every);
             log.runtime
                 .spawn(options.failure.guard_task("the journal's removal", removal))
                 .abort_handle()
         });
+
         let client = Self { log, reads, appends, background, removal };
         client.reads.state().await?;
         Ok(client)
@@ -108,14 +111,17 @@ impl Client {
     fn send(&self, entry: Stored) -> BoxFuture<'static, Append> {
         let (reply, outcome) = oneshot::channel();
         if entry.content == Content::Body && entry.bytes.len() > self.log.limits.inline {
-            let (background, appends) = (Arc::clone(&self.background), self.appends.clone());
+            let background = Arc::clone(&self.background);
+            let appends = self.appends.clone();
             self.log.runtime.spawn(send_long(background, appends, entry, reply));
         } else if self.appends.try_send(Pending::new(entry, reply)).is_err() {
+            // Only the append task knows whether an earlier attempt may land, so it alone refuses.
             return ready(Append::Unknown(unavailable("too many appends are waiting"))).boxed();
         }
         outcome.map(|outcome| outcome.unwrap_or_else(|_| Append::Unknown(stopped()))).boxed()
     }
 
+    /// Rejects an append that no attempt could ever have written.
     fn check(&self, slot: Slot, body: &Bytes) -> Result<(), JournalError> {
         if slot == Slot(0) {
             return Err(unavailable("there is no slot 0"));
@@ -139,12 +145,14 @@ async fn send_long(
     reply: oneshot::Sender<Append>,
 ) {
     let Stored { slot, nonce, bytes, .. } = entry;
-    // A slot that is taken is only read.
+
+    // The chunks come first, so that whoever sees the slot can read its body.
     let entry = match super::chunks::store_body(&background, slot, nonce, bytes).await {
         Ok(entry) => entry,
         // An earlier attempt of the same append may still land.
         Err(failure) => return drop(reply.send(Append::Unknown(failure.into_journal()))),
     };
+
     let (inner, outcome) = oneshot::channel();
     if appends.send(Pending::new(entry.clone(), inner)).await.is_err() {
         return drop(reply.send(Append::Unknown(stopped())));
@@ -152,6 +160,9 @@ async fn send_long(
     let outcome = outcome.await.unwrap_or_else(|_| Append::Unknown(stopped()));
     let lost = matches!(outcome, Append::Lost);
     drop(reply.send(outcome));
+
+    // Only a lost append is certain never to point to its chunks. Those of an append with an
+    // unknown outcome stay until their slot is trimmed.
     if lost {
         super::chunks::delete_body(&background, &entry).await;
     }
@@ -163,6 +174,8 @@ async fn remove(background: Arc<Background>, reads: Reads, every: Duration) {
     let first = every.mul_f64(rand::rng().random_range(0.0..1.0));
     sleep(first).await;
     loop {
+        // Nothing is deleted from a database that has gone back, because the trims that this
+        // process has seen may not hold there.
         let compared = reads.compare().await;
         let removed = match compared {
             Ok(()) => background.remove().await.map_err(Failure::into_journal),
@@ -204,8 +217,11 @@ impl<R: Remote> Journal for R {
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         let client = self.client();
-        let (state, background) = (client.reads.state(), Arc::clone(&client.background));
+        let state = client.reads.state();
+        let background = Arc::clone(&client.background);
         client.run(async move {
+            // The log must not begin after its end. A trim that moves nothing still deletes what an
+            // earlier one has left.
             let State { first, tail, .. } = state.await?;
             background.trim(before.min(tail).max(first)).await.map_err(Failure::into_journal)
         })
@@ -221,9 +237,12 @@ impl<R: Remote> Journal for R {
                     Some(known) => return Err(JournalError::Sealed(known)),
                     None => {}
                 }
-                let (nonce, content) = (Nonce(rand::rng().random()), Content::End);
+
+                // The seal competes for the first free slot like any entry, so nothing can be
+                // appended behind it.
+                let nonce = Nonce(rand::rng().random());
                 let bytes = Bytes::from(successor.0.clone().into_bytes());
-                match client.send(Stored { slot: tail, nonce, content, bytes }).await {
+                match client.send(Stored { slot: tail, nonce, content: Content::End, bytes }).await {
                     Append::Committed => return Ok(tail),
                     // Another member appended or sealed first; retry.
                     Append::Lost | Append::Refused(JournalError::Sealed(_)) => {}
@@ -242,12 +261,14 @@ impl<R: Remote> Journal for R {
 
 impl<R: Remote> Objects for R {
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
-        let (background, name) = (Arc::clone(&self.client().background), name.to_owned());
+        let background = Arc::clone(&self.client().background);
+        let name = name.to_owned();
         self.client().run(async move { objects::put(&background, name, pieces).await })
     }
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
-        let (background, name) = (Arc::clone(&self.client().background), name.to_owned());
+        let background = Arc::clone(&self.client().background);
+        let name = name.to_owned();
         self.client().run(async move { objects::get(background, name).await })
     }
 
@@ -257,7 +278,8 @@ impl<R: Remote> Objects for R {
     }
 
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
-        let (background, name) = (Arc::clone(&self.client().background), name.to_owned());
+        let background = Arc::clone(&self.client().background);
+        let name = name.to_owned();
         self.client().run(async move { objects::delete(&background, name).await })
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use basics::Backoff;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
@@ -11,28 +12,29 @@ use super::backend::{Role, Session};
 use super::failure::Failure;
 use super::log::Log;
 
-/// The initial and maximum backoff after a failure to connect.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// The pauses after failures to connect.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// A lazily opened session with reconnect backoff.
 pub(super) struct Connection {
     log: Arc<Log>,
     role: Role,
+    /// Held while a session is opened, so that concurrent callers share one attempt at a time.
     state: Mutex<State>,
+    /// Set by the first session. Later ones count as reconnects.
     opened: AtomicBool,
 }
 
 struct State {
     session: Option<Arc<dyn Session>>,
-    pause: Duration,
+    backoff: Backoff,
     /// The failure that was logged last.
     logged: String,
 }
 
 impl Connection {
     pub(super) fn new(log: Arc<Log>, role: Role) -> Self {
-        let state = State { session: None, pause: FIRST_PAUSE, logged: String::new() };
+        let state = State { session: None, backoff: BACKOFF, logged: String::new() };
         Self { log, role, state: Mutex::new(state), opened: AtomicBool::new(false) }
     }
 
@@ -62,7 +64,7 @@ impl Connection {
                 if self.opened.swap(true, Ordering::Relaxed) {
                     self.log.stats.reconnected();
                 }
-                state.pause = FIRST_PAUSE;
+                state.backoff.reset();
                 state.logged.clear();
                 Ok(session)
             }
@@ -72,14 +74,18 @@ impl Connection {
                     tracing::warn!(role = ?self.role, error = why, "cannot connect to the journal");
                     state.logged = why;
                 }
-                sleep(state.pause).await;
-                state.pause = (state.pause * 2).min(LONGEST_PAUSE);
+
+                // Pausing here, with the lock held, slows down every caller's retries. A caller
+                // that gives up during the pause does not make the next one longer.
+                sleep(state.backoff.peek()).await;
+                state.backoff.next_pause();
                 Err(failure)
             }
         }
     }
 
-    /// Drops a session that did not answer, or whose answers cannot be relied on.
+    /// Drops a session that did not answer, or whose answers cannot be relied on. If another
+    /// caller has replaced it already, the new session stays.
     pub(super) async fn discard(&self, bad: &Arc<dyn Session>) {
         let mut state = self.state.lock().await;
         state.session.take_if(|session| Arc::ptr_eq(session, bad));

@@ -30,7 +30,8 @@ impl Failure {
         }
     }
 
-    /// Makes the outcome unknown, because an earlier step of the operation has taken effect.
+    /// Makes the outcome unknown, because an earlier step of the operation has taken effect. A
+    /// later step that is throttled must not tell the caller that nothing was written.
     #[must_use]
     pub fn after_effect(self) -> Self {
         match self {

@@ -1,4 +1,5 @@
-//! The state that a client's append, read and background tasks share.
+//! The state that a client's append, read and background tasks share: where the log ends as far as
+//! they have seen, and which entries a response must be compared with (see `known.rs`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,8 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use super::backend::{Backend, BatchResult, Limits, ReadBatch, State};
-use super::known::{Found, Known, EntryId};
+use super::backend::{Backend, BatchResult, KnownSlot, Limits, ReadBatch, State};
+use super::known::{EntryId, Known, LastTwo, Observed};
 use super::stats::Stats;
 use crate::{JournalError, Nonce, Slot, Successor};
 
@@ -28,7 +29,17 @@ pub(super) struct Log {
     extent: Mutex<Extent>,
 }
 
-/// The last observed end of the log.
+/// When a response is compared with the known entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comparison {
+    /// If the backend can lose entries, or the member's first entry has not been compared yet.
+    IfNeeded,
+    /// Whatever the backend promises.
+    Always,
+}
+
+/// The last observed end of the log. It only tells the append task what to try next: no call is
+/// answered from the tail, which may be stale.
 struct Extent {
     tail: Slot,
     successor: Option<Successor>,
@@ -65,6 +76,8 @@ impl Log {
         if extent.successor.is_none() {
             extent.tail = extent.tail.max(state.tail);
         }
+
+        // The end of a sealed log is final, so it replaces whatever was seen before.
         if let Some(successor) = &state.successor {
             *extent = Extent { tail: state.tail, successor: Some(successor.clone()) };
         }
@@ -85,6 +98,8 @@ impl Log {
 
     /// Notes an entry that the member has learnt of elsewhere.
     pub(super) fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
+        // An entry that is known before this client has seen any comes from the member's disk. The
+        // database may have been restored while the member was down, whatever its backend promises.
         if self.known.last().slot == Slot(0) {
             self.unchecked.store(true, Ordering::SeqCst);
         }
@@ -97,34 +112,40 @@ impl Log {
         self.unchecked.load(Ordering::SeqCst)
     }
 
-    /// The entries that an answer of the database has to be compared with: none if the backend
-    /// loses none, unless `always` asks for them.
-    pub(super) fn relied_on(&self, always: bool) -> Vec<EntryId> {
-        if !always && !self.backend.can_lose() && !self.is_unchecked() {
+    /// The entries that the next response must be compared with, the older one first.
+    pub(super) fn to_compare(&self, comparison: Comparison) -> Vec<EntryId> {
+        let is_needed =
+            comparison == Comparison::Always || self.backend.can_lose() || self.is_unchecked();
+        if !is_needed {
             return Vec::new();
         }
-        self.known.last_two().into_iter().filter(|mark| mark.slot > Slot(0)).collect()
+
+        let LastTwo { older, newest } = self.known.last_two();
+        [older, newest].into_iter().filter(|entry| entry.slot > Slot(0)).collect()
     }
 
-    /// Compares what was seen with what the member relies on.
+    /// Compares the response to a batch with the entries that the member relies on.
     ///
     /// # Errors
-    /// [`JournalError::Diverged`] if the database contradicts it; see [`Known::compare`].
+    /// [`JournalError::Diverged`] if the database contradicts one; see [`Known::compare`].
     pub(super) fn compare(
         &self,
         batch: &ReadBatch,
         result: &BatchResult,
     ) -> Result<(), JournalError> {
         let State { first, tail, .. } = result.state;
-        for (mark, nonce) in &result.known {
-            // The tail may lag unless it was requested.
-            let is_behind = !batch.tail && nonce.is_some();
-            let tail = if is_behind { tail.max(mark.slot.next()) } else { tail };
-            self.known.compare(*mark, Found { first, tail, nonce: *nonce })?;
+        for &KnownSlot { known, stored } in &result.known {
+            // A tail that was not requested may lag, and must not raise a false alarm: a slot that
+            // was found occupied is below the true tail. Its nonce is compared all the same.
+            let may_lag = !batch.tail && stored.is_some();
+            let tail = if may_lag { tail.max(known.slot.next()) } else { tail };
+            self.known.compare(known, Observed { first, tail, nonce: stored })?;
         }
-        // An entry that was trimmed cannot be compared any more.
+
+        // Only a response that covers the newest entry settles the doubt of `remember`; this one
+        // may have been requested before that call. A trimmed entry can never be covered.
         let newest = self.known.last().slot;
-        if newest < first || result.known.iter().any(|(mark, _)| mark.slot == newest) {
+        if newest < first || result.known.iter().any(|slot| slot.known.slot == newest) {
             self.unchecked.store(false, Ordering::SeqCst);
         }
         Ok(())

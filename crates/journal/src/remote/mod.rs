@@ -6,8 +6,21 @@
 //! * [`items::Items`], for a service that can only create an item if its name is free, like
 //!   document and object stores.
 //!
-//! A database can lose acknowledged entries through a failover to a lagging standby or a restore
-//! from backup. [`Known`] detects that on every backend.
+//! A client has three sessions, so that a large upload or a slow read never delays an append:
+//!
+//! | session | used by | for |
+//! |---|---|---|
+//! | append | the task in `appending.rs` | creating slots, in order |
+//! | read | the task in `reading.rs` | entries, the tail, and the check for lost entries |
+//! | background | `background.rs` | `chunks.rs`, `objects.rs` and trims |
+//!
+//! Three things can go wrong with a database at the other end of a network. Each has its argument
+//! at the top of one file:
+//!
+//! * A request gets no response, and may take effect at any later time: `appending.rs`.
+//! * The database loses entries that it had acknowledged, through a failover to a lagging standby
+//!   or a restore from a backup: `known.rs`.
+//! * A delayed request creates a slot again after it was trimmed and deleted: `items/removal.rs`.
 
 mod appending;
 mod backend;
@@ -25,14 +38,14 @@ mod retry;
 mod stats;
 
 pub use backend::{
-    Backend, BatchResult, Content, Created, Key, Limits, Note, Owner, ReadBatch, Record, Response,
-    Role, Session, State, Stored,
+    Backend, BatchResult, Content, Created, Expected, Key, KnownSlot, Limits, Note, Occupant,
+    Owner, ReadBatch, ReadRange, Record, RecordKind, Response, Role, Session, State, Stored,
 };
 pub use chunks::Pointer;
 pub use client::{Client, Options, Remote};
 pub use failure::Failure;
-pub use known::{Found, Known, EntryId};
-pub use retry::{Retry, SOON};
+pub use known::{EntryId, Known, LastTwo, Observed};
+pub use retry::{Retry, SOON, TimeoutRange};
 pub use stats::Stats;
 
 /// The maximum size of a body. Chunks would allow more, but a body is sent and read as a whole.

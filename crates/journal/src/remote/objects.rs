@@ -1,5 +1,20 @@
-//! Stores an object as chunks under a random upload id, then creates the record that makes it
-//! visible. An abandoned upload is deleted a day later.
+//! Named objects in the journal's database, such as shared checkpoints.
+//!
+//! An object is larger than anything that the database writes atomically, so [`put`] takes steps:
+//!
+//! 1. It creates an *upload record* with a random id and the time.
+//! 2. It stores the chunks under that id, and *touches* the record every hour to show progress.
+//! 3. It creates the *object record*, which names the upload. This one write makes the object
+//!    visible, and it fails if the name is taken.
+//! 4. It deletes the upload record.
+//!
+//! A member can die after any step. Chunks are found only through a record, so there is one from
+//! before the first chunk is written until after the last is deleted. A later `put` of any member
+//! [sweeps](sweep) the uploads that have not been touched for a day.
+//!
+//! A sweep must not delete the chunks of an upload that is merely slow. Touching and claiming for
+//! deletion are both conditional on the record's version, so only one of them succeeds, and the
+//! uploader touches once more just before step 3.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +27,7 @@ use rand::Rng;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::backend::{Key, Note, Owner, Record};
+use super::backend::{Key, Note, Owner, Record, RecordKind};
 use super::background::Background;
 use super::failure::{Failure, unavailable};
 use crate::{JournalError, Nonce, Object, Pieces};
@@ -26,6 +41,10 @@ const ABANDONED_AFTER: u64 = 24 * 3600;
 /// How often an upload is touched.
 const TOUCH_INTERVAL: Duration = Duration::from_secs(3600);
 
+/// The time in the record of an upload whose chunks are being deleted. It can no longer be touched,
+/// and is old enough for any sweep to finish the work.
+const CLAIMED: u64 = 0;
+
 /// An object's bytes as they were stored.
 struct Uploaded {
     size: u64,
@@ -33,7 +52,7 @@ struct Uploaded {
     checksum: u32,
 }
 
-fn unix() -> u64 {
+fn unix_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
@@ -54,30 +73,39 @@ pub(super) async fn put(
     if name.is_empty() || name.contains(['\0', '\u{1}']) {
         return Err(unavailable(format!("{name:?} cannot be an object's name")));
     }
-    // Also refuses a name that the database does not take, before anything is stored.
+
+    // This only saves a useless upload; step 3 decides who gets the name. It also refuses a name that the database does not take, before anything is stored.
     let held = background.request(|session| session.record(Key::Object(name.clone()))).await;
     if held.map_err(Failure::into_journal)?.is_some() {
         return Err(taken(&name));
     }
     sweep(background).await.map_err(Failure::into_journal)?;
+
     let upload = Nonce(rand::rng().random());
-    let record = upload_record(upload, unix(), None);
+    let record = upload_record(upload, unix_seconds(), None);
     let noted = background.request(|session| session.create_record(record.clone())).await;
     noted.map_err(Failure::into_journal)?;
+
     let named = match store(background, upload, &mut pieces).await {
         Ok(uploaded) => create(background, name, upload, &uploaded).await,
         Err(why) => Err(why),
     };
+
     match named {
-        // If this cleanup fails, a later sweep repeats it, unless the record was created after all.
+        // These two mean that no object names the upload, now or later. If the cleanup fails, a
+        // later sweep repeats it.
         Err(why @ (JournalError::Occupied(_) | JournalError::Full(_))) => {
             drop(clear(background, upload).await);
             Err(why)
         }
+        // The object may exist after all, so its chunks stay. A sweep finds out.
         Err(why) => Err(why),
         Ok(()) => {
             let done = background.request(|session| session.delete_record(Key::Upload(upload)));
             done.await.map_err(Failure::into_journal)?;
+
+            // An earlier attempt that was never acknowledged may have written a part of the object,
+            // so success so far does not show that all of it is durable.
             background.request(|session| session.sync()).await.map_err(Failure::into_journal)
         }
     }
@@ -93,7 +121,8 @@ async fn store(
     let mut uploaded = Uploaded { size: 0, chunks: 0, checksum: 0 };
     let mut filling = BytesMut::with_capacity(chunk);
     let mut storing = FuturesUnordered::new();
-    let (mut ended, mut touched) = (false, Instant::now());
+    let mut ended = false;
+    let mut touched = Instant::now();
     loop {
         while filling.len() < chunk && !ended {
             match pieces.next().await.transpose()? {
@@ -104,15 +133,19 @@ async fn store(
         if filling.is_empty() {
             break;
         }
+
         if touched.elapsed() >= TOUCH_INTERVAL {
             touch(background, upload).await?;
             touched = Instant::now();
         }
+
         let bytes = filling.split_to(filling.len().min(chunk)).freeze();
         uploaded.size += bytes.len() as u64;
         uploaded.checksum = crc32c::crc32c_append(uploaded.checksum, &bytes);
-        let (owner, number) = (Owner::Upload(upload), uploaded.chunks);
+        let owner = Owner::Upload(upload);
+        let number = uploaded.chunks;
         uploaded.chunks += 1;
+
         background.log.backend.background_turn().await;
         storing.push(
             background.transfer(move |session| session.put_chunk(owner, number, bytes.clone())),
@@ -123,6 +156,7 @@ async fn store(
             stored.map_err(Failure::into_journal)?;
         }
     }
+
     while let Some(stored) = storing.next().await {
         stored.map_err(Failure::into_journal)?;
     }
@@ -133,15 +167,19 @@ async fn store(
 async fn touch(background: &Background, upload: Nonce) -> Result<(), JournalError> {
     loop {
         let record = background.request(|session| session.record(Key::Upload(upload))).await;
-        let (touched, version) = match record.map_err(Failure::into_journal)? {
-            Some(Record { note: Note::Upload { touched }, version, .. }) => (touched, version),
-            _ => (0, None),
+        let version = match record.map_err(Failure::into_journal)? {
+            Some(Record { note: Note::Upload { touched }, version, .. }) if touched != CLAIMED => {
+                version
+            }
+            _ => {
+                let why = "the upload was taken for broken off, and cleared; put the object again";
+                return Err(unavailable(why));
+            }
         };
-        if touched == 0 {
-            let why = "the upload was taken for broken off, and cleared; put the object again";
-            return Err(unavailable(why));
-        }
-        let record = upload_record(upload, unix(), version);
+
+        // The replace fails if a sweep has claimed the record, or if an earlier attempt has
+        // succeeded unnoticed. Reading it again tells which.
+        let record = upload_record(upload, unix_seconds(), version);
         let touched = background.request(|session| session.replace_record(record.clone())).await;
         if touched.map_err(Failure::into_journal)? {
             return Ok(());
@@ -156,14 +194,19 @@ async fn create(
     upload: Nonce,
     uploaded: &Uploaded,
 ) -> Result<(), JournalError> {
+    // Rules out that a sweep is deleting the chunks, and keeps sweeps away for another day.
     touch(background, upload).await?;
+
     let &Uploaded { size, chunks, checksum } = uploaded;
     let note = Note::Object { size, chunks, checksum: Some(checksum) };
     let record = Record { key: Key::Object(name.clone()), upload, note, version: None };
-    // An attempt without a response may have succeeded, even after its timeout.
+
+    // An attempt without a response may have succeeded, even after its timeout. Such an attempt is
+    // dropped without notice, so each sets `uncertain` first, and a clear response takes that back.
     let uncertain = Arc::new(AtomicBool::new(false));
     let created = background.request(|session| {
-        let (uncertain, before) = (Arc::clone(&uncertain), uncertain.swap(true, Ordering::Relaxed));
+        let before = uncertain.swap(true, Ordering::Relaxed);
+        let uncertain = Arc::clone(&uncertain);
         let created = session.create_record(record.clone());
         let settled = move |answer: &Result<bool, Failure>| {
             if !matches!(answer, Err(Failure::Unknown(_))) {
@@ -181,6 +224,9 @@ async fn create(
         Err(failure) if uncertain => return Err(unavailable(failure.to_string())),
         Err(failure) => return Err(failure.into_journal()),
     }
+
+    // The name is taken, perhaps by an earlier attempt of this upload. If an attempt may still
+    // land, the error must not be `Occupied`, on which the caller deletes the chunks.
     let held = background.request(|session| session.record(Key::Object(name.clone()))).await;
     match held.map_err(Failure::into_journal)? {
         Some(held) if held.upload == upload => Ok(()),
@@ -191,7 +237,7 @@ async fn create(
     }
 }
 
-/// Deletes an upload's chunks, then its record.
+/// Deletes an upload's chunks. Its record goes last, so that a sweep can finish after a failure.
 async fn clear(background: &Background, upload: Nonce) -> Result<(), Failure> {
     background.delete_upload(upload).await?;
     background.request(|session| session.delete_record(Key::Upload(upload))).await
@@ -199,18 +245,23 @@ async fn clear(background: &Background, upload: Nonce) -> Result<(), Failure> {
 
 /// Deletes abandoned uploads.
 async fn sweep(background: &Background) -> Result<(), Failure> {
-    let oldest = unix().saturating_sub(ABANDONED_AFTER);
-    for record in background.request(|session| session.records(true)).await? {
-        let (Note::Upload { touched }, upload) = (record.note, record.upload) else { continue };
+    let oldest = unix_seconds().saturating_sub(ABANDONED_AFTER);
+    for record in background.request(|session| session.records(RecordKind::Upload)).await? {
+        let Note::Upload { touched } = record.note else { continue };
         if touched >= oldest {
             continue;
         }
-        let claimed = upload_record(upload, 0, record.version);
+
+        let upload = record.upload;
+        let claimed = upload_record(upload, CLAIMED, record.version);
         if !background.request(|session| session.replace_record(claimed.clone())).await? {
             // The upload is active again, or another member is deleting it.
             continue;
         }
-        let objects = background.request(|session| session.records(false)).await?;
+
+        // The uploader may have died between steps 3 and 4, and the chunks then belong to an object.
+        // The objects are listed after the claim, from which on the upload cannot become one.
+        let objects = background.request(|session| session.records(RecordKind::Object)).await?;
         if objects.iter().any(|object| object.upload == upload) {
             background.request(|session| session.delete_record(Key::Upload(upload))).await?;
         } else {
@@ -247,6 +298,7 @@ async fn stream(
         let deleted = || unavailable(format!("object {name:?} was deleted while it was read"));
         bytes.map_err(Failure::into_journal)?.ok_or_else(deleted)
     };
+
     let mut read = Uploaded { size: 0, chunks, checksum: 0 };
     let mut chunks = stream::iter((0..chunks).map(chunk)).buffered(READ_AHEAD);
     while let Some(chunk) = chunks.next().await {
@@ -259,6 +311,7 @@ async fn stream(
             return;
         }
     }
+
     if read.size != size || checksum.is_some_and(|checksum| checksum != read.checksum) {
         let why = format!("object {name:?} in the database is not what was put");
         drop(into.send(Err(JournalError::Damaged(why))).await);
@@ -267,7 +320,7 @@ async fn stream(
 
 /// See [`Objects::list`](crate::Objects::list).
 pub(super) async fn list(background: &Background) -> Result<Vec<Object>, JournalError> {
-    let records = background.request(|session| session.records(false));
+    let records = background.request(|session| session.records(RecordKind::Object));
     let records = records.map_err(Failure::into_journal).await?;
     let mut objects = Vec::with_capacity(records.len());
     for record in records {
@@ -286,7 +339,10 @@ pub(super) async fn delete(background: &Background, name: String) -> Result<(), 
         let Some(Record { upload, note: Note::Object { chunks, .. }, .. }) = found else {
             return Ok(());
         };
-        let record = upload_record(upload, 0, None);
+
+        // The steps of `put` in reverse. The upload record lets a sweep find the chunks if this is
+        // interrupted, and the object becomes invisible before it loses its first chunk.
+        let record = upload_record(upload, CLAIMED, None);
         background.request(|session| session.create_record(record.clone())).await?;
         background.request(|session| session.delete_record(Key::Object(name.clone()))).await?;
         background.delete_chunks(Owner::Upload(upload), chunks).await?;

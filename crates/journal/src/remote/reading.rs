@@ -1,5 +1,10 @@
-//! The read barrier. Concurrent requests share one round trip to the database, a [`ReadBatch`],
-//! which also verifies the newest entry that the member relies on.
+//! The read task. It answers requests for the tail, for single slots and for entries, and it is the
+//! only place where the client looks at the log. Every response therefore passes through
+//! [`Reader::read_batch`], which makes the check for lost entries that `known.rs` explains.
+//!
+//! Requests that wait at the same time share one round trip, a [`ReadBatch`]. A request never joins
+//! a batch that has been sent: that one may have read the tail before an append which was
+//! acknowledged before the request was made, and the tail would not be linearizable.
 
 use std::sync::Arc;
 
@@ -9,11 +14,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::backend::{BatchResult, Content, ReadBatch, Role, Session, State, Stored};
+use super::backend::{BatchResult, Content, Occupant, ReadBatch, ReadRange, Role, Session, State, Stored};
 use super::background::Background;
 use super::connection::Connection;
 use super::failure::{Failure, stopped, unavailable};
-use super::log::Log;
+use super::log::{Comparison, Log};
 use super::retry::AdaptiveTimeout;
 use crate::{FailureSignal, JournalError, Nonce, Record, Slot};
 
@@ -21,7 +26,7 @@ use crate::{FailureSignal, JournalError, Nonce, Record, Slot};
 const MAX_WAITING: usize = 1024;
 
 /// Reads and slots in one batch.
-const MAX_LOOK: usize = 32;
+const MAX_BATCH: usize = 32;
 
 /// The limit on concurrent reads if they do not share a [`ReadBatch`].
 const MAX_READS: usize = 32;
@@ -31,7 +36,7 @@ type Reply<T> = oneshot::Sender<Result<T, JournalError>>;
 /// A request that waits for the next batch.
 enum Request {
     State(Reply<State>),
-    Slot(Slot, Reply<Found>),
+    Slot(Slot, Reply<SlotRead>),
     Read { from: Slot, limit: usize, reply: Reply<Vec<Record>> },
 }
 
@@ -47,12 +52,12 @@ impl Request {
 }
 
 /// The result of reading one slot.
-pub(super) struct Found {
+pub(super) struct SlotRead {
     pub(super) state: State,
-    /// The nonce and kind, if the slot is occupied.
-    pub(super) held: Option<(Nonce, Content)>,
-    /// The nonce in the slot before.
-    pub(super) before: Option<Nonce>,
+    /// What the slot holds; `None` if it is free.
+    pub(super) occupant: Option<Occupant>,
+    /// The nonce in the slot before; `None` if that is free.
+    pub(super) predecessor: Option<Nonce>,
 }
 
 /// A handle to the read task.
@@ -72,7 +77,7 @@ impl Reads {
         let (requests, waiting) = mpsc::channel(MAX_WAITING);
         let reader = Arc::new(Reader {
             connection: Connection::new(Arc::clone(log), Role::Read),
-            timeout: Mutex::new(AdaptiveTimeout::new(log.limits.look_within)),
+            timeout: Mutex::new(AdaptiveTimeout::new(log.limits.batch_timeout)),
             permits: Semaphore::new(MAX_READS),
             log: Arc::clone(log),
             background,
@@ -88,7 +93,7 @@ impl Reads {
     }
 
     /// Reads the nonces of a slot and its predecessor.
-    pub(super) fn slot(&self, slot: Slot) -> BoxFuture<'static, Result<Found, JournalError>> {
+    pub(super) fn slot(&self, slot: Slot) -> BoxFuture<'static, Result<SlotRead, JournalError>> {
         self.request(|reply| Request::Slot(slot, reply))
     }
 
@@ -101,6 +106,8 @@ impl Reads {
         if self.reader.log.limits.one_instant {
             return self.request(|reply| Request::Read { from, limit, reply });
         }
+
+        // Without a barrier there is nothing to share, and a long read would hold up the tail.
         let reader = Arc::clone(&self.reader);
         let task = self.reader.log.runtime.spawn(async move { reader.read(from, limit).await });
         task.map(|read| read.unwrap_or_else(|_| Err(stopped()))).boxed()
@@ -109,7 +116,7 @@ impl Reads {
     /// Compares the newest entries that the member relies on with those in the database, whatever
     /// the backend promises.
     pub(super) async fn compare(&self) -> Result<(), JournalError> {
-        self.reader.read_batch(ReadBatch::default(), true).await.map(drop)
+        self.reader.read_batch(ReadBatch::default(), Comparison::Always).await.map(drop)
     }
 
     fn request<T: Send + 'static>(
@@ -139,25 +146,29 @@ impl Reader {
         while !waiting.is_empty() || requests.recv_many(&mut waiting, MAX_WAITING).await > 0 {
             let began = Instant::now();
             let (batch, next) = next_batch(&mut waiting);
-            match self.read_batch(batch, false).await {
+            match self.read_batch(batch, Comparison::IfNeeded).await {
                 Ok(result) => self.answer(next, result),
                 Err(why) => next.into_iter().for_each(|request| request.fail(why.clone())),
             }
+
             // Requests that arrive meanwhile share the next round trip.
-            sleep_until(began + self.log.limits.look_interval).await;
+            sleep_until(began + self.log.limits.batch_interval).await;
         }
     }
 
+    /// Hands the parts of a checked result to the requests, in the order in which [`next_batch`]
+    /// has put them into the batch.
     fn answer(self: &Arc<Self>, requests: Vec<Request>, result: BatchResult) {
         let BatchResult { state, reads, slots, .. } = result;
-        let (mut reads, mut slots) = (reads.into_iter(), slots.into_iter());
+        let mut reads = reads.into_iter();
+        let mut slots = slots.into_iter();
         for request in requests {
             match request {
                 Request::State(reply) => drop(reply.send(Ok(state.clone()))),
                 Request::Slot(_, reply) => {
-                    let before = slots.next().flatten().map(|(nonce, _)| nonce);
-                    let held = slots.next().flatten();
-                    drop(reply.send(Ok(Found { state: state.clone(), held, before })));
+                    let predecessor = slots.next().flatten().map(|occupant| occupant.nonce);
+                    let occupant = slots.next().flatten();
+                    drop(reply.send(Ok(SlotRead { state: state.clone(), occupant, predecessor })));
                 }
                 Request::Read { from, limit, reply } => {
                     let stored = reads.next().unwrap_or_else(|| Ok(Vec::new()));
@@ -183,63 +194,78 @@ impl Reader {
     /// Reads with a request of its own.
     async fn read(&self, from: Slot, limit: usize) -> Result<Vec<Record>, JournalError> {
         let _permit = self.permits.acquire().await.map_err(|_| stopped())?;
-        let batch = ReadBatch { reads: vec![(from, limit)], ..ReadBatch::default() };
-        let mut result = self.read_batch(batch, false).await?;
+        let batch = ReadBatch { reads: vec![ReadRange { from, limit }], ..ReadBatch::default() };
+        let mut result = self.read_batch(batch, Comparison::IfNeeded).await?;
         let stored = result.reads.pop().unwrap_or_else(|| Ok(Vec::new()))?;
         self.bodies(self.entries(&result.state, from, limit, stored)?).await
     }
 
-    /// Executes a [`ReadBatch`] and verifies the known entries; with `always`, even if the backend
-    /// loses none.
-    ///
-    /// A loss must be seen on two sessions, because the first may be connected to a former primary.
+    /// Executes a [`ReadBatch`], and returns its result only if the database still holds the
+    /// entries that the member relies on. These are steps 4 and 6 of the argument in `known.rs`.
     async fn read_batch(
         &self,
         mut batch: ReadBatch,
-        always: bool,
+        comparison: Comparison,
     ) -> Result<BatchResult, JournalError> {
-        let mut contradicted = false;
-        loop {
+        let mut was_contradicted = false;
+        let result = loop {
+            // Rules out that a client which has seen a loss ever serves again.
             self.log.known.check()?;
             let session = self.connection.session().await.map_err(Failure::into_journal)?;
-            batch.known = self.log.relied_on(always);
+
+            // The entries are taken before the request is sent, so each was durable before the
+            // database looks. If one is missing, it is lost, and not merely too new.
+            batch.known = self.log.to_compare(comparison);
             let result = self.send(&session, &batch).await.map_err(|failure| {
                 tracing::warn!(error = %failure, "reading the journal failed");
+                // A backend says this if the whole log is gone, after looking twice itself.
                 if let Failure::Refused(why @ JournalError::Diverged(_)) = &failure {
                     self.log.known.conclude(why);
                 }
                 failure.into_journal()
             })?;
-            let Err(why) = self.log.compare(&batch, &result) else {
-                self.log.saw(&result.state);
-                let is_newer = batch.tail
-                    && !self.log.limits.one_instant
-                    && self.log.relied_on(always) != batch.known;
-                if !is_newer {
-                    return Ok(result);
-                }
-                // An entry that became known meanwhile may predate a loss that the tail already
-                // reflects.
-                return Box::pin(self.read_batch(ReadBatch::default(), always))
-                    .await
-                    .map(|_| result);
-            };
-            if contradicted {
+
+            // Rules out that the result belongs to another history than the member's. Nothing of it
+            // has been used or noted yet.
+            let Err(why) = self.log.compare(&batch, &result) else { break result };
+            if was_contradicted {
                 self.log.known.conclude(&why);
                 return Err(why);
             }
-            tracing::warn!(error = %why, "the database lacks entries, looking again over a new connection");
-            contradicted = true;
+
+            // Rules out a false alarm. This session may lead to a former primary, which lacks what
+            // the member has since got from the new one. A new session finds the server that takes
+            // writes now.
+            tracing::warn!(
+                error = %why,
+                "the database lacks entries, looking again over a new connection"
+            );
+            was_contradicted = true;
             self.connection.discard(&session).await;
+        };
+        self.log.saw(&result.state);
+
+        // A search for the tail that takes many requests leaves time for another entry to become
+        // known and to be lost. The tail would then be that of the new history, and a linearizable
+        // read would combine it with the lost entry. One more comparison rules that out. It asks
+        // for no tail, so the recursion ends there.
+        let has_uncompared_entry = batch.tail
+            && !self.log.limits.one_instant
+            && self.log.to_compare(comparison) != batch.known;
+        if has_uncompared_entry {
+            Box::pin(self.read_batch(ReadBatch::default(), comparison)).await?;
         }
+        Ok(result)
     }
 
+    /// Sends a batch once. A session that does not respond in time is dropped.
     async fn send(
         &self,
         session: &Arc<dyn Session>,
         batch: &ReadBatch,
     ) -> Result<BatchResult, Failure> {
-        let (began, within) = (Instant::now(), self.timeout.lock().get());
+        let began = Instant::now();
+        let within = self.timeout.lock().get();
         if let Ok(answer) = timeout(within, session.read_batch(batch.clone())).await {
             if answer.is_ok() {
                 self.timeout.lock().answered(began.elapsed());
@@ -249,9 +275,10 @@ impl Reader {
             }
             return answer;
         }
+
         self.timeout.lock().expired();
         self.connection.discard(session).await;
-        let advice = self.log.limits.look_advice;
+        let advice = self.log.limits.batch_advice;
         Err(Failure::Unknown(format!("no answer within {within:?}; {advice}")))
     }
 
@@ -267,17 +294,20 @@ impl Reader {
         if from < state.first {
             return Err(JournalError::Trimmed { first: state.first });
         }
-        let (mut next, mut bytes) = (from, 0);
+
+        let mut next = from;
+        let mut bytes = 0;
         let mut entries = Vec::with_capacity(stored.len());
         for entry in stored {
             if entry.content == Content::End {
                 break;
             }
+            // A slot is only created after its predecessor, so a gap is no lag but damage.
             if entry.slot != next {
                 let found = entry.slot;
                 return Err(JournalError::Damaged(format!(
-                    "the database has slot {found} where {next} should be: entries were removed by hand; \
-                     restore the database"
+                    "the database has slot {found} where {next} should be: entries were removed by \
+                     hand; restore the database"
                 )));
             }
             bytes += entry.length();
@@ -287,6 +317,8 @@ impl Reader {
             next = next.next();
             entries.push(entry);
         }
+
+        // The member gets the entries only after this. The last vouches for those before it.
         if let Some(last) = entries.last() {
             self.log.taken(last.slot);
             self.log.known.note(last.slot, Some(last.nonce));
@@ -294,15 +326,13 @@ impl Reader {
         Ok(entries)
     }
 
+    /// Turns entries into records, which fetches the bodies that are stored in chunks.
     async fn bodies(&self, entries: Vec<Stored>) -> Result<Vec<Record>, JournalError> {
         let mut records = Vec::with_capacity(entries.len());
         for entry in entries {
-            let (slot, nonce) = (entry.slot, entry.nonce);
-            records.push(Record {
-                slot,
-                nonce,
-                body: super::chunks::read_body(&self.background, entry).await?,
-            });
+            let Stored { slot, nonce, .. } = entry;
+            let body = super::chunks::read_body(&self.background, entry).await?;
+            records.push(Record { slot, nonce, body });
         }
         Ok(records)
     }
@@ -319,12 +349,13 @@ fn next_batch(waiting: &mut Vec<Request>) -> (ReadBatch, Vec<Request>) {
     for request in waiting.iter() {
         match request {
             Request::State(_) => batch.tail = true,
-            _ if batch.reads.len() + batch.slots.len() / 2 >= MAX_LOOK => break,
+            _ if batch.reads.len() + batch.slots.len() / 2 >= MAX_BATCH => break,
             Request::Slot(slot, _) => {
+                // Two slots for each request: the predecessor, then the slot itself.
                 batch.tail = true;
                 batch.slots.extend([Slot(slot.0.saturating_sub(1)), *slot]);
             }
-            Request::Read { from, limit, .. } => batch.reads.push((*from, *limit)),
+            &Request::Read { from, limit, .. } => batch.reads.push(ReadRange { from, limit }),
         }
         count += 1;
     }

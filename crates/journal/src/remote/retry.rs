@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use basics::Backoff;
 use tokio::time::{Instant, sleep};
 
 use super::failure::Failure;
@@ -9,9 +10,17 @@ use super::failure::Failure;
 /// The minimum timeout of a request. After it, a new connection is likely to do better.
 pub const SOON: Duration = Duration::from_millis(1500);
 
-/// The initial and maximum backoff.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// The pauses between the attempts of [`Retry::run`].
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+
+/// The bounds of a timeout that adapts to the database's latency.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeoutRange {
+    /// The timeout at the start, and while responses are quick.
+    pub min: Duration,
+    /// The longest timeout. It takes precedence over `min`.
+    pub max: Duration,
+}
 
 /// A timeout that starts short and doubles each time it expires, so that requests that hang on the
 /// server, for example on a missing standby, do not pile up there.
@@ -23,7 +32,7 @@ pub(super) struct AdaptiveTimeout {
 }
 
 impl AdaptiveTimeout {
-    pub(super) fn new([min, max]: [Duration; 2]) -> Self {
+    pub(super) fn new(TimeoutRange { min, max }: TimeoutRange) -> Self {
         let min = min.min(max);
         Self { current: min, min, max }
     }
@@ -32,7 +41,7 @@ impl AdaptiveTimeout {
         self.current
     }
 
-    /// Adapts to the latency of a response.
+    /// Sets the timeout to four times the latency of a response, within its bounds.
     pub(super) fn answered(&mut self, took: Duration) {
         self.current = (took * 4).max(self.min).min(self.max);
     }
@@ -62,13 +71,17 @@ impl Retry {
         F: Future<Output = Result<T, Failure>>,
     {
         let began = Instant::now();
-        let (mut pause, mut within) = (FIRST_PAUSE, self.within);
+        let mut backoff = BACKOFF;
+        let mut within = self.within;
         loop {
             let left = self.deadline.saturating_sub(began.elapsed());
             let failure = match request(within.min(left)).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
+
+            // The pause grows with every failure, also when the database names its own.
+            let pause = backoff.next_pause();
             let wait = match &failure {
                 Failure::Busy(wait, _) => *wait,
                 Failure::Unknown(_) => pause,
@@ -78,7 +91,6 @@ impl Retry {
                 return Err(failure);
             }
             sleep(wait).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
             within *= 2;
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::remote::items::{Item, ItemBackend, ItemOptions, Items, ItemKind, Name, Purpose, Range};
+use journal::remote::items::{Item, ItemBackend, ItemOptions, ItemSizes, Items, ItemKind, Name, Purpose, Range};
 use journal::remote::{Client, Failure, Options, Remote};
 use journal::{Journal, Nonce, Slot};
 use parking_lot::Mutex;
@@ -228,7 +228,8 @@ impl Stored {
     fn open(&self) -> Arc<StoreJournal> {
         self.runtime.block_on(async {
             let items = Arc::new(Store(Arc::clone(&self.bucket)));
-            let options = ItemOptions::new("log".into(), "cluster".into(), [1 << 20, 256 << 10]);
+            let sizes = ItemSizes { inline: 1 << 20, chunk: 256 << 10 };
+            let options = ItemOptions::new("log".into(), "cluster".into(), sizes);
             let backend = ItemBackend::open(items, options).await.expect("open");
             let options = Options {
                 deadline: Duration::from_secs(10),

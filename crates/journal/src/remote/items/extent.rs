@@ -19,7 +19,8 @@ impl Moment {
         Self { steady: Instant::now(), wall: SystemTime::now() }
     }
 
-    /// The larger of the two elapsed times.
+    /// The larger of the two elapsed times. Too great an age only costs a read, while too small a
+    /// one could let a deleted slot pass for a free one.
     pub(super) fn age(&self) -> Duration {
         self.steady.elapsed().max(self.wall.elapsed().unwrap_or_default())
     }
@@ -30,7 +31,8 @@ impl Moment {
 pub(super) struct Extent {
     /// The first slot that can be read.
     pub(super) first: u64,
-    /// The time at which the last read of the mark was sent.
+    /// The time at which the last read of the beginning was *sent*. The response is at least that
+    /// new, however long it took.
     pub(super) read: Moment,
     /// Every slot below has been taken; the end, if the log has ended.
     pub(super) tail: u64,
@@ -43,7 +45,8 @@ impl Extent {
         Self { first, read, tail: first, end: None }
     }
 
-    /// Records the result of a read of the mark that was sent at `read`.
+    /// Records the result of a read of the beginning that was sent at `read`. Responses may arrive
+    /// out of order, so nothing moves back.
     pub(super) fn begins(&mut self, first: u64, read: Moment) {
         self.first = self.first.max(first);
         self.tail = self.tail.max(first);

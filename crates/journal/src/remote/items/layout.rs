@@ -31,7 +31,7 @@ impl ItemKind {
     pub const CHUNKS: u32 = 1;
     /// The end: the body is the successor's address. The slot counts as free.
     pub const END: u32 = 2;
-    /// The mark: see [`Beginning`].
+    /// The log's [`Beginning`].
     pub const BEGINNING: u32 = 3;
     /// A chunk of a long body.
     pub const CHUNK: u32 = 4;
@@ -146,10 +146,11 @@ fn encode(name: &str) -> String {
     text
 }
 
-/// The content of the item `mark`: the log's cluster and its first slot.
+/// Says whose log this is, and where it begins. Its item has the id `mark`, and messages call it
+/// that.
 ///
 /// A slot below `first` may have been deleted and then created again by a delayed request, so it
-/// must be ignored.
+/// must be ignored; see `removal.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Beginning {
     pub(super) version: u32,
@@ -192,6 +193,12 @@ impl Beginning {
         }
         Ok(beginning)
     }
+}
+
+/// A [`Beginning`] as it was read, with the tag that makes its replacement conditional.
+pub(super) struct TaggedBeginning {
+    pub(super) beginning: Beginning,
+    pub(super) tag: Option<String>,
 }
 
 /// The value in an item that holds JSON.

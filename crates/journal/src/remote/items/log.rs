@@ -1,7 +1,7 @@
 //! Reads the first slot, the tail and single slots of a log that is stored as items.
 //!
 //! A response about a slot is valid only if the log's [`Beginning`] was read recently and is not
-//! after that slot: see [`ItemLog::slot`] and docs/invariants.md.
+//! after that slot: `removal.rs` has the reason, and [`ItemLog::slot`] the check.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::extent::{Extent, Moment};
-use super::layout::{Beginning, ItemKind, Layout, damaged, segment_end};
+use super::layout::{Beginning, ItemKind, Layout, TaggedBeginning, damaged, segment_end};
 use super::trims::TrimHistory;
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
-use crate::remote::{Failure, EntryId, Retry, Role, SOON};
+use crate::remote::{EntryId, Failure, KnownSlot, Retry, Role, SOON};
 use crate::{JournalError, Nonce, Successor};
 
 /// The most attempts to find the tail while the write region changes.
@@ -30,8 +30,11 @@ pub(super) enum SlotState {
     Trimmed,
 }
 
-/// The newest entries that the member relies on, with the nonces in their slots.
-pub(super) type Compared = Vec<(EntryId, Option<Nonce>)>;
+/// The first free slot, and what the slots of the known entries held when it was found.
+pub(super) struct Tail {
+    pub(super) slot: u64,
+    pub(super) known: Vec<KnownSlot>,
+}
 
 /// One client's access to a log, with its cached first slot and tail. The client's sessions share
 /// it.
@@ -43,6 +46,7 @@ pub(super) struct ItemLog {
     /// Reads in a row that found the next slot taken.
     pub(super) found: AtomicU32,
     extent: Mutex<Extent>,
+    /// For each [`Role`], whether it has had a session.
     connected: [AtomicBool; 3],
 }
 
@@ -59,49 +63,53 @@ impl ItemLog {
         };
         let asked = Moment::now();
         let first = match log.find_beginning(Purpose::Tail).await? {
-            Some((beginning, _)) => beginning.first,
+            Some(found) => found.beginning.first,
             None => log.begin().await?,
         };
         *log.extent.lock() = Extent::new(first, asked);
         Ok(log)
     }
 
-    /// Creates the mark of a new log. Fails if slots or objects exist, because the mark was then
-    /// deleted.
+    /// Creates the beginning of a new log. Fails if slots or objects exist, because the beginning
+    /// was then deleted, and a new one would present trimmed slots as free.
     async fn begin(&self) -> Result<u64, Failure> {
         for partition in [self.layout.segment(1), self.layout.objects()] {
             let range = Range { partition, from: 0, to: segment_end(0), most: 1, bytes: 1 };
             let held = self.repeat(|| self.items.range(Purpose::Tail, range.clone())).await?;
-            // Another member may have created the mark and appended in the meantime.
+            // Another member may have created the beginning and appended in the meantime.
             if !held.is_empty() && self.find_beginning(Purpose::Tail).await?.is_none() {
                 let log = &self.options.log;
                 let why = format!("log {log:?} has items and no mark; restore a backup");
                 return Err(JournalError::Damaged(why).into());
             }
         }
+
+        // Another member may win this create, so the result is read back, and its cluster checked.
         let item = self.beginning_item(&Beginning::new(&self.options.cluster), None);
         self.repeat(|| self.items.create(Purpose::Tail, item.clone())).await?;
-        Ok(self.beginning(Purpose::Tail).await?.0.first)
+        Ok(self.beginning(Purpose::Tail).await?.beginning.first)
     }
 
     pub(super) fn beginning_item(&self, beginning: &Beginning, tag: Option<String>) -> Item {
         let body = serde_json::to_vec(beginning).unwrap_or_default().into();
-        let (name, nonce) = (self.layout.beginning(), Nonce(rand::random()));
+        let name = self.layout.beginning();
+        let nonce = Nonce(rand::random());
         Item { name, slot: 0, nonce, kind: ItemKind::BEGINNING, body, tag }
     }
 
-    /// Reads the mark and its tag, and updates the cached first slot.
+    /// Reads the beginning, and updates the cached first slot.
     pub(super) async fn beginning(
         &self,
         purpose: Purpose,
-    ) -> Result<(Beginning, Option<String>), Failure> {
+    ) -> Result<TaggedBeginning, Failure> {
         let asked = Moment::now();
         let mut found = self.find_beginning(purpose).await?;
         if found.is_none() {
+            // Rules out a region that no longer takes the writes, and lags.
             self.items.refresh().await?;
             found = self.find_beginning(purpose).await?;
         }
-        let (beginning, tag) = found.ok_or_else(|| {
+        let found = found.ok_or_else(|| {
             let why = format!("the mark of log {:?} is gone", self.options.log);
             if self.items.may_lose() {
                 // The service was emptied, or restored to a time before the log was created.
@@ -109,19 +117,21 @@ impl ItemLog {
             }
             JournalError::Damaged(format!("{why}; restore a backup"))
         })?;
-        self.extent.lock().begins(beginning.first, asked);
-        Ok((beginning, tag))
+
+        self.extent.lock().begins(found.beginning.first, asked);
+        Ok(found)
     }
 
     async fn find_beginning(
         &self,
         purpose: Purpose,
-    ) -> Result<Option<(Beginning, Option<String>)>, Failure> {
+    ) -> Result<Option<TaggedBeginning>, Failure> {
         let Some(item) = self.get(purpose, self.layout.beginning()).await? else { return Ok(None) };
-        Ok(Some((Beginning::read(&item, &self.options.cluster)?, item.tag)))
+        let beginning = Beginning::read(&item, &self.options.cluster)?;
+        Ok(Some(TaggedBeginning { beginning, tag: item.tag }))
     }
 
-    /// Returns the first slot, after reading the mark again if the cached one has expired.
+    /// Returns the first slot, after reading the beginning again if the cached one has expired.
     pub(super) async fn refresh(&self, purpose: Purpose) -> Result<u64, Failure> {
         let is_stale = self.extent.lock().read.age() >= self.options.known_for;
         if is_stale {
@@ -132,15 +142,19 @@ impl ItemLog {
 
     /// Reads a slot. The result reflects every append that was acknowledged before the call.
     pub(super) async fn slot(&self, purpose: Purpose, slot: u64) -> Result<SlotState, Failure> {
-        let (tail, name) = (self.tail(), self.layout.slot(slot));
-        let item = self.get(purpose, name).await?;
-        // The mark is checked after the read, so it covers every deletion that the read saw.
+        let tail = self.tail();
+        let item = self.get(purpose, self.layout.slot(slot)).await?;
+
+        // The beginning is checked after the read, so it covers every deletion that the read saw.
+        // A slot that was taken and is now missing was most likely trimmed, so the cache is not
+        // trusted then.
         let missed = item.is_none() && slot < tail;
         let first = if missed {
-            self.beginning(purpose).await?.0.first
+            self.beginning(purpose).await?.beginning.first
         } else {
             self.refresh(purpose).await?
         };
+
         match item {
             _ if slot < first => Ok(SlotState::Trimmed),
             Some(item) if item.slot == slot => Ok(SlotState::Item(item)),
@@ -160,8 +174,8 @@ impl ItemLog {
             None => {
                 let log = &self.options.log;
                 let why = format!(
-                    "slot {slot} of log {log:?} is not there any more: items were removed by hand; restore the \
-                     container"
+                    "slot {slot} of log {log:?} is not there any more: items were removed by \
+                     hand; restore the container"
                 );
                 Err(JournalError::Damaged(why).into())
             }
@@ -170,7 +184,7 @@ impl ItemLog {
 
     /// The first free slot, and the nonces in the slots of known entries: all from the region that
     /// takes writes.
-    pub(super) async fn state(&self, known: &[EntryId]) -> Result<(u64, Compared), Failure> {
+    pub(super) async fn state(&self, known: &[EntryId]) -> Result<Tail, Failure> {
         for _ in 0..REGIONS {
             let region = self.items.region();
             self.recede(known).await?;
@@ -178,8 +192,10 @@ impl ItemLog {
             if !self.items.may_lose() {
                 return Ok(found);
             }
-            // Confirms afterwards that the responses came from the write region. The tag matches no
-            // item.
+
+            // Rules out a former write region. It would still hold the known entries and lack the
+            // newer ones, so both the comparison and a stale tail would pass. Only the service
+            // knows where writes go now, and a write finds out. The tag matches no item.
             let none = Some("\"none\"".to_owned());
             let untouched = self.beginning_item(&Beginning::new(&self.options.cluster), none);
             let current = self.items.reads_where_it_writes(untouched).await?;
@@ -193,30 +209,42 @@ impl ItemLog {
     /// Searches the tail after the newest known entry, which a follower has from the leader, and
     /// compares that entry at the same time. If it is not there, the search is repeated from the
     /// slots that this client has seen itself.
-    async fn find_tail_and_compare(&self, known: &[EntryId]) -> Result<(u64, Compared), Failure> {
+    async fn find_tail_and_compare(&self, known: &[EntryId]) -> Result<Tail, Failure> {
         let seen = self.tail();
-        let from = known.iter().map(|mark| mark.slot.0 + 1).fold(seen, u64::max);
+        let from = known.iter().map(|entry| entry.slot.0 + 1).fold(seen, u64::max);
         let (tail, compared) =
             join(self.find_tail(from), self.compared(Purpose::Tail, known)).await;
-        let (tail, compared) = (tail?, compared?);
+        let tail = tail?;
+        let known = compared?;
+
+        // The search has assumed that all slots before `from` are taken. If the known entry is
+        // gone, its result would hide that the log has become shorter.
         let confirmed =
-            compared.iter().any(|(mark, nonce)| mark.slot.0 + 1 == from && nonce.is_some());
+            known.iter().any(|slot| slot.known.slot.0 + 1 == from && slot.stored.is_some());
         if from > seen && !confirmed {
-            return Ok((self.find_tail(seen).await?, compared));
+            return Ok(Tail { slot: self.find_tail(seen).await?, known });
         }
+
         let mut extent = self.extent.lock();
         extent.tail = extent.tail.max(tail);
-        Ok((tail, compared))
+        Ok(Tail { slot: tail, known })
     }
 
     /// Finds the first free slot by exponential and then binary search. All slots before `from`
     /// must be taken.
+    ///
+    /// The log has no gaps, so a slot that is free while the one before it is taken was the tail
+    /// at some instant during the call. That makes the result linearizable.
     async fn find_tail(&self, from: u64) -> Result<u64, Failure> {
         if self.end().is_some() {
             return Ok(self.tail());
         }
-        let (mut low, mut high) = (from, None);
-        let (mut probe, mut step) = (low, 1);
+
+        // All slots before `low` are taken. `high` is the lowest slot that was found free.
+        let mut low = from;
+        let mut high = None;
+        let mut probe = low;
+        let mut step = 1;
         loop {
             match self.slot(Purpose::Tail, probe).await? {
                 SlotState::Free => high = Some(probe),
@@ -229,6 +257,7 @@ impl ItemLog {
                     low = low.max(probe + 1);
                 }
             }
+
             probe = match high {
                 Some(high) if high == low => return Ok(low),
                 Some(high) if high > low => low + (high - low) / 2,
@@ -243,13 +272,15 @@ impl ItemLog {
     }
 
     /// Lowers the cached tail if the service has lost slots that this client saw but never returned
-    /// to the member.
+    /// to the member. Otherwise the search for the tail would begin beyond the end of the log.
     async fn recede(&self, known: &[EntryId]) -> Result<(), Failure> {
-        let relied_on = known.iter().map(|mark| mark.slot.0 + 1).fold(self.first(), u64::max);
+        let relied_on = known.iter().map(|entry| entry.slot.0 + 1).fold(self.first(), u64::max);
         let tail = self.tail();
         if !self.items.may_lose() || self.end().is_some() || tail <= relied_on {
             return Ok(());
         }
+
+        // The last slot must be missing twice, the second time after asking for the write region.
         for again in [false, true] {
             if again {
                 self.items.refresh().await?;
@@ -262,20 +293,22 @@ impl ItemLog {
         Ok(())
     }
 
-    /// The nonces in the slots of known entries, without those that were trimmed.
+    /// Reads the slots of known entries, without those that were trimmed. The caller judges them.
     pub(super) async fn compared(
         &self,
         purpose: Purpose,
         known: &[EntryId],
-    ) -> Result<Compared, Failure> {
+    ) -> Result<Vec<KnownSlot>, Failure> {
         let first = self.first();
-        let known = known.iter().filter(|mark| mark.slot.0 >= first);
-        let items = known.clone().map(|mark| self.header(purpose, mark.slot.0));
+        let known = known.iter().filter(|entry| entry.slot.0 >= first);
+        let items = known.clone().map(|entry| self.header(purpose, entry.slot.0));
         let mut compared = Vec::new();
-        for (mark, item) in known.zip(join_all(items).await) {
+        for (entry, item) in known.zip(join_all(items).await) {
             let nonce = item?.filter(|item| item.kind != ItemKind::END).map(|item| item.nonce);
-            if nonce.is_some() || mark.slot.0 >= self.beginning(purpose).await?.0.first {
-                compared.push((*mark, nonce));
+            // A missing entry is no loss if it was trimmed and deleted. The verdict would stop the
+            // member, so the beginning is read anew instead of taken from the cache.
+            if nonce.is_some() || entry.slot.0 >= self.beginning(purpose).await?.beginning.first {
+                compared.push(KnownSlot { known: *entry, stored: nonce });
             }
         }
         Ok(compared)

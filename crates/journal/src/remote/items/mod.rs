@@ -4,6 +4,9 @@
 //! One item holds one slot. The service does not order writes to different items, so slot n+1 is
 //! created only after slot n is known to exist. A backend implements [`Items`]; [`ItemBackend`]
 //! does the rest.
+//!
+//! Besides slots, chunks and records, a log has one item that says where it begins: its
+//! [`Beginning`]. That item is what makes it safe to delete trimmed slots, as `removal.rs` explains.
 
 mod extent;
 mod layout;
@@ -26,7 +29,7 @@ use session::ItemSession;
 
 use super::backend::{Backend, Limits, Role, Session};
 use super::failure::Failure;
-use super::retry::{Retry, SOON};
+use super::retry::{Retry, SOON, TimeoutRange};
 use crate::Nonce;
 
 /// An item's partition and id. Both have only letters, digits and `. - _ ~ /`, and the id no `/`.
@@ -57,7 +60,8 @@ impl Name {
     }
 }
 
-/// The unit of storage: a slot, a chunk, the record of an object or upload, or the journal's mark.
+/// The unit of storage: a slot, a chunk, the record of an object or upload, or the log's
+/// [`Beginning`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// The key of the item.
@@ -66,7 +70,7 @@ pub struct Item {
     pub slot: u64,
     /// The nonce of the append or upload that created the item.
     pub nonce: Nonce,
-    /// A [`ItemKind`], unless a newer version wrote the item.
+    /// An [`ItemKind`], unless a newer version wrote the item.
     pub kind: u32,
     /// The content.
     pub body: Bytes,
@@ -159,7 +163,8 @@ pub trait Items: Send + Sync + 'static {
         ready(()).boxed()
     }
 
-    /// True if the service can lose acknowledged writes, for example with its write region.
+    /// True if the service can lose acknowledged writes, for example with its write region. It
+    /// costs reads before every append and with every read: see [`Backend::can_lose`].
     fn may_lose(&self) -> bool {
         false
     }
@@ -208,17 +213,25 @@ pub struct ItemOptions {
     /// The time for which the [`Beginning`] is cached.
     pub known_for: Duration,
     /// The time between trimming a slot and deleting it. Must be far above `known_for`: see
-    /// `docs/invariants.md`.
+    /// `removal.rs`.
     pub removed_after: Duration,
     /// The interval of the task that deletes trimmed slots.
     pub remove_every: Duration,
 }
 
+/// The sizes of items that suit a service, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct ItemSizes {
+    /// The largest body that the service takes in one item.
+    pub inline: usize,
+    /// The size of a chunk, chosen for the best price.
+    pub chunk: usize,
+}
+
 impl ItemOptions {
-    /// The options for a service that takes items of `inline` bytes, and chunks of `chunk` bytes at
-    /// the best price.
+    /// The options with the default times.
     #[must_use]
-    pub fn new(log: String, cluster: String, [inline, chunk]: [usize; 2]) -> Self {
+    pub fn new(log: String, cluster: String, ItemSizes { inline, chunk }: ItemSizes) -> Self {
         Self {
             log,
             cluster,
@@ -239,7 +252,7 @@ const MAX_SLOT: u64 = 1 << 53;
 pub struct ItemBackend(Arc<ItemLog>);
 
 impl ItemBackend {
-    /// Reads the log's mark, or creates it for a new log.
+    /// Reads the log's [`Beginning`], or creates it for a new log.
     ///
     /// # Errors
     /// When the service does not answer in time, or the log is damaged, of another cluster or of a
@@ -281,12 +294,13 @@ impl Backend for ItemBackend {
             inline: options.inline,
             chunk: options.chunk,
             uploads: 1,
+            // The service orders nothing between two items, so a second could leave a gap.
             appends: 1,
             append_within: SOON,
             one_instant: false,
-            look_interval: Duration::ZERO,
-            look_within: [batch; 2],
-            look_advice: "is the service reached from here?",
+            batch_interval: Duration::ZERO,
+            batch_timeout: TimeoutRange { min: batch, max: batch },
+            batch_advice: "is the service reached from here?",
             retry: Retry { within: SOON, deadline: options.deadline },
             remove_every: Some(options.remove_every),
         }

@@ -9,13 +9,18 @@ use super::log::ItemLog;
 use super::{Item, Name, Purpose, Range};
 use crate::Nonce;
 use crate::remote::Failure;
-use crate::remote::backend::{Key, Note, Owner, Record};
+use crate::remote::backend::{Key, Note, Owner, Record, RecordKind};
 
 /// Concurrent deletes.
 const AT_ONCE: usize = 8;
 
 /// No object has more chunks: its partition would hold more than 20 GB.
 const MAX_CHUNKS: u64 = 1 << 20;
+
+/// The [`Item::slot`] of the two kinds of records. They share a partition, and a range lists one
+/// kind.
+const OBJECT_SLOT: u64 = 0;
+const UPLOAD_SLOT: u64 = 1;
 
 /// The body of an object's item. Its nonce is the upload.
 #[derive(Serialize, Deserialize)]
@@ -66,10 +71,10 @@ pub(super) fn record_item(log: &ItemLog, record: Record) -> Result<Item, Failure
     let (slot, kind, body) = match (record.note, record.key) {
         (Note::Object { size, chunks, checksum }, Key::Object(name)) => {
             let sum = checksum.unwrap_or_default();
-            (0, ItemKind::OBJECT, json(&ObjectBody { name, size, sum, pieces: chunks }))
+            (OBJECT_SLOT, ItemKind::OBJECT, json(&ObjectBody { name, size, sum, pieces: chunks }))
         }
         (Note::Upload { touched }, _) => {
-            (1, ItemKind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
+            (UPLOAD_SLOT, ItemKind::UPLOAD, json(&UploadBody { touched, cleared: touched == 0 }))
         }
         (Note::Object { .. }, Key::Upload(_)) => {
             return Err(Failure::Unknown(
@@ -80,8 +85,12 @@ pub(super) fn record_item(log: &ItemLog, record: Record) -> Result<Item, Failure
     Ok(Item { name, slot, nonce: record.upload, kind, body, tag: record.version })
 }
 
-pub(super) async fn records(log: &ItemLog, uploads: bool) -> Result<Vec<Record>, Failure> {
-    let (partition, from) = (log.layout.objects(), u64::from(uploads));
+pub(super) async fn records(log: &ItemLog, kind: RecordKind) -> Result<Vec<Record>, Failure> {
+    let partition = log.layout.objects();
+    let from = match kind {
+        RecordKind::Object => OBJECT_SLOT,
+        RecordKind::Upload => UPLOAD_SLOT,
+    };
     let range = Range { partition, from, to: from + 1, most: usize::MAX, bytes: usize::MAX };
     let items = log.items.range(Purpose::Objects, range).await?;
     items.into_iter().map(Record::read).collect()
@@ -101,16 +110,13 @@ pub(super) async fn put_chunk(
     body: Bytes,
 ) -> Result<(), Failure> {
     let name = chunk_name(log, owner, number);
-    let (purpose, item) = match owner {
-        Owner::Entry(slot, nonce) => {
-            let (slot, kind) = (slot.0, ItemKind::CHUNK);
-            (Purpose::Append, Item { name, slot, nonce, kind, body, tag: None })
-        }
-        Owner::Upload(nonce) => {
-            let (slot, kind) = (number, ItemKind::PIECE);
-            (Purpose::Objects, Item { name, slot, nonce, kind, body, tag: None })
-        }
+    let (purpose, slot, nonce, kind) = match owner {
+        Owner::Entry(slot, nonce) => (Purpose::Append, slot.0, nonce, ItemKind::CHUNK),
+        Owner::Upload(upload) => (Purpose::Objects, number, upload, ItemKind::PIECE),
     };
+    let item = Item { name, slot, nonce, kind, body, tag: None };
+
+    // If the name is taken, an earlier attempt has stored the same bytes.
     log.items.create(purpose, item).await.map(drop)
 }
 

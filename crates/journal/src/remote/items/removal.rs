@@ -1,19 +1,33 @@
-//! A trim only updates the mark. The items are deleted later, in the background.
+//! Trims a log of items, and deletes the trimmed items much later.
 //!
-//! A process deletes a slot after it has seen it trimmed for forty minutes on its monotonic clock.
-//! A member accepts a response about a slot only if it has read the mark within five minutes,
-//! including suspended time. So no member takes a deleted slot for a free one, however long a
-//! request was delayed. Clocks of different machines are never compared.
+//! The service creates any item whose name is free, and a deleted slot has a free name. A create
+//! that was delayed, or that comes from a member which has slept, would succeed there. That member
+//! would take its entry for committed, although the slot had held another. A reader could likewise
+//! take a deleted slot for the end of the log. Two rules prevent both (invariant 21):
+//!
+//! 1. A trim only moves the log's [`Beginning`]. A process deletes a slot after it has itself seen
+//!    it trimmed for forty minutes ([`removed_after`](super::ItemOptions::removed_after)).
+//! 2. A member believes a response about a slot only if, *after* that response, it has a beginning
+//!    that was read within five minutes ([`known_for`](super::ItemOptions::known_for)) and is not
+//!    beyond the slot.
+//!
+//! If the response concerned a deleted slot, the trim was forty minutes old by then. The member's
+//! beginning is at most five minutes old, so it shows the trim, and the response is discarded. It
+//! does not matter how long the request was delayed.
+//!
+//! Safety here depends on elapsed time: one machine's forty minutes must not pass before another's
+//! five. The five minutes include a suspend (`extent.rs`). Each process compares only readings of
+//! its own clocks, so the clocks of different machines need not agree.
 
 use futures::FutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::layout::{Beginning, chunks_end};
+use super::layout::{Beginning, TaggedBeginning, chunks_end};
 use super::log::ItemLog;
 use super::{Purpose, Range};
 use crate::remote::Failure;
 
-/// Slots that are deleted between two updates of the mark.
+/// Slots that are deleted between two updates of the beginning.
 const REMOVED_AT_ONCE: u64 = 256;
 
 /// Concurrent deletes.
@@ -25,7 +39,7 @@ const LISTED: usize = 64;
 /// Trims the slots before `before`. The trim is durable on return.
 pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
     loop {
-        let (beginning, tag) = log.beginning(Purpose::Trim).await?;
+        let TaggedBeginning { beginning, tag } = log.beginning(Purpose::Trim).await?;
         if before <= beginning.first {
             return Ok(());
         }
@@ -41,14 +55,17 @@ pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
             log.items.replace(Purpose::Trim, item.clone()).await.map(Some)
         };
         match log.repeat(|| attempt().boxed()).await? {
+            // The log no longer reaches the slot, so nothing is trimmed.
             None => return Ok(()),
+            // Reading the new beginning makes this client's own reads respect it.
             Some(true) => return log.beginning(Purpose::Trim).await.map(drop),
+            // Another member has changed it, or an earlier attempt has succeeded unnoticed.
             Some(false) => {}
         }
     }
 }
 
-/// Replaces the mark if it still has `tag`. May return false although an earlier attempt succeeded.
+/// Replaces the beginning if it still has `tag`. May return false although an earlier attempt succeeded.
 async fn replace(
     log: &ItemLog,
     beginning: &Beginning,
@@ -60,8 +77,11 @@ async fn replace(
 
 /// Deletes a batch of slots that have been trimmed for long enough. Returns true if more are due.
 pub(super) async fn remove(log: &ItemLog) -> Result<bool, Failure> {
-    let (mut beginning, mut tag) = log.beginning(Purpose::Trim).await?;
+    let TaggedBeginning { mut beginning, mut tag } = log.beginning(Purpose::Trim).await?;
     let begun = beginning.removed;
+
+    // If `removed` has moved since the last look, another member is at work. Deleting the same
+    // slots would do no harm, but each request is paid for.
     let due = {
         let mut seen = log.trims.lock();
         let others_are_deleting = std::mem::replace(&mut seen.removed, begun) != begun;
@@ -69,10 +89,12 @@ pub(super) async fn remove(log: &ItemLog) -> Result<bool, Failure> {
         if others_are_deleting { None } else { due }
     };
     let Some(due) = due.filter(|due| begun < *due) else { return Ok(false) };
+
+    // `removed` moves only after the deletion, so an interruption repeats work and leaks nothing.
     let end = due.min(begun + REMOVED_AT_ONCE);
     remove_slots(log, begun, end).await?;
     while !replace(log, &Beginning { removed: end, ..beginning }, tag).await? {
-        (beginning, tag) = log.beginning(Purpose::Trim).await?;
+        TaggedBeginning { beginning, tag } = log.beginning(Purpose::Trim).await?;
         if beginning.removed != begun {
             // Another member is deleting, or this update succeeded and its response was lost.
             return Ok(false);
@@ -90,6 +112,7 @@ async fn remove_slots(log: &ItemLog, from: u64, end: u64) -> Result<(), Failure>
         remove_chunks(log, next, to).await?;
         next = to;
     }
+
     stream::iter((from..end).map(|slot| log.layout.slot(slot)))
         .map(|name| async move {
             log.items.background_turn().await;

@@ -8,12 +8,12 @@ use futures::FutureExt;
 use futures::future::join;
 
 use super::layout::{ItemKind, damaged, segment_end};
-use super::log::{ItemLog, SlotState};
+use super::log::{ItemLog, SlotState, Tail};
 use super::{Item, Purpose, Range, records, removal};
 use crate::remote::backend::{
-    BatchResult, Content, Created, Key, Owner, ReadBatch, Record, Response, Session, State, Stored,
+    BatchResult, Content, Created, Expected, Key, KnownSlot, Occupant, Owner, ReadBatch, ReadRange, Record, RecordKind, Response, Session, State, Stored,
 };
-use crate::remote::{Failure, EntryId};
+use crate::remote::Failure;
 use crate::{Nonce, Slot};
 
 /// The most slots that one read returns.
@@ -22,7 +22,7 @@ const MAX_SLOTS: usize = 4096;
 /// After this many consecutive reads that found an entry, the reader switches to ranges.
 const BEHIND: u32 = 2;
 
-/// A reader this far behind the tail also reads the mark, to notice a trim.
+/// A reader this far behind the tail also reads the beginning, to notice a trim.
 const FAR: u64 = 64;
 
 /// A handle on the shared [`ItemLog`]. It has no connection of its own, so it is always open.
@@ -47,12 +47,12 @@ impl Session for ItemSession {
         true
     }
 
-    fn append(&self, entry: Stored, after: [EntryId; 2]) -> Response<Created> {
-        self.run(|log| async move { append(&log, entry, after).await })
+    fn append(&self, entry: Stored, expected: Expected) -> Response<Created> {
+        self.run(|log| async move { append(&log, entry, expected).await })
     }
 
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult> {
-        self.run(|log| async move { inspect(&log, batch).await })
+        self.run(|log| async move { read_batch(&log, batch).await })
     }
 
     fn trim(&self, first: Slot) -> Response<()> {
@@ -92,8 +92,8 @@ impl Session for ItemSession {
         })
     }
 
-    fn records(&self, uploads: bool) -> Response<Vec<Record>> {
-        self.run(move |log| async move { records::records(&log, uploads).await })
+    fn records(&self, kind: RecordKind) -> Response<Vec<Record>> {
+        self.run(move |log| async move { records::records(&log, kind).await })
     }
 
     fn replace_record(&self, record: Record) -> Response<bool> {
@@ -110,28 +110,34 @@ impl Session for ItemSession {
 }
 
 /// Creates a slot. The one before it is known to be taken.
-async fn append(log: &ItemLog, entry: Stored, after: [EntryId; 2]) -> Result<Created, Failure> {
+async fn append(log: &ItemLog, entry: Stored, expected: Expected) -> Result<Created, Failure> {
     let slot = entry.slot.0;
+
     // A trimmed slot may have been deleted, so creating it would prove nothing.
     if slot < log.refresh(Purpose::Append).await? {
         return Ok(Created::Nothing);
     }
-    // The service does not check the preceding slot. A loss between this check and the create is
-    // detected by the next append, which also checks the entry before the last.
-    if log.items.may_lose() && !holds(log, &after).await? {
+
+    // Rules out that the entry continues another history than the member's. The service cannot make
+    // the create depend on this check, so a loss can fall between the two. The next append or read
+    // notices it, because it compares the entry before the last too; see `known.rs`.
+    if log.items.may_lose() && !holds(log, expected).await? {
         return Ok(Created::Nothing);
     }
-    let (name, nonce) = (log.layout.slot(slot), entry.nonce);
+
+    let name = log.layout.slot(slot);
     let kind = match entry.content {
         Content::Body => ItemKind::BODY,
         Content::Chunks => ItemKind::CHUNKS,
         Content::End => ItemKind::END,
     };
-    let item = Item { name, slot, nonce, kind, body: entry.bytes, tag: None };
+    let item = Item { name, slot, nonce: entry.nonce, kind, body: entry.bytes, tag: None };
     if !log.items.create(Purpose::Append, item.clone()).await? {
         return Ok(Created::Nothing);
     }
-    // A delayed request may have created the slot again after it was trimmed and deleted.
+
+    // The first check is not enough, because the create may have been delayed until the slot was
+    // trimmed and deleted. If this one fails, the item exists, and the error must not deny that.
     let first = log.refresh(Purpose::Append).await.map_err(Failure::after_effect)?;
     if slot < first {
         return Ok(Created::Nothing);
@@ -140,35 +146,46 @@ async fn append(log: &ItemLog, entry: Stored, after: [EntryId; 2]) -> Result<Cre
     Ok(Created::New)
 }
 
-/// Returns true if the journal still contains all of `entries`.
-async fn holds(log: &ItemLog, entries: &[EntryId]) -> Result<bool, Failure> {
-    let compared = log.compared(Purpose::Append, entries).await?;
-    let same = |(mark, found): &(EntryId, Option<Nonce>)| {
-        found.is_some() && (mark.nonce.is_none() || mark.nonce == *found)
+/// Returns true if the log still holds both expected entries, as far as they are not trimmed.
+async fn holds(log: &ItemLog, expected: Expected) -> Result<bool, Failure> {
+    let compared = log.compared(Purpose::Append, &[expected.older, expected.predecessor]).await?;
+    let is_same = |KnownSlot { known, stored }: &KnownSlot| {
+        stored.is_some() && (known.nonce.is_none() || known.nonce == *stored)
     };
-    Ok(compared.iter().all(same))
+    Ok(compared.iter().all(is_same))
 }
 
-async fn inspect(log: &ItemLog, batch: ReadBatch) -> Result<BatchResult, Failure> {
+/// Executes a batch as a sequence of requests.
+async fn read_batch(log: &ItemLog, batch: ReadBatch) -> Result<BatchResult, Failure> {
     let mut reads = Vec::with_capacity(batch.reads.len());
-    for (from, limit) in batch.reads {
+    for ReadRange { from, limit } in batch.reads {
         reads.push(Ok(entries(log, from.0, limit).await?));
     }
+
     let mut slots = Vec::with_capacity(batch.slots.len());
     for slot in batch.slots {
         slots.push(match log.slot(Purpose::Append, slot.0).await? {
-            SlotState::Item(item) => Some((item.nonce, content(&item).unwrap_or(Content::Body))),
+            SlotState::Item(item) => {
+                let content = content(&item).unwrap_or(Content::Body);
+                Some(Occupant { nonce: item.nonce, content })
+            }
             SlotState::Free | SlotState::Trimmed => None,
         });
     }
-    let (tail, known) = if batch.tail {
+
+    // The known entries are read last. If they are still there, no loss of them came before any of
+    // the reads above.
+    let Tail { slot: tail, known } = if batch.tail {
         log.state(&batch.known).await?
     } else {
         // An empty read cannot return entries of another history, so comparing one entry is enough.
+        // It notes no entry either, so the older one is still known for the next request.
         let is_idle = !reads.is_empty() && reads.iter().flatten().all(Vec::is_empty);
-        let older = usize::from(is_idle && batch.known.len() > 1);
-        (log.tail(), log.compared(Purpose::Read, &batch.known[older..]).await?)
+        let skipped = usize::from(is_idle && batch.known.len() > 1);
+        let slot = log.tail();
+        Tail { slot, known: log.compared(Purpose::Read, &batch.known[skipped..]).await? }
     };
+
     let state = State { first: Slot(log.first()), tail: Slot(tail), successor: log.end() };
     Ok(BatchResult { state, reads, slots, known })
 }
@@ -180,6 +197,7 @@ async fn entries(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Stored>, 
     if from < log.first() {
         return Ok(Vec::new());
     }
+
     if tail > from + 1 || log.found.load(Ordering::Relaxed) >= BEHIND {
         // A reader that is far behind may ask for slots that are trimmed but not deleted yet.
         let far = tail > from.saturating_add(FAR);
@@ -187,7 +205,11 @@ async fn entries(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Stored>, 
             async { if far { log.beginning(Purpose::Read).await.map(drop) } else { Ok(()) } };
         let (items, beginning) = join(range(log, from, limit), beginning).await;
         beginning?;
-        let (items, first) = (items?, log.refresh(Purpose::Read).await?);
+        let items = items?;
+
+        // As for a single slot, the items count only if a beginning that is recent *after* the
+        // read shows that they are not trimmed.
+        let first = log.refresh(Purpose::Read).await?;
         if items.len() < 2 {
             log.found.store(0, Ordering::Relaxed);
         }
@@ -198,6 +220,7 @@ async fn entries(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Stored>, 
             return items.into_iter().map(stored).collect();
         }
     }
+
     match log.slot(Purpose::Read, from).await? {
         SlotState::Item(item) => {
             log.found.fetch_add(1, Ordering::Relaxed);
@@ -213,7 +236,8 @@ async fn entries(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Stored>, 
 /// The items that a query finds from `from` on, without a gap.
 async fn range(log: &ItemLog, from: u64, limit: usize) -> Result<Vec<Item>, Failure> {
     let mut items: Vec<Item> = Vec::new();
-    let (mut next, mut bytes) = (from, 0);
+    let mut next = from;
+    let mut bytes = 0;
     while items.len() < MAX_SLOTS && (bytes < limit || items.is_empty()) {
         let to = segment_end(next);
         let range = Range {
