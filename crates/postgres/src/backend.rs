@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote::{
-    self, Backend, BatchResult, Created, Key, Limits, EntryId, Owner, ReadBatch, Record, Response,
-    Retry, Role, Session, Stored,
+    self, Backend, BatchResult, Created, EntryId, Expected, Key, Limits, Owner, ReadBatch, Record, RecordKind, Response,
+    Retry, Role, Session, Stored, TimeoutRange,
 };
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
@@ -60,9 +60,12 @@ impl PostgresBackend {
             Some(link) => link,
             None => self.database.connect().await?,
         };
+
+        // Reads may go to a promoted or restored server, because the member checks it by reading.
         if role == Role::Append {
             self.database.check_admitted(&link)?;
         }
+
         let connection = Arc::new(Connection::new(Arc::clone(&self.database), link, role).await?);
         if role == Role::Read {
             *self.reading.lock() = Arc::downgrade(&connection);
@@ -86,7 +89,7 @@ impl PostgresBackend {
             let looked =
                 timeout(database.options.deadline, database.recheck_settings(&reading.link));
             if !matches!(looked.await, Ok(Ok(()))) {
-                reading.mark_broken();
+                reading.set_broken();
             }
         }
     }
@@ -111,9 +114,9 @@ impl Backend for PostgresBackend {
             appends: options.pipeline.max(1),
             append_within: FIRST_TIMEOUT,
             one_instant: true,
-            look_interval: self.database.address.barrier_interval,
-            look_within: [FIRST_TIMEOUT, options.deadline],
-            look_advice: "is a synchronous standby missing, or the server cut off?",
+            batch_interval: self.database.address.barrier_interval,
+            batch_timeout: TimeoutRange { min: FIRST_TIMEOUT, max: options.deadline },
+            batch_advice: "is a synchronous standby missing, or the server cut off?",
             // A hung connection is dropped without cancelling, so the server finishes the
             // statement.
             retry: Retry { within: options.deadline, deadline: options.deadline * 3 },
@@ -141,13 +144,17 @@ impl Session for LogSession {
         self.0.is_open()
     }
 
-    fn append(&self, entry: Stored, after: [EntryId; 2]) -> Response<Created> {
-        let before = match after[1] {
+    fn append(&self, entry: Stored, expected: Expected) -> Response<Created> {
+        // One statement checks the predecessor and creates the slot, so the older entry adds
+        // nothing.
+        let before = match expected.predecessor {
+            // The row of slot 0 is created with the log, and has an empty nonce.
             EntryId { slot: Slot(0), .. } => Value::Bytes(Bytes::new()),
             EntryId { nonce: Some(nonce), .. } => nonce.into(),
             // The row before the first slot is never removed, so there is always a nonce.
             EntryId { nonce: None, .. } => return async { Ok(Created::Nothing) }.boxed(),
         };
+
         // Send now instead of on first poll, so that statements keep the order of the calls.
         let answer = entries::append(&self.0, entry, before);
         async move { Ok(answer.await?) }.boxed()
@@ -155,7 +162,7 @@ impl Session for LogSession {
 
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult> {
         self.run(|connection| async move {
-            entries::read_batch(&connection, batch).await.inspect_err(|_| connection.mark_broken())
+            entries::read_batch(&connection, batch).await.inspect_err(|_| connection.set_broken())
         })
     }
 
@@ -195,8 +202,8 @@ impl Session for LogSession {
         self.run(|connection| async move { records::record(&connection, key).await })
     }
 
-    fn records(&self, uploads: bool) -> Response<Vec<Record>> {
-        self.run(move |connection| async move { records::records(&connection, uploads).await })
+    fn records(&self, kind: RecordKind) -> Response<Vec<Record>> {
+        self.run(move |connection| async move { records::records(&connection, kind).await })
     }
 
     fn replace_record(&self, record: Record) -> Response<bool> {

@@ -1,19 +1,44 @@
-//! The read barrier. Once it returns, everything that the preceding reads saw is as durable as an
-//! acknowledged write, and the server could still commit after it answered them.
+//! The read barrier. Once it returns, everything that the preceding reads of its session saw is as
+//! durable as an acknowledged write, and the server could still commit after it answered them.
 //!
-//! A commit proves both, but consumes a transaction id. A non-transactional WAL record proves the
-//! same once it is flushed locally and on as many synchronous standbys as a commit waits for.
-//! Standbys receive the WAL in order, so they also have everything that was visible before the
-//! record. `SyncRepReleaseWaiters` releases a commit on the same condition.
+//! # Why a plain read is not enough
 //!
-//! A server that can commit is the only primary only if a failover fences the old one. A promoted
-//! standby receives nothing more from this server, but with `ANY 1 (s2, s3)` the other one still
-//! does.
+//! * **A visible row need not be replicated.** PostgreSQL commits locally, and then waits for its
+//!   synchronous standbys. If that wait is interrupted, or the server restarts during it, the row
+//!   becomes visible although no standby has it. A member would apply an entry that a failover can
+//!   still take back.
+//! * **A former primary still answers.** Its tail lacks what the new primary has committed, so a
+//!   linearizable read would be stale.
+//!
+//! # The argument
+//!
+//! After its reads, the session writes a record to the write-ahead log (WAL), and waits until that
+//! is flushed on the server and on as many standbys as a commit waits for.
+//!
+//! 1. A session runs its statements in order, so the record is written after the reads.
+//! 2. A row is visible only after its commit is in the WAL, so the commit of every row that was
+//!    read lies before the record.
+//! 3. The WAL is flushed and replicated in order. Whoever has the record has all those commits.
+//! 4. A promoted standby receives nothing more from this server. If the server needs that standby,
+//!    the barrier never returns, and the reads are not used.
+//!
+//! The last step has a limit: with `ANY 1 (s2, s3)`, the other standby still confirms. A server
+//! that can commit is the only primary only if a failover fences the old one. And the barrier makes
+//! reads as durable as writes, not more: without a synchronous standby, a failover can lose both.
+//! The check for lost entries (`known.rs` in `journal::remote`) is for that case.
+//!
+//! # Two ways to write the record
+//!
+//! A **commit** of an empty logical message lets the server do the waiting, but consumes a
+//! transaction id for every round of reads. A **non-transactional message** needs none. Nobody
+//! waits for it, so the barrier polls the condition on which the server's `SyncRepReleaseWaiters`
+//! releases a commit ([`sql::REACHED`]). It commits where that cannot be observed or takes too long.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use basics::Backoff;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -39,10 +64,13 @@ const COMMITS_AFTER_TIMEOUT: u32 = 16;
 
 /// The number of polls before the backoff starts.
 const QUICK_POLLS: u32 = 3;
-const FIRST_PAUSE: Duration = Duration::from_millis(1);
-const LONGEST_PAUSE: Duration = Duration::from_millis(50);
+/// The pauses between the further polls.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
 
 /// Identifies a session by a random value in `meridian.session`.
+///
+/// A pooler may run each statement in another session, even on another server. A barrier there
+/// would prove nothing about the reads, so every statement of the barrier returns this setting.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity(pub(crate) Arc<str>);
 
@@ -58,10 +86,19 @@ impl Identity {
     }
 }
 
+/// A barrier that has returned.
+pub(crate) struct Passed {
+    /// The time at which the session had last loaded the server's configuration.
+    pub(crate) configured: String,
+    /// True if the barrier was a commit. Whether that has waited for a standby is still to be shown.
+    pub(crate) by_commit: bool,
+}
+
 /// The statements of one session's barrier.
 #[derive(Clone, Debug)]
 pub(crate) struct Barrier {
     commit: Statement,
+    /// `None` if every barrier commits.
     record: Option<Record>,
 }
 
@@ -74,6 +111,7 @@ struct Record {
     flushes: bool,
     /// The number of barriers that commit before one tries a record again.
     commits: Arc<AtomicU32>,
+    /// How long to wait for another session to flush the record, if `write` does not.
     flush_wait: Arc<Mutex<Duration>>,
 }
 
@@ -88,10 +126,12 @@ impl Barrier {
             }
             Err(failure) => return Err(failure),
         };
+
         // Where the storage is not the server's own disk, only a commit is known to reach it.
         if server.service != Service::Unknown {
             return Ok(Some(Self { commit, record: None }));
         }
+
         let flushes = server.version >= HAS_FLUSH;
         let write = prepare(client, if flushes { sql::FLUSHED_RECORD } else { sql::RECORD }).await;
         let record = match (write, prepare(client, sql::REACHED).await) {
@@ -104,35 +144,46 @@ impl Barrier {
         Ok(Some(Self { commit, record }))
     }
 
-    /// Sends the barrier now. Returns the configuration load time under which it passed, and true
-    /// if it used a commit.
+    /// Sends the barrier now, so that it follows the statements that were sent before this call.
+    /// The future has no time limit: without its standbys, the barrier waits as a commit does.
     pub(crate) fn pass(
         &self,
         client: &Arc<Client>,
         session: &Identity,
-    ) -> BoxFuture<'static, SqlResult<(String, bool)>> {
-        let (client, session) = (Arc::clone(client), session.clone());
+    ) -> BoxFuture<'static, SqlResult<Passed>> {
+        let client = Arc::clone(client);
+        let session = session.clone();
         let Some(record) = self.record.clone().filter(Record::should_try) else {
             let committed = query(client, &self.commit, []);
-            return async move { Ok((session.check(&committed.await?)?, true)) }.boxed();
+            return async move {
+                Ok(Passed { configured: session.check(&committed.await?)?, by_commit: true })
+            }
+            .boxed();
         };
+
         let commit = self.commit.clone();
         let written = query(Arc::clone(&client), &record.write, []);
         async move {
             let rows = written.await?;
             let configured = session.check(&rows)?;
             let row = rows.first().ok_or_else(no_row)?;
-            if column::<bool>(row, 3)? {
-                return Ok((configured, false));
+
+            // The statement has flushed the record, and a commit would wait for no standby.
+            let is_durable = column::<bool>(row, 3)?;
+            if is_durable {
+                return Ok(Passed { configured, by_commit: false });
             }
-            let position = Value::Text(column::<&str>(row, 2)?.into());
-            if let Some(configured) = record.wait(&client, &session, position).await? {
-                return Ok((configured, false));
+
+            let end_lsn = Value::Text(column::<&str>(row, 2)?.into());
+            if let Some(configured) = record.wait(&client, &session, end_lsn).await? {
+                return Ok(Passed { configured, by_commit: false });
             }
+
+            // A commit lies after the record in the WAL, so it proves the same.
             let began = Instant::now();
             let rows = query(client, &commit, []).await?;
             *record.flush_wait.lock() = (began.elapsed() * 2).clamp(MIN_FLUSH_WAIT, MAX_FLUSH_WAIT);
-            Ok((session.check(&rows)?, true))
+            Ok(Passed { configured: session.check(&rows)?, by_commit: true })
         }
         .boxed()
     }
@@ -146,32 +197,37 @@ impl Record {
         self.commits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_err()
     }
 
-    /// Waits until the record is as durable as a commit. Returns `None` if that cannot be observed,
-    /// or if no other session flushes it in time.
+    /// Waits until the record that ends at `end_lsn` is as durable as a commit, and returns the time
+    /// of the session's configuration. Returns `None` if the caller must commit instead.
     async fn wait(
         &self,
         client: &Arc<Client>,
         session: &Identity,
-        position: Value,
+        end_lsn: Value,
     ) -> SqlResult<Option<String>> {
-        let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let began = Instant::now();
+        let mut backoff = BACKOFF;
         let flush_wait = *self.flush_wait.lock();
         for poll in 1.. {
-            let rows = query(Arc::clone(client), &self.reached, [position.clone()]).await?;
+            let rows = query(Arc::clone(client), &self.reached, [end_lsn.clone()]).await?;
             let configured = session.check(&rows)?;
             match column::<Option<bool>>(rows.first().ok_or_else(no_row)?, 2)? {
                 Some(true) => return Ok(Some(configured)),
                 Some(false) if self.flushes || began.elapsed() < flush_wait => {}
-                // The role cannot see the standbys, or no other session commits.
-                seen => {
-                    let commits = if seen.is_some() { COMMITS_AFTER_TIMEOUT } else { u32::MAX };
-                    self.commits.store(commits, Ordering::Relaxed);
+                // No other session commits, so nothing flushes the record soon.
+                Some(false) => {
+                    self.commits.store(COMMITS_AFTER_TIMEOUT, Ordering::Relaxed);
+                    return Ok(None);
+                }
+                // The role cannot see the standbys, so this session commits from now on.
+                None => {
+                    self.commits.store(u32::MAX, Ordering::Relaxed);
                     return Ok(None);
                 }
             }
+
             if poll > QUICK_POLLS {
-                sleep(pause).await;
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                sleep(backoff.next_pause()).await;
             }
         }
         Ok(None)

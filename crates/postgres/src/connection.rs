@@ -5,17 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use journal::remote::Role;
 use tokio::time::timeout;
-use tokio_postgres::types::Type;
 use tokio_postgres::{Row, Statement};
 
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
 use crate::link::Link;
 use crate::query::{SqlResult, Value, change, query};
-use crate::statements::{self as sql, prepare};
-
-/// The text and the types of a statement.
-pub(crate) type Sql = (&'static str, &'static [Type]);
+use crate::statements::{self as sql, Sql, prepare};
 
 const READ: [Sql; 4] = [sql::READ, sql::HELD, sql::STATE, sql::TRIMMED];
 
@@ -42,6 +38,7 @@ const BACKGROUND: [Sql; 16] = [
 pub(crate) struct Connection {
     pub(crate) database: Arc<Database>,
     pub(crate) link: Link,
+    /// The prepared statements of the role, by their text.
     statements: Vec<(&'static str, Statement)>,
     pub(crate) append: Option<Statement>,
     pub(crate) last: Option<Statement>,
@@ -51,7 +48,8 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) async fn new(database: Arc<Database>, link: Link, role: Role) -> SqlResult<Self> {
-        let (mut append, mut last) = (None, None);
+        let mut append = None;
+        let mut last = None;
         let texts: &[Sql] = match role {
             Role::Append => {
                 append = Some(link.prepare_append().await?);
@@ -63,15 +61,16 @@ impl Connection {
             }
             Role::Background => &BACKGROUND,
         };
+
         let mut statements = Vec::with_capacity(texts.len());
-        for text in texts {
-            statements.push((text.0, prepare(&link.client(), *text).await?));
+        for sql in texts {
+            statements.push((sql.text, prepare(&link.client(), *sql).await?));
         }
         let is_broken = AtomicBool::new(false);
         Ok(Self { database, link, statements, append, last, is_broken })
     }
 
-    pub(crate) fn statement(&self, (text, _): Sql) -> SqlResult<&Statement> {
+    pub(crate) fn statement(&self, Sql { text, .. }: Sql) -> SqlResult<&Statement> {
         let found = self.statements.iter().find(|(known, _)| *known == text);
         found
             .map(|(_, statement)| statement)
@@ -84,13 +83,17 @@ impl Connection {
             && self.link.generation == self.database.generation()
     }
 
-    /// Marks the connection for replacement.
-    pub(crate) fn mark_broken(&self) {
+    /// Makes the client replace the connection.
+    pub(crate) fn set_broken(&self) {
         self.is_broken.store(true, Ordering::SeqCst);
     }
 
     /// Makes a result ambiguous if the server has sent a durability warning since the count was
     /// `warnings`.
+    ///
+    /// If its wait for the standbys is interrupted, a commit succeeds with a mere warning. With
+    /// several statements in flight it is not known which the warning concerns, so it counts
+    /// against all of them.
     pub(crate) fn validate<T>(&self, warnings: u64, answer: SqlResult<T>) -> SqlResult<T> {
         let answer = if self.link.warnings() == warnings {
             answer
@@ -99,11 +102,12 @@ impl Connection {
             let why = "the server warned that a write may not be on its standbys";
             Err(Failure::new(FailureKind::Ambiguous, why))
         };
+
         if let Err(failure) = &answer {
             self.database.note_failure(failure);
             // These leave the connection as it was.
             if !matches!(failure.kind, FailureKind::Failed | FailureKind::Duplicate | FailureKind::Full) {
-                self.mark_broken();
+                self.set_broken();
             }
         }
         answer
@@ -129,11 +133,14 @@ impl Connection {
         self.limited(changed).await
     }
 
+    /// Awaits and [validates](Self::validate) a result. After the deadline it is ambiguous, because
+    /// the statement is not cancelled.
     pub(crate) async fn limited<T>(
         &self,
         answer: impl Future<Output = SqlResult<T>>,
     ) -> SqlResult<T> {
-        let (warnings, deadline) = (self.link.warnings(), self.database.options.deadline);
+        let warnings = self.link.warnings();
+        let deadline = self.database.options.deadline;
         let answer = timeout(deadline, answer).await.unwrap_or_else(|_| {
             Err(Failure::new(FailureKind::Ambiguous, format!("no answer within {deadline:?}")))
         });

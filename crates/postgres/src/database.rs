@@ -71,6 +71,7 @@ pub(crate) struct Removal {
     pub(crate) first: AtomicU64,
     /// Slots below have been removed.
     pub(crate) cleared: AtomicU64,
+    /// The number of rows that were deleted since the last vacuum.
     pub(crate) removed: AtomicU64,
 }
 
@@ -118,15 +119,20 @@ impl Database {
 
     /// A connection to the primary.
     pub(crate) async fn connect(&self) -> SqlResult<Link> {
+        // Taken before connecting, so that a link is not spared by an invalidation that happens
+        // while it is opened.
         let generation = self.generation();
         let purpose = Purpose::Journal { unsafe_no_fsync: self.options.unsafe_no_fsync };
         let mut link = Link::open(&self.address, purpose).await?;
+
         if !self.direct.load(Ordering::Relaxed) {
             let other = Link::open(&self.address, purpose).await?;
             link.refuse_pooler(&other).await?;
             self.direct.store(true, Ordering::Relaxed);
         }
+
         link.generation = generation;
+
         // The lifetime goes first, so that a new server's guarantee is never taken for the old
         // one's.
         link.lifetime = self.record_lifetime(&link).await?;
@@ -146,6 +152,10 @@ impl Database {
     }
 
     /// Fails if appends may not go to the server of `link` yet.
+    ///
+    /// A promoted or restored server may lack entries that no member remembers. An append there
+    /// would give out their revisions again, so the member must first decide whether a new timeline
+    /// begins. A mere restart does not hold appends back.
     pub(crate) fn check_admitted(&self, link: &Link) -> SqlResult<()> {
         let history = |lifetime: Lifetime| (lifetime.tables, lifetime.timeline);
         match (*self.admitted.lock(), link.lifetime) {
@@ -225,6 +235,7 @@ impl Database {
         self.guarantee.lock().clone()
     }
 
+    /// The log's name, as the first parameter of most statements.
     pub(crate) fn text(&self) -> Value {
         Value::Text(Arc::clone(&self.log))
     }

@@ -4,9 +4,13 @@
 //! the expected entry, and the server runs them in order, so all predecessors of a slot precede it
 //! in the WAL.
 //!
-//! Reads are valid once a following barrier has returned. It proves that this server was the
-//! primary and that everything committed so far is on its standbys. That covers every row that was
-//! read, even one whose own wait for the standbys was interrupted.
+//! Reads are valid once a following barrier has returned (`barrier.rs`). It proves that this server
+//! could still commit, and that everything committed so far is on its standbys. That covers every
+//! row that was read, even one whose own wait for the standbys was interrupted.
+//!
+//! This is also how an append with an unknown outcome ends. Its retry finds the slot taken and
+//! writes nothing, so it has waited for no standby and proves nothing. The client then reads the
+//! slot, and it is the barrier of that read which makes the entry durable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join_all};
-use journal::remote::{BatchResult, Content, Created, EntryId, ReadBatch, State, Stored};
+use journal::remote::{BatchResult, Content, Created, KnownSlot, Occupant, ReadBatch, ReadRange, State, Stored};
 use journal::{JournalError, Nonce, Slot, Successor};
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -25,6 +29,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Dialect;
 use crate::query::{SqlResult, Value, column, nonce_of, query, slot_of};
 use crate::schema::kind;
+use crate::session::LastEntry;
 use crate::statements as sql;
 
 /// An append that took longer is read again: its slot may have been trimmed meanwhile.
@@ -33,7 +38,7 @@ const PROMPT: Duration = Duration::from_secs(1);
 /// The maximum number of slots in one read.
 const MAX_SLOTS: u64 = 4096;
 
-/// Sends an append now.
+/// Sends an append now. `before` is the nonce that the slot before must hold.
 pub(crate) fn append(
     connection: &Arc<Connection>,
     entry: Stored,
@@ -43,7 +48,9 @@ pub(crate) fn append(
         let why = Failure::new(FailureKind::Local, "the connection is not for appends");
         return async { Err(why) }.boxed();
     };
-    let (slot, length) = (entry.slot.0, entry.length() as u64);
+
+    let slot = entry.slot.0;
+    let length = entry.length() as u64;
     let kind = match entry.content {
         Content::Body => kind::BODY,
         Content::Chunks => kind::PARTS,
@@ -60,17 +67,23 @@ pub(crate) fn append(
         Value::from(slot - 1),
         before,
     ];
-    let (sent, warnings) = (Instant::now(), connection.link.warnings());
+
+    // The warnings are counted before the statement is sent, so that none about it is missed.
+    let sent = Instant::now();
+    let warnings = connection.link.warnings();
     let answer = connection.link.append(statement, values);
     let connection = Arc::clone(connection);
     async move {
         match connection.validate(warnings, answer.await) {
+            // The server was found unsafe meanwhile, so its success may not mean durability.
             Ok(_) if connection.link.generation != connection.database.generation() => {
                 let why = "the server's settings are no longer safe";
                 Err(Failure::new(FailureKind::Ambiguous, why))
             }
             Ok(1) if sent.elapsed() < PROMPT => Ok(Created::New),
+            // The slot is taken, the predecessor is another, or the response is late.
             Ok(_) => Ok(Created::Nothing),
+            // Without `ON CONFLICT`, which is not portable, a taken slot is an error.
             Err(failure) if failure.kind == FailureKind::Duplicate => Ok(Created::Nothing),
             // On other databases, a full disk does not prove that nothing was written.
             Err(failure)
@@ -84,25 +97,42 @@ pub(crate) fn append(
     .boxed()
 }
 
-/// Answers without a barrier if all requests only poll for entries after the last one, because
-/// an empty read may lag. The last entry is still compared with the member's.
+/// Answers without a barrier if all requests only poll for entries after the last one. That is safe
+/// because an empty result shows no row that might not be durable, and a read may lag.
+///
+/// The last entry is still compared with the member's, so an idle follower notices a loss too.
 async fn nothing_new(connection: &Connection, batch: &ReadBatch) -> Option<BatchResult> {
-    let (from, known) = (batch.reads.first()?.0, batch.known.last().copied());
-    let same = batch.reads.iter().all(|(other, _)| *other == from);
+    let from = batch.reads.first()?.from;
+    let known = batch.known.last().copied();
+
+    // A linearizable tail needs the barrier. And the query returns the nonce of the last row only,
+    // so that must be the slot of the known entry.
+    let same = batch.reads.iter().all(|read| read.from == from);
     if batch.tail || !same || known.is_some_and(|known| known.slot.next() != from) {
         return None;
     }
+
+    // If the log ends anywhere else, or the query fails, the full read finds out why.
     let last = connection.link.last_entry(connection.last.as_ref(), connection.database.text());
-    let (slot, nonce) = last.await.ok()??;
-    (Slot(slot).next() == from).then(|| BatchResult {
-        state: State { first: Slot(slot), tail: from, successor: None },
+    let LastEntry { slot, nonce } = last.await.ok()??;
+    if slot.next() != from {
+        return None;
+    }
+
+    // The true first slot was not read. Naming the last one keeps it from counting as trimmed,
+    // which would skip its comparison.
+    Some(BatchResult {
+        state: State { first: slot, tail: from, successor: None },
         reads: batch.reads.iter().map(|_| Ok(Vec::new())).collect(),
         slots: Vec::new(),
-        known: known.map(|known| (known, Some(nonce))).into_iter().collect(),
+        known: known.map(|known| KnownSlot { known, stored: Some(nonce) }).into_iter().collect(),
     })
 }
 
-/// Sends everything at once, the barrier last.
+/// Sends all statements of a batch at once, and uses no result before the barrier has returned.
+///
+/// [`query`] sends a statement when it is called, and the server runs them in that order: entries,
+/// slots, the tail with the known entry, the first slot, the barrier.
 pub(crate) async fn read_batch(
     connection: &Connection,
     batch: ReadBatch,
@@ -110,43 +140,58 @@ pub(crate) async fn read_batch(
     if let Some(result) = nothing_new(connection, &batch).await {
         return Ok(result);
     }
-    let (began, warnings, client) =
-        (Instant::now(), connection.link.warnings(), || connection.link.client());
+
+    let began = Instant::now();
+    let warnings = connection.link.warnings();
+    let client = || connection.link.client();
     let log = || connection.database.text();
-    let (mut reads, mut slots) = (Vec::new(), Vec::new());
-    for (from, limit) in &batch.reads {
+
+    let mut reads = Vec::new();
+    for ReadRange { from, limit } in &batch.reads {
         let end = Value::from(from.0.saturating_add(MAX_SLOTS));
         let before = Value::from(from.0.saturating_sub(1));
         let values = [log(), from.0.into(), end, Value::from(*limit as u64), before];
         reads.push(query(client(), connection.statement(sql::READ)?, values));
     }
+    let mut slots = Vec::new();
     for slot in &batch.slots {
         slots.push(query(client(), connection.statement(sql::HELD)?, [log(), slot.0.into()]));
     }
-    // A slot is only created after its predecessor, so one known entry vouches for all earlier
-    // ones.
-    let known = batch.known.last().copied().unwrap_or_default();
-    let end = query(client(), connection.statement(sql::STATE)?, [log(), known.slot.0.into()]);
-    // Read after the rows, so that it reflects any trim that removed some of them.
+
+    // A slot is only created after its predecessor, in one statement, so the newest known entry
+    // vouches for all earlier ones.
+    let known = batch.known.last().copied();
+    let known_slot = known.unwrap_or_default().slot;
+    let end = query(client(), connection.statement(sql::STATE)?, [log(), known_slot.0.into()]);
+
+    // Read after the rows, so that it reflects any trim that removed some of them. Otherwise a
+    // trimmed entry would look lost.
     let trimmed = query(client(), connection.statement(sql::TRIMMED)?, [log()]);
+
+    // The barrier comes last, because it covers only what was read before it.
     let barrier = connection.link.barrier();
     let answers = async move {
-        let (reads, slots) = (try_join_all(reads).await?, try_join_all(slots).await?);
-        let (end, trimmed) = (end.await?, trimmed.await?);
+        let reads = try_join_all(reads).await?;
+        let slots = try_join_all(slots).await?;
+        let end = end.await?;
+        let trimmed = trimmed.await?;
         barrier.await?;
         SqlResult::Ok((reads, slots, end, trimmed))
     };
+
+    // A barrier whose own wait was interrupted succeeds with a warning, and proves nothing.
     let (reads, slots, end, trimmed) = connection.validate(warnings, answers.await)?;
     connection.database.stats.barrier.record(began.elapsed());
     if connection.link.is_reconfigured() {
         connection.database.reconfigured.notify_one();
     }
-    let found = |mark: EntryId| SqlResult::Ok((mark, optional_nonce(&end, 3)?));
+
+    let known_slot = |known| SqlResult::Ok(KnownSlot { known, stored: optional_nonce(&end, 3)? });
     Ok(BatchResult {
         state: state(&end, &trimmed)?,
         reads: reads.into_iter().map(|rows: Vec<Row>| read_entries(connection, &rows)).collect(),
-        slots: slots.iter().map(|rows| held(rows)).collect::<SqlResult<_>>()?,
-        known: batch.known.last().copied().map(found).transpose()?.into_iter().collect(),
+        slots: slots.iter().map(|rows| occupant(rows)).collect::<SqlResult<_>>()?,
+        known: known.map(known_slot).transpose()?.into_iter().collect(),
     })
 }
 
@@ -154,18 +199,22 @@ fn read_entries(connection: &Connection, rows: &[Row]) -> Result<Vec<Stored>, Jo
     rows.iter().map(|row| read_entry(connection, row)).collect()
 }
 
+/// Decodes a row of [`sql::READ`], and verifies its checksum.
 fn read_entry(connection: &Connection, row: &Row) -> Result<Stored, JournalError> {
-    let fields = || -> SqlResult<_> {
-        let (slot, nonce, kind) = (slot_of(row, 0)?, nonce_of(row, 1)?, column::<i64>(row, 2)?);
-        Ok((slot, nonce, kind, column::<i64>(row, 3)?, column::<&[u8]>(row, 4)?))
-    };
-    let (slot, nonce, kind, sum, bytes) = fields().map_err(Failure::into_journal)?;
+    let slot = slot_of(row, 0).map_err(Failure::into_journal)?;
+    let nonce = nonce_of(row, 1).map_err(Failure::into_journal)?;
+    let kind: i64 = column(row, 2).map_err(Failure::into_journal)?;
+    let sum: i64 = column(row, 3).map_err(Failure::into_journal)?;
+    let bytes: &[u8] = column(row, 4).map_err(Failure::into_journal)?;
+
     let log = &connection.database.log;
     if sum != i64::from(checksum(slot, nonce, kind, bytes)) {
         return Err(JournalError::Damaged(format!(
-            "log {log:?} in the database: the checksum of slot {slot} is wrong; restore the database"
+            "log {log:?} in the database: the checksum of slot {slot} is wrong; restore the \
+             database"
         )));
     }
+
     let content = match kind {
         kind::BODY => Content::Body,
         kind::PARTS => Content::Chunks,
@@ -179,6 +228,7 @@ fn read_entry(connection: &Connection, row: &Row) -> Result<Stored, JournalError
     Ok(Stored { slot: Slot(slot), nonce, content, bytes: Bytes::copy_from_slice(bytes) })
 }
 
+/// The bounds of the log, from the rows of [`sql::STATE`] and [`sql::TRIMMED`].
 fn state(end: &[Row], trimmed: &[Row]) -> SqlResult<State> {
     let lost = || Failure::new(FailureKind::Schema, "the log is no longer in the database");
     let last = end.first().ok_or_else(lost)?;
@@ -196,8 +246,9 @@ fn optional_nonce(rows: &[Row], at: usize) -> SqlResult<Option<Nonce>> {
     Ok(bytes.map(|bytes| Nonce(bytes.try_into().map_or(0, u128::from_le_bytes))))
 }
 
-fn held(rows: &[Row]) -> SqlResult<Option<(Nonce, Content)>> {
+/// Decodes the result of [`sql::HELD`].
+fn occupant(rows: &[Row]) -> SqlResult<Option<Occupant>> {
     let Some(row) = rows.first() else { return Ok(None) };
     let content = if column::<i64>(row, 1)? == kind::END { Content::End } else { Content::Body };
-    Ok(Some((nonce_of(row, 0)?, content)))
+    Ok(Some(Occupant { nonce: nonce_of(row, 0)?, content }))
 }

@@ -51,7 +51,8 @@ impl PostgresJournal {
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options)?);
         let link = connect_with_retry(&database).await?;
-        let (log, cluster) = (&database.options.log, &database.options.cluster);
+        
+        let Options { log, cluster, .. } = &database.options;
         let limit = database.options.open_timeout.max(database.options.deadline);
         let connection = link.client();
         let prepared = timeout(limit, schema::prepare(&connection, link.dialect, log, cluster));
@@ -61,6 +62,7 @@ impl PostgresJournal {
         })??;
         // The first connection of a new database has found no tables.
         database.record_lifetime(&link).await?;
+
         let options = journal::remote::Options {
             deadline: database.options.deadline,
             appends_from: database.options.appends_from.clone(),
@@ -72,6 +74,7 @@ impl PostgresJournal {
             Client::open(Arc::<PostgresBackend>::clone(&backend), stats, options).await.map_err(
                 |error| Failure::new(FailureKind::Unreachable, format!("the log cannot be read: {error}")),
             )?;
+
         let monitor = backend.monitor_settings();
         let monitor =
             database.options.failure.guard_task("the check of PostgreSQL's settings", monitor);

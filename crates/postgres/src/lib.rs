@@ -3,6 +3,17 @@
 //! The shared client in `journal::remote` does everything that is not specific to PostgreSQL;
 //! `backend` implements its primitives. Statements are never cancelled; an unresponsive
 //! connection is dropped.
+//!
+//! What the journal's promises rest on, in the order in which to read it:
+//!
+//! * `entries` appends and reads, with the SQL of `statements`.
+//! * `barrier` explains why a read returns only what is durable.
+//! * `session` keeps the server's settings, or a pooler, from weakening either.
+//! * `guarantee` finds out what "durable" means on this server, and `lifetime` whether it is still
+//!   the same server.
+//!
+//! A `Link` is a socket with a session, a `Connection` adds the prepared statements of one role,
+//! and the `Database` is what all connections of a journal share.
 
 mod address;
 mod backend;

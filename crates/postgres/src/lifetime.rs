@@ -1,5 +1,19 @@
 //! Asks a server what tells its present life from earlier ones: a restore, a promotion or a restart
 //! changes the answer.
+//!
+//! The check for lost entries needs a member that remembers one. If all such members died with the
+//! database, nothing contradicts the shortened log, and its revisions would be given out again. The
+//! [`Lifetime`] is the remaining evidence that a loss *may* have happened:
+//!
+//! | what has happened | what changes |
+//! |---|---|
+//! | a dump was restored, or the tables were copied elsewhere | `tables` |
+//! | a standby was promoted, or a backup recovered to a point in time | `timeline` |
+//! | a restart, also one on files that were put back from a snapshot | `started` |
+//!
+//! Every new connection asks before it is used (`Database::connect`). This crate only reports the answer, and holds appends back from a
+//! server that the member has not admitted yet. The crate `engine` decides what follows from it
+//! (`incarnation.rs`, `commit/gate.rs`).
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
@@ -29,7 +43,7 @@ pub struct Lifetime {
     pub started: u64,
 }
 
-/// `None` while the journal's tables do not exist.
+/// Asks the server for its lifetime; `None` while the journal's tables do not exist.
 pub(crate) async fn of(client: &Client) -> Result<Option<Lifetime>, Failure> {
     // Sent together, they take one round trip. Each is a transaction of its own, so one may fail
     // alone.

@@ -1,5 +1,8 @@
 //! Opens, validates and drives one connection. Statements are never cancelled: dropping a link
 //! closes its socket and lets the server finish them.
+//!
+//! Cancelling would not undo a commit that waits for the standbys. PostgreSQL would end the wait,
+//! make the row visible, and report success with a warning.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -11,7 +14,6 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use futures::stream::{FuturesUnordered, StreamExt};
-use journal::Nonce;
 use rand::seq::SliceRandom;
 use tokio::task::JoinHandle;
 use tokio_postgres::error::DbError;
@@ -27,7 +29,7 @@ use crate::password::PasswordEnvironment;
 pub(crate) use crate::query::SqlResult;
 use crate::query::{Value, change};
 use crate::schema;
-use crate::session::Session;
+use crate::session::{LastEntry, Session};
 use crate::statements::{self as sql, prepare, prepare_append};
 use crate::tls::Tls;
 
@@ -57,7 +59,9 @@ pub(crate) enum Purpose {
 /// A connection to the primary.
 pub(crate) struct Link {
     client: Arc<Client>,
+    /// See [`Self::warnings`].
     warnings: Arc<AtomicU64>,
+    /// The task that reads and writes the socket.
     driver: JoinHandle<()>,
     /// None where the server is not PostgreSQL itself.
     session: Option<Session>,
@@ -191,10 +195,11 @@ impl Link {
             );
             return Err(Failure::new(FailureKind::Unreachable, why));
         }
+
         if server.dialect == Dialect::Postgres {
+            // Checked on every connection, because a restore creates the indexes last.
             schema::check_indexes(&self.client).await?;
-            let (timeouts, durability) = (&address.timeouts, address.durability);
-            let session = Session::set_up(&self.client, &server, timeouts, durability).await?;
+            let session = Session::set_up(&self.client, &server, &address.timeouts, address.durability).await?;
             self.session = Some(session);
         }
         self.dialect = server.dialect;
@@ -236,6 +241,8 @@ impl Link {
     ) -> BoxFuture<'static, SqlResult<u64>> {
         let appended = change(self.client(), statement, values);
         let Some(session) = &self.session else { return appended };
+
+        // The check is sent right behind the append, so it costs no round trip of its own.
         let kept = session.confirm_standby(&self.client);
         async move {
             let rows = appended.await?;
@@ -246,7 +253,8 @@ impl Link {
     }
 
     /// Sends a barrier now. When it comes back, everything that was asked on this link before is as
-    /// durable as an acknowledged write, and was answered by the primary.
+    /// durable as an acknowledged write, and was answered by a server that could still commit. A
+    /// compatible database needs none, because its plain reads are linearizable.
     pub(crate) fn barrier(&self) -> BoxFuture<'static, SqlResult<()>> {
         match &self.session {
             Some(session) => session.barrier(&self.client),
@@ -267,7 +275,7 @@ impl Link {
         &self,
         last: Option<&Statement>,
         log: Value,
-    ) -> SqlResult<Option<(u64, Nonce)>> {
+    ) -> SqlResult<Option<LastEntry>> {
         match self.session.as_ref().zip(last) {
             Some((session, last)) => session.last_entry(&self.client, last, log).await,
             None => Ok(None),

@@ -106,7 +106,9 @@ pub(crate) fn nonce_of(row: &Row, at: usize) -> SqlResult<Nonce> {
     Ok(Nonce(bytes.try_into().map_or(0, u128::from_le_bytes)))
 }
 
-/// Polls a future once, so that statements reach the server in the order of the calls.
+/// Polls a future once, so that statements reach the server in the order of the calls. The library
+/// queues a prepared statement at its first poll, and the barrier and pipelined appends depend on
+/// that order. The caller's own poll registers the real waker.
 pub(crate) fn launch<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> BoxFuture<'static, T> {

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use journal::Nonce;
-use journal::remote::{Key, Note, Owner, Record};
+use journal::remote::{Key, Note, Owner, Record, RecordKind};
 use tokio_postgres::Row;
 
 use crate::connection::Connection;
@@ -13,7 +13,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::query::{SqlResult, Value, column, nonce_of, slot_of};
 use crate::statements as sql;
 
-/// The value of `parts` that marks an upload.
+/// The value of `parts` in the record of an upload. Objects and uploads share one table.
 const UPLOAD: i64 = -1;
 
 fn now() -> i64 {
@@ -37,6 +37,7 @@ fn read(row: &Row) -> SqlResult<Record> {
     let (size, chunks) = (slot_of(row, 3)?, column::<i64>(row, 4)?);
     if chunks == UPLOAD {
         let (key, touched) = (Key::Upload(upload), u64::try_from(started).unwrap_or(0));
+        // The time serves as the version: a replace succeeds only while it is unchanged.
         let version = Some(started.to_string());
         return Ok(Record { key, upload, note: Note::Upload { touched }, version });
     }
@@ -132,9 +133,10 @@ pub(crate) async fn record(connection: &Connection, key: Key) -> SqlResult<Optio
     rows.first().map(read).transpose()
 }
 
-pub(crate) async fn records(connection: &Connection, uploads: bool) -> SqlResult<Vec<Record>> {
+pub(crate) async fn records(connection: &Connection, kind: RecordKind) -> SqlResult<Vec<Record>> {
     let rows = connection.query(sql::OBJECTS, [connection.database.text()]).await?;
     let records = rows.iter().map(read).collect::<SqlResult<Vec<_>>>()?;
+    let uploads = kind == RecordKind::Upload;
     let wanted = |record: &Record| matches!(record.key, Key::Upload(_)) == uploads;
     Ok(records.into_iter().filter(wanted).collect())
 }

@@ -21,7 +21,7 @@ const VACUUM_AFTER: u64 = 5000;
 /// How long a vacuum may take.
 const VACUUM_DEADLINE: Duration = Duration::from_secs(600);
 
-/// Marks the slots before `first` as trimmed.
+/// Lets the log begin at `first`. Only what the database has recorded as trimmed is deleted later.
 pub(crate) async fn trim(connection: &Connection, first: u64) -> SqlResult<()> {
     // A repeated request may reach a promoted standby that lacks these slots. No member could start
     // on a log that begins after its end.
@@ -41,12 +41,16 @@ pub(crate) async fn remove(connection: &Connection) -> SqlResult<bool> {
     {
         return Ok(true);
     }
+
     let removed = removal.removed.load(Ordering::Relaxed);
     if removed >= VACUUM_AFTER {
         match vacuum(connection).await {
             Ok(()) => drop(removal.removed.fetch_sub(removed, Ordering::Relaxed)),
             Err(why) => {
-                tracing::warn!(%why, "cannot vacuum the journal's tables, the next trim tries again");
+                tracing::warn!(
+                    %why,
+                    "cannot vacuum the journal's tables, the next trim tries again"
+                );
             }
         }
     }
@@ -102,6 +106,6 @@ async fn vacuum(connection: &Connection) -> SqlResult<()> {
         return Ok(done?);
     }
     // The vacuum may still be running and would block the next statement.
-    connection.mark_broken();
+    connection.set_broken();
     Err(Failure::new(FailureKind::Ambiguous, format!("not done within {VACUUM_DEADLINE:?}")))
 }

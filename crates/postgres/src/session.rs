@@ -1,4 +1,14 @@
-//! Sets up a PostgreSQL session and verifies that later statements still run in it.
+//! Sets up a PostgreSQL session, and verifies that later statements still run in it.
+//!
+//! "The statement succeeded" means "the write is on the standbys" only under conditions that the
+//! server does not keep by itself:
+//!
+//! * The session must commit synchronously, and no timeout may end its wait for the standbys. The
+//!   defaults of a role or a database can say otherwise, so [`settings`] overrides them.
+//! * Statements must run in the session that has those settings. A pooler may move them, so the
+//!   session has a random [`Identity`], which appends and barriers check.
+//! * The standbys must still be configured. Removing them releases all waiting commits without a
+//!   warning, which `durability=standby` must not accept: see [`Session::confirm_standby`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,14 +16,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use journal::Nonce;
+use journal::{Nonce, Slot};
 use parking_lot::Mutex;
 use rand::Rng;
 use tokio::time::Instant;
 use tokio_postgres::{Client, Statement};
 
 use crate::address::Timeouts;
-use crate::barrier::{Barrier, Identity};
+use crate::barrier::{Barrier, Identity, Passed};
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::{Durability, Server};
 use crate::query::{SqlResult, Value, column, nonce_of, query};
@@ -23,37 +33,47 @@ use crate::statements::{self as sql, prepare};
 /// The maximum interval between full barriers on an idle log.
 const MAX_BARRIER_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The session of one connection.
+/// The last row of a log.
+pub(crate) struct LastEntry {
+    pub(crate) slot: Slot,
+    pub(crate) nonce: Nonce,
+}
+
+/// The session of one connection. Clones share its state.
 #[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) identity: Identity,
+    /// `None` if the server lacks the function that writes one.
     barrier: Option<Barrier>,
     /// With `durability=standby`, runs after each append and barrier.
     check: Option<Statement>,
     /// When the session read the server's configuration files last, as far as known.
     configured: Arc<Mutex<String>>,
+    /// Set when `configured` changes, until [`Self::take_reconfigured`] is called.
     changed: Arc<AtomicBool>,
     /// The time at which the last barrier returned.
     last_barrier: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Session {
+    /// Gives a new session its identity and its settings, and prepares its barrier.
     pub(crate) async fn set_up(
         client: &Client,
         server: &Server,
         timeouts: &Timeouts,
         durability: Durability,
     ) -> SqlResult<Self> {
-        let mark = format!("{:032x}", rand::rng().random::<u128>());
-        client.batch_execute(&settings(&mark, timeouts)).await?;
+        let identity = format!("{:032x}", rand::rng().random::<u128>());
+        client.batch_execute(&settings(&identity, timeouts)).await?;
         requirements::check(client, server.version).await?;
         hide_values(client).await;
+
         let check = match durability {
             Durability::Standby => Some(prepare(client, sql::CONFIGURED).await?),
             _ => None,
         };
         Ok(Self {
-            identity: Identity(mark.into()),
+            identity: Identity(identity.into()),
             barrier: Barrier::prepare(client, server).await?,
             check,
             configured: Arc::new(Mutex::new(server.configured.clone())),
@@ -80,17 +100,25 @@ impl Session {
         let Some(barrier) = &self.barrier else { return ready(Ok(())).boxed() };
         let before = self.configured.lock().clone();
         let passed = barrier.pass(client, &self.identity);
-        let (session, client) = (self.clone(), Arc::clone(client));
+        let session = self.clone();
+        let client = Arc::clone(client);
         async move {
-            let (now, by_commit) = passed.await?;
-            let same = before == now;
-            session.note_configuration(now);
-            if session.check.is_some() && !same {
+            let Passed { configured, by_commit } = passed.await?;
+
+            // The standbys were checked under the old configuration. Under a new one, the barrier
+            // may have passed only because it no longer waits for any.
+            let is_same = before == configured;
+            session.note_configuration(configured);
+            if session.check.is_some() && !is_same {
                 return Err(changed());
             }
+
+            // A commit reports the configuration from before its wait, so it cannot show a reload
+            // that has ended the wait. A polled record reports the one under which it passed.
             if by_commit {
                 session.confirm_standby(&client).await?;
             }
+
             *session.last_barrier.lock() = Some(Instant::now());
             Ok(())
         }
@@ -99,35 +127,48 @@ impl Session {
 
     /// With `durability=standby`, checks that commits so far have waited for a standby. Removing
     /// the standby from the configuration silently releases waiting commits, but the session
-    /// reloads the configuration before its next statement.
+    /// reloads the configuration before its next statement. So an unchanged load time in a
+    /// statement *after* the commit rules that out. The statement is sent now.
     pub(crate) fn confirm_standby(
         &self,
         client: &Arc<Client>,
     ) -> BoxFuture<'static, SqlResult<()>> {
         let Some(check) = &self.check else { return ready(Ok(())).boxed() };
-        let (identity, before) = (self.identity.clone(), self.configured.lock().clone());
+        let identity = self.identity.clone();
+        let before = self.configured.lock().clone();
         let asked = query(Arc::clone(client), check, []);
-        async move { if identity.check(&asked.await?)? == before { Ok(()) } else { Err(changed()) } }.boxed()
+        async move {
+            let now = identity.check(&asked.await?)?;
+            if now == before { Ok(()) } else { Err(changed()) }
+        }
+        .boxed()
     }
 
-    /// Returns the slot and nonce of the last entry, by [`sql::LAST`], for polls that may lag.
-    /// Returns `None` if a barrier is due, the log is sealed, or commits are waiting for a standby.
+    /// Returns the last entry without a barrier, for polls that may lag. The row need not be
+    /// durable, so it may only be compared, never applied.
+    ///
+    /// Returns `None` if the caller must read with a barrier: one is due, the configuration has
+    /// changed, the log is sealed, or commits are waiting for a standby.
     pub(crate) async fn last_entry(
         &self,
         client: &Arc<Client>,
         last: &Statement,
         log: Value,
-    ) -> SqlResult<Option<(u64, Nonce)>> {
+    ) -> SqlResult<Option<LastEntry>> {
+        // A former primary would answer "nothing new" for ever. A barrier now and then exposes it.
         if self.last_barrier.lock().is_none_or(|at| at.elapsed() > MAX_BARRIER_INTERVAL) {
             return Ok(None);
         }
+
         let rows = query(Arc::clone(client), last, [log]).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         if self.identity.check(&rows)? != *self.configured.lock() {
             return Ok(None);
         }
+
         let slot = column::<Option<i64>>(row, 2)?.and_then(|slot| u64::try_from(slot).ok());
-        slot.map(|slot| Ok((slot, nonce_of(row, 3)?))).transpose()
+        let Some(slot) = slot else { return Ok(None) };
+        Ok(Some(LastEntry { slot: Slot(slot), nonce: nonce_of(row, 3)? }))
     }
 
     /// Refuses a server that runs this session's statements elsewhere.
@@ -138,17 +179,28 @@ impl Session {
 }
 
 fn changed() -> Failure {
-    let why = "the server's configuration was read again meanwhile, and commits may not have waited for a standby";
+    let why = "the server's configuration was read again meanwhile, and commits may not have \
+               waited for a standby";
     Failure::new(FailureKind::Ambiguous, why)
 }
 
-/// Returns SQL that applies the settings that this server version has. They prevent weaker commits,
-/// interrupted waits for standbys, suppressed warnings, sequential scans and orphaned sessions.
-fn settings(mark: &str, timeouts: &Timeouts) -> String {
+/// Returns SQL that sets the session's identity, and those of these settings that the server has:
+///
+/// * `synchronous_commit`: a commit waits until the standbys have flushed it, or applied it if the
+///   operator asks for that.
+/// * The timeouts: none may interrupt a wait for the standbys, or end the session.
+/// * `client_min_messages`: the warning about an interrupted wait must reach the client.
+/// * `default_transaction_isolation`: a slot that another member takes meanwhile is then a plain
+///   conflict, not a serialization failure.
+/// * `enable_seqscan` and `jit`: every statement is a short look-up in an index.
+/// * `log_parameter_max_length_on_error`: keys and values stay out of error messages.
+/// * The keepalives: the server ends the session of a member that has vanished.
+fn settings(identity: &str, timeouts: &Timeouts) -> String {
     let idle = timeouts.idle.as_secs();
-    let (interval, count) = (timeouts.interval.as_secs(), timeouts.count);
+    let interval = timeouts.interval.as_secs();
+    let count = timeouts.count;
     format!(
-        "SELECT set_config('meridian.session', '{mark}', false); \
+        "SELECT set_config('meridian.session', '{identity}', false); \
          SELECT set_config(name, value, false) FROM (VALUES \
          ('client_min_messages', 'warning'), ('statement_timeout', '0'), ('lock_timeout', '0'), \
          ('idle_session_timeout', '0'), ('transaction_timeout', '0'), \
@@ -157,7 +209,8 @@ fn settings(mark: &str, timeouts: &Timeouts) -> String {
          ('enable_seqscan', 'off'), ('jit', 'off'), ('log_parameter_max_length_on_error', '0'), \
          ('tcp_keepalives_idle', '{idle}'), ('tcp_keepalives_interval', '{interval}'), \
          ('tcp_keepalives_count', '{count}'), ('synchronous_commit', \
-         CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END)\
+         CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' \
+         ELSE 'on' END)\
          ) AS wanted (name, value) JOIN pg_settings USING (name)"
     )
 }
@@ -165,7 +218,9 @@ fn settings(mark: &str, timeouts: &Timeouts) -> String {
 /// Keeps statement parameters, which hold the cluster's keys and values, out of the server's log.
 /// If the role may not, logs the remedy once, and once more if the server does log them.
 pub(crate) async fn hide_values(client: &Client) {
-    static LOGGED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
+    static WARNED: AtomicBool = AtomicBool::new(false);
+    static INFORMED: AtomicBool = AtomicBool::new(false);
+
     let Ok(rows) = client.query_typed(sql::LOGS_VALUES, &[]).await else { return };
     for row in rows {
         let (Ok(name), Ok(logs)) = (row.try_get::<_, String>(0), row.try_get::<_, bool>(1)) else {
@@ -173,9 +228,11 @@ pub(crate) async fn hide_values(client: &Client) {
         };
         let hidden = if name == "pgaudit.log_parameter" { "off" } else { "0" };
         let set = client.batch_execute(&format!("SET {name} = {hidden}")).await;
-        if set.is_ok() || LOGGED[usize::from(logs)].swap(true, Ordering::Relaxed) {
+        let reported = if logs { &WARNED } else { &INFORMED };
+        if set.is_ok() || reported.swap(true, Ordering::Relaxed) {
             continue;
         }
+
         let role = row.try_get::<_, String>(2).unwrap_or_default();
         let remedy = format!("ALTER ROLE {role} SET {name} = {hidden}");
         if logs {
