@@ -24,7 +24,7 @@ pub const REPLACED: &str = "replaced";
 const MAGIC: &str = "meridian: this object is kept in an archive\n";
 /// The maximum size of a pointer.
 const MAX_POINTER: u64 = 1 << 10;
-/// The suffix of the marker for an upload in progress.
+/// The suffix of the object that announces an upload in progress.
 const PENDING: &str = ".pending";
 /// An upload of this age was interrupted.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
@@ -122,7 +122,7 @@ impl Archive {
 
     async fn write(&self, name: &str, pieces: Pieces) -> Result<(), JournalError> {
         let is_inline = INLINE.iter().any(|prefix| name.starts_with(prefix));
-        let place = self.place.as_ref().filter(|_| !is_inline);
+        let place = if is_inline { None } else { self.place.as_ref() };
         let Some(place) = place else { return self.list.put(name, pieces).await };
         let taken = self.list.list().await?.iter().any(|object| object.name == name);
         if taken {
@@ -150,7 +150,7 @@ impl Archive {
         listed
     }
 
-    /// Removes interrupted uploads, but only those with a marker: other clusters may use the
+    /// Removes interrupted uploads, but only those that were announced: other clusters may use the
     /// folder.
     async fn sweep(&self, place: &External, pointers: &[Pointer]) -> Result<(), JournalError> {
         let oldest = now().saturating_sub(ABANDONED_AFTER);
@@ -253,7 +253,8 @@ impl Pointer {
         let text = std::str::from_utf8(bytes).ok()?.strip_prefix(MAGIC)?;
         let (numbers, name) = text.split_once('\n')?;
         let (size, sum) = numbers.split_once(' ')?;
-        let (size, sum) = (size.parse().ok()?, u32::from_str_radix(sum, 16).ok()?);
+        let size = size.parse().ok()?;
+        let sum = u32::from_str_radix(sum, 16).ok()?;
         Some(Self { name: name.to_owned(), size, sum })
     }
 }

@@ -163,17 +163,16 @@ impl<J: Journal> Faulty<J> {
         }
     }
 
-    /// Decides if a call other than an append fails, before or after taking effect, and how long it
-    /// stalls.
-    fn draw_failure(&self) -> (Option<When>, u32) {
+    /// Decides what goes wrong with a call other than an append.
+    fn draw_failure(&self) -> CallFault {
         let mut plan = self.plan.lock();
-        let Some(odds) = plan.odds else { return (None, 0) };
+        let Some(odds) = plan.odds else { return CallFault { fails: None, stall: 0 } };
         let stall = plan.random.below(odds.stall + 1);
         if plan.random.below(1000) >= odds.other {
-            return (None, stall);
+            return CallFault { fails: None, stall };
         }
         let when = if plan.random.below(2) == 0 { When::Before } else { When::After };
-        (Some(when), stall)
+        CallFault { fails: Some(when), stall }
     }
 
     async fn with_faults<T>(
@@ -181,7 +180,7 @@ impl<J: Journal> Faulty<J> {
         run: impl Future<Output = Result<T, JournalError>> + Send,
     ) -> Result<T, JournalError> {
         self.tick();
-        let (fails, stall) = self.draw_failure();
+        let CallFault { fails, stall } = self.draw_failure();
         Stall(stall).await;
         if fails == Some(When::Before) {
             return Err(injected());
@@ -189,6 +188,14 @@ impl<J: Journal> Faulty<J> {
         let result = run.await;
         if fails == Some(When::After) { Err(injected()) } else { result }
     }
+}
+
+/// What goes wrong with one call.
+struct CallFault {
+    /// Whether it fails, before or after taking effect.
+    fails: Option<When>,
+    /// How long it stalls first.
+    stall: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

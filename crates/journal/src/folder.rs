@@ -231,7 +231,9 @@ impl FileReader {
         let mut file = File::open(path)?;
         let whole = file.metadata()?.len();
         let left = whole.checked_sub(TRAILER).ok_or(ErrorKind::InvalidData)?;
-        let (mut length, mut sum, mut magic) = ([0; 8], [0; 4], [0; 4]);
+        let mut length = [0; 8];
+        let mut sum = [0; 4];
+        let mut magic = [0; 4];
         file.seek(SeekFrom::Start(left))?;
         file.read_exact(&mut length)?;
         file.read_exact(&mut sum)?;

@@ -77,7 +77,8 @@ impl Log {
 
     fn append(&mut self, request: AppendRequest) {
         let AppendRequest { record, known, reply } = request;
-        let (slot, nonce) = (record.slot, record.nonce);
+        let slot = record.slot;
+        let nonce = record.nonce;
         let outcome = if let Err(error) = self.check(&known) {
             Append::Unknown(error)
         } else if slot == Slot(0) {

@@ -7,7 +7,8 @@
 //!
 //! ```text
 //! byte   size
-//! 0      4      CRC-32C of: the log id (16 bytes), then this frame from byte 4 to its end, padding included
+//! 0      4      CRC-32C of: the log id (16 bytes), then this frame from byte 4 to its end,
+//!               padding included
 //! 4      4      length of the body, at most 64 MiB
 //! 8      8      slot
 //! 16     8      durable: every slot up to this one had been synced when the frame was written
@@ -38,6 +39,7 @@ pub(crate) const HEADER_BYTES: usize = 48;
 /// The longest body a frame may carry.
 pub(crate) const MAX_BODY: usize = 64 << 20;
 
+/// What a frame is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameKind {
     /// The entry of a slot.
@@ -67,6 +69,7 @@ impl FrameKind {
     }
 }
 
+/// The fields of a frame before its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
     pub(crate) kind: FrameKind,
@@ -175,7 +178,8 @@ impl<'a> FrameReader<'a> {
 
     /// Parses the frame at `offset` and verifies its checksum.
     pub(crate) fn frame(&mut self, offset: u64) -> io::Result<Found> {
-        let (seed, end) = (self.seed, self.end);
+        let seed = self.seed;
+        let end = self.end;
         let header = self.get(offset, HEADER_BYTES)?;
         if header.iter().all(|byte| *byte == 0) {
             return Ok(Found::Empty);
@@ -183,10 +187,14 @@ impl<'a> FrameReader<'a> {
         if header.len() < HEADER_BYTES {
             return Ok(Found::Invalid);
         }
+
+        // The length is not verified yet, so it must not lead beyond the end.
         let Some(parsed) = FrameHeader::parse(header) else { return Ok(Found::Invalid) };
         if offset + parsed.frame_bytes() > end {
             return Ok(Found::Invalid);
         }
+
+        // A header can reach the disk without its body. Only the checksum shows a whole frame.
         let frame = self.get(offset, parsed.frame_bytes() as usize)?;
         let is_valid = u32_at(frame, 0) == crc32c::crc32c_append(seed, &frame[4..]);
         Ok(if is_valid { Found::Frame(parsed) } else { Found::Invalid })

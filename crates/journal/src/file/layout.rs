@@ -20,6 +20,13 @@ const READ_CHUNK: usize = 64 << 10;
 /// The newest segments, which most reads need, stay open.
 const OPEN_SEGMENTS: usize = 4;
 
+/// The end of a sealed log.
+pub(crate) struct Seal {
+    /// The tail, which stays free for ever.
+    pub(crate) slot: Slot,
+    pub(crate) successor: Successor,
+}
+
 /// The segments and how far they are durable.
 pub(crate) struct Layout {
     /// In slot order, without gaps; the last one is being written.
@@ -105,6 +112,8 @@ pub(crate) fn read(
             }
             layout.locate(collector.next)?
         };
+
+        // The file is read without the lock, so a long read never delays the writer.
         match collector.collect(&range) {
             Ok(true) => {}
             Ok(false) => return Ok(collector.records),
@@ -132,6 +141,7 @@ impl RecordCollector {
         while offset < range.end {
             let header = match reader.frame(offset).map_err(|error| range.failed(offset, &error))? {
                 Found::Frame(header) => header,
+                // The range has only synced frames, so this cannot be a torn tail.
                 Found::Empty | Found::Invalid => return Err(range.damaged(offset)),
             };
             if header.kind == FrameKind::Record && header.slot >= self.next {
@@ -150,6 +160,8 @@ impl RecordCollector {
             }
             offset += header.frame_bytes();
         }
+
+        // The segment should have had the slot. Returning true would read it again for ever.
         if self.next == before { Err(range.damaged(offset)) } else { Ok(true) }
     }
 }

@@ -3,6 +3,12 @@
 //! Segments are preallocated and zeroed. One thread writes, with one sync per batch. On open,
 //! damage to synced data is an error, while a tail torn by a crash is truncated and reported. Reads
 //! run on the calling thread. `segment` and `frame` describe the format.
+//!
+//! An append goes through `queue` to the thread in `writer`, which publishes it in `layout` once it
+//! is synced; readers see nothing else. `writer` explains why an acknowledged entry survives a
+//! crash, and `recovery` how the next start tells a crash from damage. `spare` prepares and removes
+//! files, `reserve` keeps space for a full disk, and all I/O goes through the trait in `disk`, so
+//! that tests can cut the power.
 
 mod closed;
 mod disk;
@@ -144,6 +150,7 @@ pub struct FileJournal {
     seed: u32,
     remover: Option<Remover>,
     threads: Vec<JoinHandle<()>>,
+    /// See [`Journal::remember`].
     known: Known,
     _lock: Box<dyn Send + Sync>,
 }
@@ -192,7 +199,8 @@ impl OpenedLog {
             spares,
         })?;
         let seed = frame::seed(recovered.log);
-        let (remover, threads) = (Some(remover), Vec::new());
+        let remover = Some(remover);
+        let threads = Vec::new();
         let known = Known::default();
         Ok((FileJournal { layout, queue, seed, remover, threads, known, _lock: lock }, writer))
     }
@@ -243,16 +251,21 @@ impl FileJournal {
             return Err(JournalError::Unavailable(message));
         }
         options.segment_bytes = options.segment_bytes.next_multiple_of(HEADER);
+
+        // This comes first, so that not even a lock file is created in etcd's directory.
         refuse_etcd(&*disk, dir)?;
         let failed = |error| unavailable(dir, &error);
         disk.create_dir(dir).map_err(failed)?;
         let lock = lock(&*disk, dir)?;
-        // Recovery would remove it, and on a full disk its space would then be gone.
+
+        // Recovery would remove a spare that was left behind, and on a full disk its space would then be gone.
         options.reserve.recycle(&dir.join(spare::SPARE));
+
         let recovered = recovery::recover(&disk, dir)?;
         let created = recovered.is_none();
         let recovered =
             recovered.map_or_else(|| create_log(&*disk, dir, options.segment_bytes), Ok)?;
+
         let opening = Opening {
             log: recovered.log,
             created,
@@ -264,14 +277,12 @@ impl FileJournal {
         };
         Ok((OpenedLog { disk, dir: dir.to_path_buf(), options, recovered, lock }, opening))
     }
-
-    fn detach_segments(&self, before: Slot) -> Vec<std::path::PathBuf> {
-        self.layout.write().trim(before)
-    }
 }
 
 impl Drop for FileJournal {
     fn drop(&mut self) {
+        // Each thread ends when its channel is closed; the writer finishes its queue first. The
+        // directory's lock is released only after that, with the fields.
         self.queue.close();
         self.remover = None;
         for thread in self.threads.drain(..) {
@@ -311,6 +322,7 @@ impl Journal for FileJournal {
             let layout = self.layout.read();
             (layout.first(), layout.tail)
         };
+
         // A later read reports the error.
         let Ok(records) = layout::read(&self.layout, self.seed, newest.slot, 1) else { return };
         let stored = records.first().map(|record| record.nonce);
@@ -333,7 +345,9 @@ impl Journal for FileJournal {
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         async move {
-            let paths = self.detach_segments(before);
+            // Readers lose sight of the segments before the files are removed, so that a reader who
+            // fails on one can tell that it was trimmed.
+            let paths = self.layout.write().trim(before);
             match &self.remover {
                 Some(remover) if !paths.is_empty() => remover.remove(paths).await,
                 _ => Ok(()),

@@ -128,7 +128,7 @@ impl RealFile {
     }
 
     fn direct(&self) -> Option<&File> {
-        self.direct.as_ref().filter(|_| !self.refused.load(Ordering::Relaxed))
+        if self.refused.load(Ordering::Relaxed) { None } else { self.direct.as_ref() }
     }
 }
 

@@ -28,9 +28,9 @@ use std::sync::Arc;
 
 use super::disk::{Disk, DiskFile};
 use super::frame::{Found, FrameHeader, FrameReader, FrameKind, seed};
-use super::layout::{Damage, Layout, close_older, damaged};
+use super::layout::{Damage, Layout, Seal, close_older, damaged};
 use super::recent::RecentNonces;
-use super::segment::{self, HEADER, Header, HeaderError, Segment};
+use super::segment::{self, HEADER, Header, HeaderError, Segment, SlotOffset};
 use super::spare;
 use crate::{JournalError, Slot, Successor};
 
@@ -92,13 +92,16 @@ impl From<ScanError> for JournalError {
 
 /// Scans the segments in order. Only [`Scanner::repair_tail`] writes to the disk.
 pub(super) struct Scanner {
+    /// The log id, from the oldest segment.
     pub(super) log: u128,
+    /// The first slot whose frame has not been found.
     pub(super) next: Slot,
+    /// The highest slot that a frame declares durable.
     declared: Slot,
-    pub(super) sealed: Option<(Slot, Successor)>,
+    pub(super) sealed: Option<Seal>,
     recent: RecentNonces,
     /// The frames of the segment that no later frame declares durable yet.
-    undeclared: VecDeque<(Slot, u64)>,
+    undeclared: VecDeque<SlotOffset>,
 }
 
 /// Recovers the log in `dir`. Returns `None` if there is none.
@@ -109,6 +112,9 @@ pub(crate) fn recover(
     let disk = &**shared;
     let first_slots = first_slots(disk, dir)?;
     let Some(first) = first_slots.first().copied() else { return Ok(None) };
+
+    // Nothing is written before the last segment has been examined, so a log that is refused as
+    // damaged stays as it was.
     let mut scanner = Scanner::new(first);
     let mut segments = VecDeque::new();
     let mut cut = None;
@@ -124,13 +130,18 @@ pub(crate) fn recover(
         segments.push_back(segment);
         close_older(&mut segments, shared);
     }
+
     let spare = dir.join(spare::SPARE);
     if disk.exists(&spare) {
         disk.remove(&spare).map_err(|error| failed("removing", &spare, &error))?;
     }
+
+    // The last process may have died between renaming a segment and syncing the directory. Entries
+    // must not be acknowledged in a file whose name can still vanish.
     disk.sync_dir(dir).map_err(|error| failed("syncing", dir, &error))?;
-    let tail = scanner.sealed.as_ref().map_or(scanner.next, |(slot, _)| *slot);
-    let sealed = scanner.sealed.map(|(_, successor)| successor);
+
+    let tail = scanner.sealed.as_ref().map_or(scanner.next, |seal| seal.slot);
+    let sealed = scanner.sealed.map(|seal| seal.successor);
     Ok(Some(Recovered {
         log: scanner.log,
         layout: Layout { segments, tail, sealed, failure: None },
@@ -154,7 +165,8 @@ pub(super) fn list_segments(
 ) -> Result<(Vec<Slot>, Vec<Damage>), JournalError> {
     let mut names = disk.list(dir).map_err(|error| failed("listing", dir, &error))?;
     names.sort_unstable();
-    let (mut first_slots, mut misnamed) = (Vec::new(), Vec::new());
+    let mut first_slots = Vec::new();
+    let mut misnamed = Vec::new();
     for name in names {
         match segment::slot_of(&name) {
             None => {}
@@ -194,6 +206,8 @@ impl Scanner {
         let read = file.read_at(0, &mut page).map_err(|error| failed("reading", &path, &error))?;
         let header =
             Header::decode(&page[..read]).map_err(|reason| header_error(&path, &reason))?;
+
+        // These rule out a file that was renamed, cut short, or copied from another log.
         if header.first != first {
             let what = format!("the header says slot {}, the name says {first}", header.first);
             return Err(damaged(&path, 32, &what).into());
@@ -216,6 +230,7 @@ impl Scanner {
         // A segment gets its name only after everything before it was synced.
         self.declared = Slot(segment.first.0 - 1);
         self.undeclared.clear();
+
         let file = Arc::clone(&segment.file);
         let mut reader = FrameReader::new(&*file, seed(self.log), segment.size, SCAN_CHUNK);
         loop {
@@ -227,6 +242,7 @@ impl Scanner {
                 Found::Empty => return Ok(true),
                 Found::Invalid => return Ok(false),
             };
+            // A whole frame that does not belong here ends the scan as garbage does.
             if header.slot != self.next || header.durable >= header.slot {
                 return Ok(false);
             }
@@ -238,6 +254,7 @@ impl Scanner {
         }
     }
 
+    /// Takes the next frame into the log.
     fn accept_frame(
         &mut self,
         segment: &mut Segment,
@@ -246,9 +263,10 @@ impl Scanner {
         body: &[u8],
     ) -> Result<(), ScanError> {
         self.declared = self.declared.max(header.durable);
-        while self.undeclared.front().is_some_and(|(slot, _)| *slot <= self.declared) {
+        while self.undeclared.front().is_some_and(|frame| frame.slot <= self.declared) {
             self.undeclared.pop_front();
         }
+
         if header.kind == FrameKind::Confirmation {
             return Ok(());
         }
@@ -257,17 +275,18 @@ impl Scanner {
         }
         if header.kind == FrameKind::Seal {
             let successor = Successor(String::from_utf8_lossy(body).into_owned());
-            self.sealed = Some((header.slot, successor));
+            self.sealed = Some(Seal { slot: header.slot, successor });
         } else {
             segment.index_record(header.slot, offset);
             self.recent.push(header.slot, header.nonce);
         }
-        self.undeclared.push_back((header.slot, offset));
+        self.undeclared.push_back(SlotOffset { slot: header.slot, offset });
         self.next = self.next.next();
         Ok(())
     }
 
-    /// Checks that a segment other than the last ends where the next one begins.
+    /// Checks that a segment other than the last ends where the next one begins. All its frames
+    /// were synced before the next got its name, so it cannot have a torn tail.
     pub(super) fn check_complete(
         &self,
         segment: &Segment,
@@ -304,8 +323,11 @@ impl Scanner {
     }
 
     /// Zeroes the torn tail and makes the frames before it durable.
+    ///
+    /// The tail may contain whole frames behind a missing one. If they stayed, new frames could
+    /// close the gap, and a later recovery would take the old ones for their successors.
     fn repair_tail(&self, segment: &Segment, cut: Option<&TornTail>) -> Result<(), ScanError> {
-        let kept = self.undeclared.front().map_or(segment.end, |(_, offset)| *offset);
+        let kept = self.undeclared.front().map_or(segment.end, |frame| frame.offset);
         rewrite(&*segment.file, kept, segment.end)
             .and_then(|()| cut.map_or(Ok(()), |cut| zero(&*segment.file, cut)))
             .and_then(|()| segment.file.sync())
@@ -315,6 +337,9 @@ impl Scanner {
     /// Fails if a later frame proves that the first missing slot had been synced.
     fn refuse_damage(&self, segment: &Segment) -> Result<(), ScanError> {
         let mut reader = FrameReader::new(&*segment.file, seed(self.log), segment.size, SCAN_CHUNK);
+
+        // The length of the missing frame cannot be trusted, so every offset at which a frame could
+        // begin is tried. A frame of the same batch proves nothing: its `durable` is lower.
         let slots = self.next.0..=self.next.0 + (segment.size - segment.end) / 8;
         let mut offset = segment.end;
         while offset < segment.size {
@@ -392,8 +417,8 @@ fn header_error(path: &Path, reason: &HeaderError) -> ScanError {
         HeaderError::Damaged(what) => damaged(path, 0, what).into(),
         HeaderError::Newer { found, supported } => {
             ScanError::Disk(JournalError::Occupied(format!(
-                "{} was written by a newer version (its format is {found}, ours {supported}). Nothing was \
-             changed. Start the version that wrote it, or a later one",
+                "{} was written by a newer version (its format is {found}, ours {supported}). \
+                 Nothing was changed. Start the version that wrote it, or a later one",
                 path.display()
             )))
         }

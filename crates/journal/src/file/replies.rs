@@ -8,6 +8,7 @@ enum Reply {
     Seal(SealReply, Result<Slot, JournalError>),
 }
 
+/// The outcomes that the writer has decided since its last sync.
 #[derive(Default)]
 pub(crate) struct Replies(Vec<Reply>);
 
@@ -20,13 +21,15 @@ impl Replies {
         self.0.push(Reply::Seal(reply, outcome));
     }
 
-    /// Sends the replies. If the journal has failed, every outcome is reported as unknown.
+    /// Sends the replies. If the journal has failed, every outcome is reported as unknown,
+    /// because it was decided on frames that may or may not have reached the disk.
     pub(crate) fn send(&mut self, queue: &Queue, failure: Option<&str>) {
         let bytes = |pending: &Reply| match pending {
             Reply::Append(append, _) => append.body.len(),
             Reply::Seal(..) => 0,
         };
         queue.release(self.0.len(), self.0.iter().map(bytes).sum());
+
         let failure = failure.map(|reason| JournalError::Failed(reason.into()));
         // The receiver may be gone: dropping the future does not cancel a request.
         for pending in self.0.drain(..) {

@@ -104,6 +104,13 @@ pub(crate) fn slot_of(name: &str) -> Option<Option<Slot>> {
     Some(number.parse().ok().map(Slot))
 }
 
+/// Where the frame of a slot begins in its segment.
+#[derive(Clone, Copy)]
+pub(crate) struct SlotOffset {
+    pub(crate) slot: Slot,
+    pub(crate) offset: u64,
+}
+
 /// An open segment file and the index of its records.
 #[derive(Clone)]
 pub(crate) struct Segment {
@@ -113,7 +120,8 @@ pub(crate) struct Segment {
     pub(crate) size: u64,
     /// Where its last durable frame ends.
     pub(crate) end: u64,
-    index: Vec<(Slot, u64)>,
+    /// Some of its records, in order.
+    index: Vec<SlotOffset>,
 }
 
 impl Segment {
@@ -123,14 +131,14 @@ impl Segment {
 
     /// Adds a record to the sparse index if it is far enough from the last. Call in slot order.
     pub(crate) fn index_record(&mut self, slot: Slot, offset: u64) {
-        if self.index.last().is_none_or(|(_, last)| offset >= last + INDEX_STEP) {
-            self.index.push((slot, offset));
+        if self.index.last().is_none_or(|last| offset >= last.offset + INDEX_STEP) {
+            self.index.push(SlotOffset { slot, offset });
         }
     }
 
     /// An offset at or before `slot`'s frame, at which a frame begins.
     pub(crate) fn seek(&self, slot: Slot) -> u64 {
-        let after = self.index.partition_point(|(at, _)| *at <= slot);
-        after.checked_sub(1).map_or(HEADER, |at| self.index[at].1)
+        let after = self.index.partition_point(|indexed| indexed.slot <= slot);
+        after.checked_sub(1).map_or(HEADER, |at| self.index[at].offset)
     }
 }

@@ -122,7 +122,8 @@ fn handles(place: Place) -> (Spares, Remover, SegmentWorker) {
     let spares =
         Spares { place: place.clone(), jobs: jobs.clone(), done, requested: false, manual: None };
     let remover = Remover { jobs, stop: Arc::clone(&stop), manual: None };
-    let (queue, to_remove) = (Mutex::new(queue), Mutex::default());
+    let queue = Mutex::new(queue);
+    let to_remove = Mutex::default();
     (spares, remover, SegmentWorker { place, stop, queue, to_remove, ready })
 }
 
@@ -297,6 +298,7 @@ fn fill(file: &dyn DiskFile, size: u64, mode: FillMode<'_>) -> io::Result<()> {
     file.sync()
 }
 
+/// Why [`activate`] failed, by what is known of its effect.
 pub(crate) enum ActivateSegmentError {
     /// The segment was not created.
     Refused(JournalError),
@@ -316,12 +318,19 @@ pub(crate) fn activate(
         let message = format!("creating {}: {error}", path.display());
         ActivateSegmentError::Refused(JournalError::Unavailable(message))
     };
+
+    // The header is synced before the rename, so that a file with the name of a segment always has
+    // one. Until the rename, a failure leaves the log as it was.
     let page = header.encode();
     spare.file.write_at(0, &page).and_then(|()| spare.file.sync()).map_err(refused)?;
+
     // After the rename, every error ends the journal. A lack of descriptors must not be one of
     // them.
     let sync_dir = disk.prepare_sync_dir(dir).map_err(refused)?;
     disk.rename(&spare.path, &path).map_err(refused)?;
+
+    // Syncing a file does not sync its name. Without this, a crash could take the whole segment
+    // away, with entries that were acknowledged.
     sync_dir().map_err(|error| {
         ActivateSegmentError::Unknown(format!(
             "syncing the directory after creating {}: {error}",

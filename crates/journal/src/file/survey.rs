@@ -85,7 +85,7 @@ impl Survey {
             let done: u64 = survey.files.iter().map(|file| file.size).sum();
             progress(done, done + left * survey.files[at].size);
         }
-        survey.sealed = scanner.sealed.map(|(_, successor)| successor);
+        survey.sealed = scanner.sealed.map(|seal| seal.successor);
         Ok(survey)
     }
 
@@ -118,7 +118,7 @@ impl Survey {
                 report.size = segment.size;
                 report.damage =
                     self.frames(scanner, &mut segment, following, &mut report.trailing_data)?;
-                report.next = scanner.sealed.as_ref().map_or(scanner.next, |(slot, _)| *slot);
+                report.next = scanner.sealed.as_ref().map_or(scanner.next, |seal| seal.slot);
                 report.end = segment.end;
                 Some(segment)
             }

@@ -1,12 +1,20 @@
 //! The writer thread: takes a batch of requests, writes it, syncs once and replies.
 //!
-//! Appends may arrive in any order; each is compared with the next free slot. No reply is sent
-//! before the sync that covers it, and nothing is written after a failed write or sync.
+//! An acknowledged entry survives a crash because of four rules:
+//!
+//! 1. No reply is sent, and no reader sees a frame, before the sync that covers it. Even the reply
+//!    to a retry waits, because the slot that it finds may be in the same, unsynced batch.
+//! 2. A batch is written only after the one before it is synced, and each frame records how far the
+//!    log was durable. `recovery.rs` relies on both to tell a torn tail from damage.
+//! 3. Nothing is written to a segment before its name is durable.
+//! 4. Nothing is written after a failed write or sync, and the sync is not tried again. The kernel
+//!    may have dropped the pages, so a second sync could succeed without having stored them.
+//!
+//! Appends may arrive in any order; each is compared with the next free slot.
 //!
 //! Writes are in whole blocks of 4,096 bytes, with `O_DIRECT` where the file system allows it: a
 //! batch begins with what its first block already holds and ends with zeros. Rewriting that block
-//! is safe if the device writes a sector of at least 512 bytes whole or not at all. Readers see
-//! only synced data.
+//! is safe if the device writes a sector of at least 512 bytes whole or not at all.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +29,7 @@ use super::FileOptions;
 use super::disk::{BLOCK, Disk, DiskFile};
 use super::flush::Flush;
 use super::frame::{self, FrameHeader, FrameKind, MAX_BODY};
-use super::layout::{self, Layout};
+use super::layout::{self, Layout, Seal};
 use super::queue::{AppendRequest, Queue, Request, SealReply, Taken};
 use super::recent::RecentNonces;
 use super::replies::Replies;
@@ -49,8 +57,11 @@ pub(crate) struct WriterParts {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) options: FileOptions,
+    /// The log id.
     pub(crate) log: u128,
+    /// The number of the first frame to be written.
     pub(crate) next: Slot,
+    /// The highest slot that the disk shows to be durable. The writer keeps it current.
     pub(crate) declared: Slot,
     pub(crate) recent: RecentNonces,
     pub(crate) layout: Arc<RwLock<Layout>>,
@@ -61,7 +72,9 @@ pub(crate) struct WriterParts {
 /// The state of the writer thread, the only one that writes frames.
 pub(crate) struct Writer {
     parts: WriterParts,
+    /// See [`frame::seed`].
     seed: u32,
+    /// The path, the file and the size of the segment that is being written.
     path: PathBuf,
     file: Arc<dyn DiskFile>,
     size: u64,
@@ -70,22 +83,41 @@ pub(crate) struct Writer {
     /// The existing bytes of the block that contains `end`, followed by new frames.
     buffer: Vec<u8>,
     /// The frames in the buffer.
-    frames: Vec<(FrameHeader, u64)>,
+    frames: Vec<BufferedFrame>,
     /// The number of the next frame.
     next: Slot,
     /// The last frame that was synced.
     durable: Slot,
-    sealed: Option<(Slot, Successor)>,
+    sealed: Option<Seal>,
+    /// Appends whose predecessors have not arrived, by slot.
     waiting: BTreeMap<Slot, Vec<AppendRequest>>,
     replies: Replies,
-    full: Option<(JournalError, Instant)>,
+    /// Set from a failure to get a new segment until the next append is accepted.
+    full: Option<NoRoom>,
+    /// The I/O error that has stopped the journal for good.
     failure: Option<String>,
+}
+
+/// A frame that is not synced yet.
+struct BufferedFrame {
+    header: FrameHeader,
+    /// Where it will begin in the file.
+    offset: u64,
+}
+
+/// A failure to get a new segment.
+struct NoRoom {
+    reason: JournalError,
+    at: Instant,
 }
 
 /// The action to take for an append.
 enum Action {
+    /// Its slot is the next one.
     Write,
+    /// A slot before it is still free.
     Wait,
+    /// Its slot is taken, perhaps by an earlier attempt of the same append.
     Compare,
     Reply(Append),
 }
@@ -96,13 +128,16 @@ impl Writer {
             let layout = parts.layout.read();
             let last = &layout.segments[layout.segments.len() - 1];
             parts.options.reserve.segment_begun(last.first, last.size);
-            let sealed = layout.sealed.clone().map(|successor| (layout.tail, successor));
+            let sealed = layout.sealed.clone().map(|successor| Seal { slot: layout.tail, successor });
             (last.path.clone(), Arc::clone(&last.file), last.size, last.end, sealed)
         };
+
+        // The first write begins at a block boundary, so it needs what that block already holds.
         let mut buffer = vec![0; (end % BLOCK) as usize];
         if file.read_at(end - end % BLOCK, &mut buffer)? < buffer.len() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         Ok(Self {
             seed: frame::seed(parts.log),
             path,
@@ -130,6 +165,7 @@ impl Writer {
     /// Writes until the queue is closed and empty.
     pub(crate) fn run(mut self) {
         loop {
+            // The thread wakes by itself only while the last batch lacks its confirmation.
             let timeout =
                 (self.parts.declared < self.durable).then_some(self.parts.options.confirm_after);
             match self.parts.queue.take(timeout) {
@@ -169,6 +205,7 @@ impl Writer {
         }
     }
 
+    /// Decides what to do with an append, without I/O.
     fn decide(&self, append: &AppendRequest) -> Action {
         let slot = append.slot;
         if let Some(reason) = &self.failure {
@@ -179,11 +216,13 @@ impl Writer {
             let reason = JournalError::Unavailable("there is no slot 0".into());
             return Action::Reply(Append::Refused(reason));
         }
-        if let Some((end, successor)) = &self.sealed
+        if let Some(Seal { slot: end, successor }) = &self.sealed
             && slot >= *end
         {
             return Action::Reply(Append::Refused(JournalError::Sealed(successor.clone())));
         }
+
+        // This comes before the refusals below: a retry of a written append must not be refused.
         if slot < self.next {
             return Action::Compare;
         }
@@ -191,8 +230,11 @@ impl Writer {
             let message = format!("a body of {} bytes; the limit is {MAX_BODY}", append.body.len());
             return Action::Reply(Append::Refused(JournalError::Full(message)));
         }
+
+        // On a full disk, only the next slot tries again. Later ones would wait for a predecessor
+        // that was refused.
         match &self.full {
-            Some((reason, _)) if slot > self.next => Action::Reply(Append::Refused(reason.clone())),
+            Some(full) if slot > self.next => Action::Reply(Append::Refused(full.reason.clone())),
             _ if slot > self.next => Action::Wait,
             _ => Action::Write,
         }
@@ -200,14 +242,10 @@ impl Writer {
 
     /// Decides an append to an occupied slot by comparing nonces.
     fn compare(&self, slot: Slot, nonce: Nonce) -> Append {
-        let stored = self.parts.recent.get(slot).map_or_else(
-            || {
-                let found = layout::read(&self.parts.layout, self.seed, slot, 0)?;
-                let missing = || JournalError::Unavailable(format!("slot {slot} is missing"));
-                Ok(found.first().ok_or_else(missing)?.nonce)
-            },
-            Ok,
-        );
+        let stored = match self.parts.recent.get(slot) {
+            Some(nonce) => Ok(nonce),
+            None => self.read_nonce(slot),
+        };
         match stored {
             Ok(stored) if stored == nonce => Append::Committed,
             Ok(_) => Append::Lost,
@@ -215,17 +253,23 @@ impl Writer {
         }
     }
 
+    /// Reads the nonce of a slot that is too old for [`RecentNonces`], and therefore synced.
+    fn read_nonce(&self, slot: Slot) -> Result<Nonce, JournalError> {
+        let found = layout::read(&self.parts.layout, self.seed, slot, 0)?;
+        let missing = || JournalError::Unavailable(format!("slot {slot} is missing"));
+        Ok(found.first().ok_or_else(missing)?.nonce)
+    }
+
     /// Buffers an append to the next slot, followed by the appends that waited for it.
     fn accept(&mut self, append: AppendRequest) {
         let mut ready = vec![append];
         while let Some(append) = ready.pop() {
-            match self.decide(&append) {
-                Action::Write => {}
-                _ => {
-                    self.handle_append(append);
-                    continue;
-                }
+            // Several appends may have waited for one slot, and only the first gets it.
+            if !matches!(self.decide(&append), Action::Write) {
+                self.handle_append(append);
+                continue;
             }
+
             if let Err(reason) = self.make_room(append.body.len()) {
                 // Appends that wait for a refused slot would wait for ever.
                 ready.push(append);
@@ -233,10 +277,14 @@ impl Writer {
                 self.refuse_waiting(&reason);
                 return;
             }
+            // Making room may have flushed, and failed. The next turn then answers the append.
             if self.failure.is_some() {
                 ready.push(append);
                 continue;
             }
+
+            // The reply is only recorded here. `flush` sends it after the sync, or changes it to
+            // unknown.
             self.full = None;
             self.buffer_frame(FrameKind::Record, append.nonce, &append.body);
             self.parts.recent.push(append.slot, append.nonce);
@@ -247,6 +295,7 @@ impl Writer {
         }
     }
 
+    /// Refuses appends, except those whose slots are taken: their nonces decide.
     fn refuse(&mut self, appends: Vec<AppendRequest>, reason: &JournalError) {
         for append in appends {
             let outcome = if append.slot < self.next {
@@ -258,12 +307,13 @@ impl Writer {
         }
     }
 
+    /// Adds a frame to the buffer. The caller has made room for it.
     fn buffer_frame(&mut self, kind: FrameKind, nonce: Nonce, body: &[u8]) {
         let header =
             FrameHeader { kind, slot: self.next, durable: self.durable, nonce, length: body.len() };
         let offset = self.block() + self.buffer.len() as u64;
         frame::encode(&mut self.buffer, self.seed, &header, body);
-        self.frames.push((header, offset));
+        self.frames.push(BufferedFrame { header, offset });
         if kind != FrameKind::Confirmation {
             self.next = self.next.next();
         }
@@ -276,8 +326,8 @@ impl Writer {
 
     fn seal(&mut self, successor: Successor, reply: SealReply) {
         let result = match &self.sealed {
-            Some((end, known)) if *known == successor => Ok(*end),
-            Some((_, known)) => Err(JournalError::Sealed(known.clone())),
+            Some(seal) if seal.successor == successor => Ok(seal.slot),
+            Some(seal) => Err(JournalError::Sealed(seal.successor.clone())),
             None => self.seal_now(&successor),
         };
         self.replies.seal(reply, result);
@@ -291,21 +341,27 @@ impl Writer {
             let message = format!("the successor's name is longer than {MAX_SUCCESSOR} bytes");
             return Err(JournalError::Unavailable(message));
         }
+
         self.make_room(successor.0.len())?;
         let end = self.next;
         self.buffer_frame(FrameKind::Seal, Nonce(0), successor.0.as_bytes());
-        self.sealed = Some((end, successor.clone()));
+        self.sealed = Some(Seal { slot: end, successor: successor.clone() });
         self.refuse_waiting(&JournalError::Sealed(successor.clone()));
         Ok(end)
     }
 
     /// Makes sure that the next frame has room, in this segment or the next one.
+    ///
+    /// An error means that nothing was written. If the journal fails meanwhile, the result is `Ok`
+    /// and `self.failure` is set, because the outcome is then not a refusal.
     fn make_room(&mut self, length: usize) -> Result<(), JournalError> {
         if self.buffer.len() >= FLUSH_BYTES || self.frames.len() >= FLUSH_FRAMES {
             self.flush();
         }
+
         let need = frame::frame_bytes(length) + CONFIRMATION_BYTES;
         let used = self.block() + self.buffer.len() as u64;
+        // The next segment is zeroed in the background while the second half of this one fills.
         if used > self.size / 2 {
             self.parts.spares.request(self.parts.options.segment_bytes);
         }
@@ -329,15 +385,16 @@ impl Writer {
             return Ok(());
         }
 
-        if let Some((reason, when)) = &self.full
+        // Each attempt on a full disk fills what is free with zeros, so it is not made every time.
+        if let Some(NoRoom { reason, at }) = &self.full
             && !may_borrow
-            && when.elapsed() < self.parts.options.retry_full
+            && at.elapsed() < self.parts.options.retry_full
         {
             return Err(reason.clone());
         }
         let rolled = self.roll(least);
         if let Err(reason) = &rolled {
-            self.full = Some((reason.clone(), Instant::now()));
+            self.full = Some(NoRoom { reason: reason.clone(), at: Instant::now() });
         }
         rolled
     }
@@ -349,6 +406,7 @@ impl Writer {
         if self.failure.is_some() {
             return Ok(());
         }
+
         let spare = self.parts.spares.take(self.parts.options.segment_bytes.max(least), least)?;
         let size = spare.size;
         let header = Header { log: self.parts.log, first: self.next, size };
@@ -356,9 +414,12 @@ impl Writer {
             Ok(segment) => {
                 self.file = Arc::clone(&segment.file);
                 self.path = segment.path.clone();
-                (self.size, self.end) = (size, HEADER);
+                self.size = size;
+                self.end = HEADER;
                 self.buffer.clear();
+                // The new segment's name shows that everything before it is durable.
                 self.parts.declared = self.durable;
+
                 let segments = &mut self.parts.layout.write().segments;
                 // An empty segment had the same name, so its file was just replaced. A trim must
                 // not remove that name.
@@ -369,6 +430,7 @@ impl Writer {
                 Ok(())
             }
             Err(ActivateSegmentError::Refused(error)) => Err(error),
+            // The new name may survive a crash or not, so neither segment can take the next slot.
             Err(ActivateSegmentError::Unknown(message)) => {
                 self.fail(message);
                 Ok(())
@@ -392,50 +454,61 @@ impl Writer {
         }
         self.buffer.shrink_to(KEEP_BYTES);
         self.frames.clear();
+
+        // The replies come after `publish`, so whoever gets one finds its entry below the tail.
         self.replies.send(&self.parts.queue, self.failure.as_deref());
     }
 
     /// Writes whole blocks: the first starts with its existing bytes, the last is padded with
     /// zeros.
     fn write(&mut self) -> io::Result<Flush> {
-        let (block, used) = (self.block(), self.buffer.len());
+        let block = self.block();
+        let used = self.buffer.len();
         let started = Instant::now();
         let room = (self.size - block) as usize;
         self.buffer.resize(used.next_multiple_of(BLOCK as usize).min(room), 0);
         self.file.write_at(block, &self.buffer)?;
         self.buffer.truncate(used);
+
+        // A failed sync is final; see rule 4 at the top of this file.
         let written = Instant::now();
         self.file.sync()?;
         Ok(Flush {
             durable: Slot(self.next.0 - 1),
-            records: self.frames.iter().filter(|(header, _)| header.kind == FrameKind::Record).count(),
+            records: self.frames.iter().filter(|frame| frame.header.kind == FrameKind::Record).count(),
             bytes: block + used as u64 - self.end,
             write: written - started,
             sync: written.elapsed(),
         })
     }
 
+    /// Shows the synced frames to readers.
     fn publish(&mut self) {
+        // The buffer keeps the last, partly filled block, with which the next write begins.
         let block = self.block();
         self.end = block + self.buffer.len() as u64;
         self.buffer.drain(..(self.block() - block) as usize);
         assert!(self.end + CONFIRMATION_BYTES <= self.size || self.frames.len() == 1, "room for a confirmation");
+
+        // The frames just synced declare the batch before them durable, not themselves.
         self.parts.declared = self.durable;
         self.durable = Slot(self.next.0 - 1);
+
         let mut layout = self.parts.layout.write();
         let last = layout.segments.len() - 1;
         let segment = &mut layout.segments[last];
-        for (header, offset) in &self.frames {
+        for BufferedFrame { header, offset } in &self.frames {
             if header.kind == FrameKind::Record {
                 segment.index_record(header.slot, *offset);
             }
         }
         segment.end = self.end;
-        layout.tail = self.sealed.as_ref().map_or(self.next, |(end, _)| *end);
-        layout.sealed = self.sealed.as_ref().map(|(_, successor)| successor.clone());
+        layout.tail = self.sealed.as_ref().map_or(self.next, |seal| seal.slot);
+        layout.sealed = self.sealed.as_ref().map(|seal| seal.successor.clone());
     }
 
-    /// Writes a confirmation if no frame declares the last batch durable yet.
+    /// Writes a confirmation if no frame declares the last batch durable yet. Without one,
+    /// recovery would take damage to that batch for a torn tail, and drop acknowledged entries.
     pub(super) fn confirm(&mut self) {
         let room = self.end + CONFIRMATION_BYTES <= self.size;
         if self.failure.is_none() && self.parts.declared < self.durable {

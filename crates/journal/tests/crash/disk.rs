@@ -152,7 +152,7 @@ impl Recorder {
 }
 
 impl State {
-    /// Marks unsynced pages clean, as the kernel does after a failed writeback.
+    /// Treats unsynced pages as clean, as the kernel does after a failed writeback.
     fn drop_dirty_pages(&mut self, file: usize) {
         for op in self.ops.iter_mut().rev() {
             match op {
