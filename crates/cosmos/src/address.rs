@@ -76,7 +76,8 @@ impl Address {
             return refuse(SHAPE);
         }
         let parameters = Parameters::read(query)?;
-        let (database, container) = (decode(database)?, decode(container)?);
+        let database = decode(database)?;
+        let container = decode(container)?;
         for name in [&database, &container] {
             // The service's documented limits on names.
             if name.contains(['/', '\\', '?', '#']) || name.len() > 255 || name.ends_with(' ') {

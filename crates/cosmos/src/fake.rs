@@ -390,7 +390,7 @@ impl Items for Fake {
     ) -> BoxFuture<'_, Result<Option<Item>, remote::Failure>> {
         let is_behind = self.is_behind.load(Ordering::SeqCst);
         let get = move |state: &State| {
-            state.items.get(&name).filter(|_| state.has(&name, is_behind)).cloned()
+            if state.has(&name, is_behind) { state.items.get(&name).cloned() } else { None }
         };
         async move { Ok(self.read(purpose, get).await?) }.boxed()
     }

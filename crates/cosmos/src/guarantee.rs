@@ -15,7 +15,8 @@ pub struct Guarantee {
 
 impl Guarantee {
     pub(crate) fn of(account: &Account) -> Self {
-        let (write, regions) = (&account.write_region, account.regions.len());
+        let write = &account.write_region;
+        let regions = account.regions.len();
         let strong = account.consistency == Consistency::Strong;
         let description = match account.consistency {
             _ if regions == 1 => format!("one region, {write}: a region's loss stops it"),

@@ -2,6 +2,12 @@
 //!
 //! The shared client in `journal::remote` does everything that is not particular to the service.
 //! `wire` implements its primitives, and is the only module that knows Microsoft's crates.
+//!
+//! The shared client needs two things of the service, and `account` refuses settings that break
+//! either. Only one create of an item may succeed, which rules out several write regions. And a
+//! read must see every acknowledged write, which takes Strong consistency, or Bounded Staleness
+//! with all reads sent to the write region. In the second case the loss of that region can lose
+//! entries, so the client compares what it knows with every response.
 
 mod account;
 mod address;

@@ -55,6 +55,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Slots, in order. The names are those of `item.rs`.
 const RANGE: &str = "SELECT * FROM c WHERE c.slot >= @from AND c.slot < @to ORDER BY c.slot";
 
+/// What a reload reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reload {
+    /// The key file, and the account only if the key has changed.
+    Key,
+    /// The key file and the account.
+    Account,
+}
+
 /// The connection to a container of the real service.
 pub(crate) struct ServiceContainer {
     address: Address,
@@ -74,7 +83,8 @@ struct State {
     runtime: CosmosRuntime,
     sdk_client: Shared,
     throughput: Throughput,
-    /// How often the account has changed.
+    /// How often the account has changed. With it, the client notices a change of the write region
+    /// during its search for the tail; see [`Items::region`].
     changes: u64,
     /// The error that all requests return until the account is safe again.
     closed: Option<Failure>,
@@ -96,10 +106,11 @@ impl ServiceContainer {
         control::check(&sdk_client.container, &address).await?;
         let throughput = control::throughput(&sdk_client, &credentials).await;
         let sdk_client = Arc::new(sdk_client);
-        let (changes, closed) = (0, None);
+
         let state =
-            State { credentials, account, runtime, sdk_client, throughput, changes, closed };
-        let (state, reload_now) = (RwLock::new(state), Arc::new(Notify::new()));
+            State { credentials, account, runtime, sdk_client, throughput, changes: 0, closed: None };
+        let state = RwLock::new(state);
+        let reload_now = Arc::new(Notify::new());
         let pace = Pace::new(Arc::clone(&stats));
         Ok(Self { address, deadline, pace, stats, accounts, state, reload_now })
     }
@@ -108,23 +119,24 @@ impl ServiceContainer {
     pub(crate) fn reload_periodically(
         self: &Arc<Self>,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let (wire, reload_now) = (Arc::downgrade(self), Arc::clone(&self.reload_now));
+        let wire = Arc::downgrade(self);
+        let reload_now = Arc::clone(&self.reload_now);
         async move {
-            let (mut accounts, mut keys) =
-                (interval(ACCOUNT_RELOAD_INTERVAL), interval(KEY_RELOAD_INTERVAL));
+            let mut accounts = interval(ACCOUNT_RELOAD_INTERVAL);
+            let mut keys = interval(KEY_RELOAD_INTERVAL);
             accounts.reset();
             let mut reloaded = Instant::now();
             loop {
-                let account = tokio::select! {
-                    _ = accounts.tick() => true,
-                    _ = keys.tick() => false,
+                let what = tokio::select! {
+                    _ = accounts.tick() => Reload::Account,
+                    _ = keys.tick() => Reload::Key,
                     () = reload_now.notified() => {
                         sleep(PAUSE.saturating_sub(reloaded.elapsed())).await;
-                        true
+                        Reload::Account
                     }
                 };
                 let Some(wire) = wire.upgrade() else { return };
-                if let Err(why) = wire.reload(account).await {
+                if let Err(why) = wire.reload(what).await {
                     tracing::warn!(error = %why, "cannot read the account's settings");
                 }
                 reloaded = Instant::now();
@@ -132,15 +144,19 @@ impl ServiceContainer {
         }
     }
 
-    async fn reload(&self, at_account: bool) -> Result<(), Failure> {
+    /// Reads the key and the account again, and replaces the SDK client if either has changed.
+    async fn reload(&self, what: Reload) -> Result<(), Failure> {
         let credentials = Credentials::open(&self.address)?;
         let (same, before) = {
             let state = self.state.read();
             (state.credentials.is_same(&credentials), state.account.clone())
         };
-        if same && !at_account {
+        if same && what == Reload::Key {
             return Ok(());
         }
+
+        // An account that cannot be read keeps its last settings. One that is known to be unsafe
+        // stops all requests, because their responses would no longer prove anything.
         let account = match self.accounts.read(&credentials, &self.stats).await {
             Ok(account) => account,
             Err(why) => {
@@ -150,6 +166,7 @@ impl ServiceContainer {
                 return Err(why);
             }
         };
+
         let runtime = if same {
             self.state.read().runtime.clone()
         } else {
@@ -171,6 +188,7 @@ impl ServiceContainer {
             )
         };
         let throughput = control::throughput(&sdk_client, &credentials).await;
+
         let mut state = self.state.write();
         let changes = state.changes + u64::from(account != before);
         *state =
@@ -178,10 +196,14 @@ impl ServiceContainer {
         Ok(())
     }
 
+    /// Makes all requests fail until a reload succeeds.
     fn close(&self, why: &Failure) {
         let mut state = self.state.write();
         if state.closed.as_ref() != Some(why) {
-            tracing::error!(error = %why, "refusing all requests until the account's settings are corrected");
+            tracing::error!(
+                error = %why,
+                "refusing all requests until the account's settings are corrected"
+            );
         }
         state.closed = Some(why.clone());
     }
@@ -200,6 +222,7 @@ impl ServiceContainer {
         }
     }
 
+    /// Classifies and counts an error, and asks for a reload if that may help.
     fn failed(&self, purpose: Purpose, error: &CosmosError) -> Failure {
         if let Some(diagnostics) = error.diagnostics() {
             self.record_charges(purpose, &diagnostics);
@@ -254,7 +277,8 @@ impl ServiceContainer {
         let found =
             sdk_client.container.query_items::<Box<RawValue>>(query, scope, Some(options)).await;
         let mut pages = found.map_err(failed)?.into_pages();
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         while let Some(page) = pages.next().await {
             let page = page.map_err(failed)?;
             self.record_charges(purpose, &page.diagnostics());
@@ -272,12 +296,11 @@ impl ServiceContainer {
         }
         Ok(items)
     }
-}
 
-impl ServiceContainer {
     async fn create(&self, purpose: Purpose, item: Item) -> Result<bool, Failure> {
         let sdk_client = self.sdk_client()?;
-        let (options, body) = (writing(&sdk_client.writing, None), raw(&item)?);
+        let options = writing(&sdk_client.writing, None);
+        let body = raw(&item)?;
         let Name { partition, id } = item.name;
         let answer = sdk_client.container.create_item(partition, &id, body, Some(options)).await;
         let taken = |error: &CosmosError| answer::is_taken(error).then_some(false);
@@ -315,11 +338,14 @@ impl ServiceContainer {
         self.convert(purpose, answer, |_| Ok(()), |error| answer::is_absent(error).then_some(()))
     }
 
+    /// Sends a write that must fail its condition. The SDK takes it to the region that takes writes
+    /// now, and tells which region has answered.
     async fn reads_where_it_writes(&self, untouched: Item) -> Result<bool, Failure> {
-        let (sdk_client, here) =
-            (self.sdk_client()?, self.state.read().account.write_region.clone());
+        let sdk_client = self.sdk_client()?;
+        let here = self.state.read().account.write_region.clone();
         let options = writing(&sdk_client.writing, untouched.tag.as_deref());
-        let (purpose, body) = (Purpose::Tail, raw(&untouched)?);
+        let purpose = Purpose::Tail;
+        let body = raw(&untouched)?;
         let Name { partition, id } = untouched.name;
         let answer = sdk_client.container.replace_item(partition, &id, body, Some(options)).await;
         let Err(error) = answer else {
@@ -329,6 +355,7 @@ impl ServiceContainer {
         if !answer::is_changed(&error) {
             return Err(self.failed(purpose, &error));
         }
+
         let Some(diagnostics) = error.diagnostics() else { return Ok(true) };
         self.record_charges(purpose, &diagnostics);
         let requests = diagnostics.requests();
@@ -336,7 +363,9 @@ impl ServiceContainer {
         if region.is_none_or(|region| *region == Region::new(here)) {
             return Ok(true);
         }
-        self.reload(true).await?;
+
+        // The write region has moved, so what was read may lag. The caller reads again.
+        self.reload(Reload::Account).await?;
         Ok(false)
     }
 }
@@ -390,7 +419,7 @@ impl Items for ServiceContainer {
     }
 
     fn refresh(&self) -> BoxFuture<'_, Result<(), remote::Failure>> {
-        known(self.reload(true))
+        known(self.reload(Reload::Account))
     }
 
     fn region(&self) -> u64 {

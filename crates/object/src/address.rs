@@ -48,6 +48,19 @@ impl Service {
     }
 }
 
+/// An invalid URL. The text names the part that is wrong and the expected form, and never repeats
+/// the value of a parameter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddressError(String);
+
+impl fmt::Display for AddressError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for AddressError {}
+
 /// A prefix in a bucket, with the parameters of its URL. It is displayed without the parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
@@ -66,17 +79,22 @@ impl Address {
     ///
     /// # Errors
     /// The part of the URL that is invalid, and the expected form.
-    pub fn parse(url: &str) -> Result<Self, String> {
+    pub fn parse(url: &str) -> Result<Self, AddressError> {
         let (service, rest) = match url.split_once("://") {
             Some(("s3", rest)) => (Service::S3, rest),
             Some(("az", rest)) => (Service::Azure, rest),
             Some(("gs", rest)) => (Service::Google, rest),
-            _ => return Err("expected s3://, az:// or gs://, followed by BUCKET/PREFIX".into()),
+            _ => {
+                let why = "expected s3://, az:// or gs://, followed by BUCKET/PREFIX";
+                return Err(AddressError(why.into()));
+            }
         };
         let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-        check_bucket(bucket)?;
-        let (prefix, parameters) = (parse_prefix(prefix)?, parse_query(service, query)?);
+
+        check_bucket(bucket).map_err(AddressError)?;
+        let prefix = parse_prefix(prefix).map_err(AddressError)?;
+        let parameters = parse_query(service, query).map_err(AddressError)?;
         Ok(Self { service, bucket: bucket.to_owned(), prefix, parameters })
     }
 
@@ -140,7 +158,8 @@ fn parse_query(service: Service, query: &str) -> Result<BTreeMap<String, String>
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let pair = pair.split_once('=').filter(|(_, value)| !value.is_empty());
         let (name, value) = pair.ok_or("a parameter has no value: expected ?NAME=VALUE&...")?;
-        let (name, value) = (name.to_ascii_lowercase().replace('-', "_"), decode(value)?);
+        let name = name.to_ascii_lowercase().replace('-', "_");
+        let value = decode(value)?;
         check_parameter(service, &name, &value)?;
         if parameters.insert(name.clone(), value).is_some() {
             return Err(format!("parameter {name} is given twice"));

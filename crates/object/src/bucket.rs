@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use basics::Backoff;
 use bytes::Bytes;
 use futures::FutureExt;
 use journal::Object;
@@ -22,11 +23,11 @@ use crate::store::{Blob, Condition, Store};
 /// The least time between two reloads of the credentials.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time after which [`Bucket::with_retries`] starts no further attempt, and the pauses between
-/// attempts.
+/// The time after which [`Bucket::with_retries`] starts no further attempt.
 const RETRY_FOR: Duration = Duration::from_secs(10);
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// The pauses between its attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_multi_thread().worker_threads(2).thread_name("bucket").enable_all().build()
@@ -40,6 +41,7 @@ pub(crate) type Connect = Box<dyn Fn() -> Result<Arc<dyn Store>, String> + Send 
 #[derive(Clone)]
 pub(crate) struct Bucket {
     shared: Arc<Shared>,
+    /// Zero for the journal's requests, because its client decides what may be repeated.
     retry_for: Duration,
 }
 
@@ -67,7 +69,8 @@ impl Bucket {
         let runtime = runtime
             .map_err(|error| Error::new(ErrorKind::Invalid, format!("cannot start threads: {error}")))?;
 
-        let (copy, env) = (address.clone(), Environment::of_process());
+        let copy = address.clone();
+        let env = Environment::of_process();
         let connect = move || config::build(&copy, &env, Arc::new(ReqwestConnector::default()));
         Self::new(address.clone(), runtime.handle(), Box::new(connect))
     }
@@ -121,7 +124,8 @@ impl Bucket {
         only_if: Condition,
     ) -> Result<bool, Error> {
         let request = move |store: Arc<dyn Store>, key: String| {
-            let (bytes, only_if) = (bytes.clone(), only_if.clone());
+            let bytes = bytes.clone();
+            let only_if = only_if.clone();
             async move {
                 let written = store.put(&key, bytes, only_if.clone()).await;
                 written.map_err(|error| failed_write(error, &only_if))
@@ -162,6 +166,7 @@ impl Bucket {
         Err(refusal)
     }
 
+    /// Returns true if the object exists, even if it cannot be read now.
     pub(crate) async fn exists(&self, key: &str) -> Result<bool, Error> {
         match self.beginning(key, 1).await {
             Err(error) if error.kind == ErrorKind::Cold => Ok(true),
@@ -236,13 +241,14 @@ impl Bucket {
         })
     }
 
+    /// Sends a request until it succeeds or may not be repeated.
     async fn attempts<T, F: Future<Output = Result<T, Error>>>(
         &self,
         operation: Operation,
         request: impl Fn(Arc<dyn Store>) -> F,
     ) -> Result<Option<T>, Error> {
         let began = Instant::now();
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         let mut reloaded = false;
         loop {
             self.stats().count_request(operation);
@@ -250,6 +256,9 @@ impl Bucket {
                 Ok(response) => return Ok(Some(response)),
                 Err(error) => error,
             };
+
+            // Only these pairs are answers. A 404 to a create, for example, says nothing about the
+            // object, and taking it for "exists" would count an object as stored that is not.
             if matches!(
                 (error.kind, operation),
                 (ErrorKind::NoKey, Operation::Get | Operation::Delete)
@@ -260,13 +269,13 @@ impl Bucket {
 
             self.stats().count_failure();
             if error.kind == ErrorKind::Denied && !reloaded {
+                // A denied request had no effect, so even a handle without retries repeats it.
                 if let Err(why) = self.reload_credentials().await {
                     return Err(error.because(&why));
                 }
                 reloaded = true;
-            } else if error.is_transient() && began.elapsed() + pause < self.retry_for {
-                sleep(pause).await;
-                pause = (pause * 2).min(MAX_PAUSE);
+            } else if error.is_transient() && began.elapsed() + backoff.peek() < self.retry_for {
+                sleep(backoff.next_pause()).await;
             } else {
                 return Err(error);
             }

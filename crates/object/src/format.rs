@@ -49,11 +49,24 @@ pub(crate) fn encode_item(item: &Item) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes an item, or only its header unless `with_body`. `None` if it is damaged.
-pub(crate) fn decode_item(name: Name, bytes: &Bytes, with_body: bool) -> Option<Item> {
+/// How much of an item is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Portion {
+    /// The first [`ITEM_HEADER`] bytes, which have a checksum of their own. The body is left empty.
+    Header,
+    Whole,
+}
+
+/// Decodes an item; `None` if it is damaged.
+pub(crate) fn decode_item(name: Name, bytes: &Bytes, portion: Portion) -> Option<Item> {
     let mut header = bytes.get(..ITEM_HEADER)?.strip_prefix(ITEM_MAGIC)?;
-    let (kind, slot, nonce) = (header.get_u32_le(), header.get_u64_le(), header.get_u128_le());
-    let (body_sum, header_sum) = (header.get_u32_le(), header.get_u32_le());
+    let kind = header.get_u32_le();
+    let slot = header.get_u64_le();
+    let nonce = header.get_u128_le();
+    let body_sum = header.get_u32_le();
+    let header_sum = header.get_u32_le();
+
+    let with_body = portion == Portion::Whole;
     let body = if with_body { bytes.slice(ITEM_HEADER..) } else { Bytes::new() };
     let intact = header_sum == crc32c::crc32c(&bytes[..ITEM_HEADER - 4])
         && (!with_body || body_sum == crc32c::crc32c(&body));
@@ -67,6 +80,15 @@ pub(crate) struct Manifest {
     pub(crate) upload: u128,
     pub(crate) parts: u64,
     pub(crate) size: u64,
+}
+
+/// The upload to which a part belongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PartOwner<'a> {
+    /// The key of the object.
+    pub(crate) key: &'a str,
+    /// See [`Manifest::upload`].
+    pub(crate) upload: u128,
 }
 
 impl Manifest {
@@ -93,9 +115,10 @@ impl Manifest {
         format!("{key}~~{:032x}.{number}", self.upload)
     }
 
-    /// The object's key and the upload, if `key` is that of a part.
-    pub(crate) fn parse_part_key(key: &str) -> Option<(&str, u128)> {
+    /// The owner of a part; `None` if `key` is not that of a part.
+    pub(crate) fn parse_part_key(key: &str) -> Option<PartOwner<'_>> {
         let (object, part) = key.split_once("~~")?;
-        Some((object, u128::from_str_radix(part.split_once('.')?.0, 16).ok()?))
+        let upload = u128::from_str_radix(part.split_once('.')?.0, 16).ok()?;
+        Some(PartOwner { key: object, upload })
     }
 }

@@ -10,7 +10,7 @@ use journal::remote::items::{Item, Items, Name, Purpose, Range};
 use tokio::time::Instant;
 
 use crate::bucket::Bucket;
-use crate::format::{ITEM_HEADER, decode_item, encode_item};
+use crate::format::{ITEM_HEADER, Portion, decode_item, encode_item};
 use crate::store::Condition;
 
 /// Concurrent reads of one range.
@@ -27,10 +27,11 @@ pub(crate) fn key(name: &Name) -> String {
 }
 
 impl BucketItems {
-    async fn read(&self, name: Name, with_body: bool) -> Result<Option<Item>, Failure> {
-        let (key, limit) = (key(&name), (!with_body).then_some(ITEM_HEADER as u64));
+    async fn read(&self, name: Name, portion: Portion) -> Result<Option<Item>, Failure> {
+        let key = key(&name);
+        let limit = (portion == Portion::Header).then_some(ITEM_HEADER as u64);
         let Some(blob) = self.0.get(&key, limit).await? else { return Ok(None) };
-        let item = decode_item(name, &blob.bytes, with_body).ok_or_else(|| {
+        let item = decode_item(name, &blob.bytes, portion).ok_or_else(|| {
             JournalError::Damaged(format!(
                 "{}/{key} has a wrong checksum or was not written by Meridian: restore the \
                  object, or restore a backup to a new prefix",
@@ -40,7 +41,7 @@ impl BucketItems {
         Ok(Some(Item { tag: Some(blob.version), ..item }))
     }
 
-    /// The names in a partition, by slot.
+    /// The names in a partition with their slots, by slot. Foreign names are left out.
     pub(crate) async fn names(&self, partition: &str) -> Result<Vec<(u64, Name)>, Failure> {
         let mut names = Vec::new();
         for object in self.0.list(&format!("{partition}/")).await? {
@@ -51,14 +52,18 @@ impl BucketItems {
         Ok(names)
     }
 
+    /// Reads a range whose names are not known in advance.
     async fn read_listed(&self, range: Range) -> Result<Vec<Item>, Failure> {
         let mut names = self.names(&range.partition).await?;
         names.retain(|(slot, _)| (range.from..range.to).contains(slot));
+
+        // With a limit of bytes, reading ahead could fetch large objects for nothing.
         let window = if range.bytes == usize::MAX { MAX_WINDOW } else { 1 };
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for names in names.chunks(window) {
             let reads: Vec<_> =
-                names.iter().map(|(_, name)| self.read(name.clone(), true)).collect();
+                names.iter().map(|(_, name)| self.read(name.clone(), Portion::Whole)).collect();
             for item in try_join_all(reads).await?.into_iter().flatten() {
                 bytes += item.body.len();
                 items.push(item);
@@ -74,9 +79,12 @@ impl BucketItems {
     /// reads.
     async fn read_slots(&self, range: Range) -> Result<Vec<Item>, Failure> {
         let mut slots = (range.from..range.to).take(range.most);
-        let (began, mut items, mut bytes, mut window) = (Instant::now(), Vec::new(), 0, 4);
+        let began = Instant::now();
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        let mut window = 4;
         loop {
-            let read = |slot| self.read(Name::of_slot(range.partition.clone(), slot), true);
+            let read = |slot| self.read(Name::of_slot(range.partition.clone(), slot), Portion::Whole);
             let reads: Vec<_> = slots.by_ref().take(window).map(read).collect();
             let is_last = reads.len() < window;
             for result in join_all(reads).await {
@@ -86,12 +94,15 @@ impl BucketItems {
                         items.push(item);
                     }
                     Err(failure) if items.is_empty() => return Err(failure),
+                    // What follows a missing slot would leave a gap. A short result is allowed.
                     Ok(None) | Err(_) => return Ok(items),
                 }
             }
             if is_last || bytes >= range.bytes || began.elapsed() >= READ_FOR {
                 return Ok(items);
             }
+
+            // The next window is limited to what is likely to fit, by the average size so far.
             let fitting = (range.bytes - bytes) / (bytes / items.len()).max(1);
             window = (window * 4).min(fitting).clamp(1, MAX_WINDOW);
         }
@@ -104,11 +115,11 @@ impl Items for BucketItems {
     }
 
     fn get(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
-        self.read(name, true).boxed()
+        self.read(name, Portion::Whole).boxed()
     }
 
     fn header(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
-        self.read(name, false).boxed()
+        self.read(name, Portion::Header).boxed()
     }
 
     fn range(&self, _: Purpose, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {

@@ -124,6 +124,7 @@ impl Remote for BucketJournal {
     }
 }
 
+/// Reads `key` until the store answers, whether or not the object exists.
 async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Error> {
     let began = Instant::now();
     loop {

@@ -4,6 +4,10 @@
 //! [`Address`] parses the URL, `config` finds the endpoint and the credentials, `store` sends
 //! single requests, and `bucket` adds the prefix, retries and counters. [`BucketJournal`] and
 //! [`BucketObjects`] are built on `bucket`.
+//!
+//! The journal is the shared client of `journal::remote` over `items`. It is safe only if the store
+//! lets one create of a key succeed, and a read sees every acknowledged write. `probe` tests that
+//! at each start, and `refusal` takes care that no other error passes for "absent" or "taken".
 
 mod address;
 mod bucket;
@@ -19,7 +23,7 @@ pub mod service;
 mod stats;
 mod store;
 
-pub use address::Address;
+pub use address::{Address, AddressError};
 pub use journal::BucketJournal;
 pub use objects::BucketObjects;
 pub use stats::{Operation, Stats};

@@ -17,7 +17,7 @@ use journal::{JournalError, Object, Objects, Pieces};
 use crate::address::Address;
 use crate::bucket::Bucket;
 use crate::error::{Error, ErrorKind};
-use crate::format::{MANIFEST_MAGIC, Manifest, escape, unescape};
+use crate::format::{MANIFEST_MAGIC, Manifest, PartOwner, escape, unescape};
 use crate::store::Condition;
 
 /// Bytes of a part.
@@ -62,6 +62,7 @@ impl BucketObjects {
     async fn write(&self, key: String, pieces: Pieces) -> Result<(), JournalError> {
         let mut parts = into_parts(pieces);
         let first = parts.try_next().await?.unwrap_or_default();
+        // A small object that begins like a manifest would be read as one, so it gets parts too.
         if first.len() < PART && !first.starts_with(MANIFEST_MAGIC) {
             return self.create(&key, first).await;
         }
@@ -100,6 +101,8 @@ impl BucketObjects {
             async move { self.create(&key, part).await }
         };
         parts.try_for_each_concurrent(CONCURRENCY, write).await?;
+
+        // After more time, another upload could take the parts for abandoned ones.
         if age(manifest.upload) > MAX_UPLOAD_SECONDS {
             return Err(JournalError::Unavailable(format!("uploading {key} took more than a day")));
         }
@@ -139,7 +142,10 @@ impl BucketObjects {
         let written = self.bucket.put(key, bytes, Condition::Always).await?;
         if !self.lacks_conditions.swap(true, Ordering::Relaxed) {
             let bucket = self.bucket.address();
-            tracing::info!(%bucket, "the store has no conditional writes; reading before each write");
+            tracing::info!(
+                %bucket,
+                "the store has no conditional writes; reading before each write"
+            );
         }
         Ok(written)
     }
@@ -152,7 +158,8 @@ impl BucketObjects {
         let manifest = Manifest::decode(&blob.bytes).ok_or_else(|| self.damaged(&key))?;
         let this = self.clone();
         let read_part = move |number: u64| {
-            let (this, key) = (this.clone(), manifest.part_key(&key, number));
+            let this = this.clone();
+            let key = manifest.part_key(&key, number);
             let length = manifest.size.saturating_sub(number * PART as u64).min(PART as u64);
             async move {
                 let part = this.bucket.get(&key, None).await?.map(|part| part.bytes);
@@ -180,7 +187,7 @@ impl BucketObjects {
         let listed = self.bucket.list("").await?;
         let large: BTreeSet<&str> = listed
             .iter()
-            .filter_map(|part| Some(Manifest::parse_part_key(&part.name)?.0))
+            .filter_map(|part| Some(Manifest::parse_part_key(&part.name)?.key))
             .collect();
         let mut objects = Vec::new();
         for Object { name: key, size } in &listed {
@@ -192,6 +199,7 @@ impl BucketObjects {
         Ok(objects)
     }
 
+    /// Deletes the manifest before its parts, so that no visible object ever lacks one.
     async fn remove(&self, key: String) -> Result<(), JournalError> {
         let manifest = self.manifest(&key).await?;
         self.bucket.delete(&key).await?;
@@ -212,11 +220,14 @@ impl BucketObjects {
         let mut uploads = BTreeMap::<_, Vec<&str>>::new();
         for Object { name, .. } in &listed {
             let owner = Manifest::parse_part_key(name);
-            if let Some(owner) = owner.filter(|(_, upload)| age(*upload) > 2 * MAX_UPLOAD_SECONDS) {
+            if let Some(owner) = owner.filter(|owner| age(owner.upload) > 2 * MAX_UPLOAD_SECONDS) {
                 uploads.entry(owner).or_default().push(name);
             }
         }
-        for ((key, upload), parts) in uploads {
+
+        // An upload gives up after half that age, so these parts will get no manifest any more. They
+        // stay only if the object exists and may be theirs.
+        for (PartOwner { key, upload }, parts) in uploads {
             let exists = listed.iter().any(|object| object.name == key);
             if !exists || self.manifest(key).await?.is_some_and(|found| found.upload != upload) {
                 for part in parts {

@@ -23,7 +23,8 @@ pub(crate) async fn check(bucket: &Bucket) -> Result<(), Error> {
     bucket.list("~probe/").await?;
     for _ in 0..RACES {
         let key = format!("~probe-{:032x}", rand::random::<u128>());
-        let (winners, deleted) = (check_conditions(&bucket, &key).await, bucket.delete(&key).await);
+        let winners = check_conditions(&bucket, &key).await;
+        let deleted = bucket.delete(&key).await;
         if winners? <= 1 {
             return deleted;
         }
@@ -41,11 +42,15 @@ async fn check_conditions(bucket: &Bucket, key: &str) -> Result<u8, Error> {
     let put = |content: u8, condition| bucket.put(key, Bytes::from(vec![content]), condition);
     let created = join_all((0..CONTENDERS).map(|content| put(content, Condition::Absent))).await;
     let winners = created.into_iter().map(|won| won.map(u8::from)).sum::<Result<u8, _>>()?;
+
+    // A create must not overwrite: a slot is written once.
     let first = read(bucket, key).await?;
     let overwritten = put(CONTENDERS, Condition::Absent).await?;
     if overwritten || read(bucket, key).await?.bytes != first.bytes {
         return Err(unsafe_store(bucket, "ignores the condition of a create (If-None-Match)"));
     }
+
+    // A replace must fail on an old version: the beginning of a log must never move back.
     put(CONTENDERS + 1, Condition::Version(first.version.clone())).await?;
     if put(CONTENDERS + 2, Condition::Version(first.version)).await? {
         return Err(unsafe_store(bucket, "ignores the condition of an update (If-Match)"));

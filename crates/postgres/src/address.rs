@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::environment::Environment;
+use crate::environment::{Environment, ServiceDefinition};
 use crate::guarantee::Durability;
 use crate::host::Host;
 use crate::parameters::{self, NO_PASSWORD, PARAMETERS, Treatment};
@@ -160,7 +160,8 @@ struct Parameters(BTreeMap<&'static str, String>);
 impl Parameters {
     /// Takes the hosts and ports between `@` and `/`.
     fn hosts(&mut self, list: &str) -> Result<(), AddressError> {
-        let (mut names, mut ports) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut ports = Vec::new();
         for host in list.split(',').filter(|host| !host.is_empty()) {
             let bracketed = host.strip_prefix('[').and_then(|host| host.split_once(']'));
             let (name, port) = match bracketed {
@@ -204,8 +205,8 @@ impl Parameters {
         let service = self.0.get("service").cloned().or_else(|| environment.get("PGSERVICE"));
         if let Some(service) = service {
             let file = self.0.get("servicefile").map(PathBuf::from);
-            let (source, found) = environment.service(&service, file).map_err(AddressError)?;
-            for (name, value) in found {
+            let ServiceDefinition { source, parameters } = environment.service(&service, file).map_err(AddressError)?;
+            for (name, value) in parameters {
                 if self.lacks(&name) {
                     self.set(&name, value, &source)?;
                 }

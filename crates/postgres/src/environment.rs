@@ -13,6 +13,14 @@ pub(crate) struct Environment {
     pub(crate) home: Option<PathBuf>,
 }
 
+/// A section of a service file.
+pub(crate) struct ServiceDefinition {
+    /// The service and its file, for messages.
+    pub(crate) source: String,
+    /// The names and values of its parameters, in the order of the file.
+    pub(crate) parameters: Vec<(String, String)>,
+}
+
 impl Environment {
     pub(crate) fn of_process() -> Self {
         let variables = std::env::vars_os()
@@ -39,14 +47,14 @@ impl Environment {
         &self,
         service: &str,
         file: Option<PathBuf>,
-    ) -> Result<(String, Vec<(String, String)>), String> {
+    ) -> Result<ServiceDefinition, String> {
         let named = file.or_else(|| self.get("PGSERVICEFILE").map(PathBuf::from));
-        let client_identity =
+        let of_user =
             named.clone().or_else(|| Some(self.home.as_ref()?.join(".pg_service.conf")));
         let folder = self.get("PGSYSCONFDIR").unwrap_or_else(|| SYSTEM_FOLDER.to_owned());
         let system = Path::new(&folder).join("pg_service.conf");
         let mut looked = Vec::new();
-        for path in client_identity.into_iter().chain([system]) {
+        for path in of_user.into_iter().chain([system]) {
             let text = match text::read(&path) {
                 Ok(text) => text,
                 // A default file may be missing.
@@ -57,7 +65,7 @@ impl Environment {
             };
             if let Some(found) = section(&text, service) {
                 let source = format!("service {service} of {}", path.display());
-                return found.map(|found| (source, found)).map_err(|line| {
+                return found.map(|parameters| ServiceDefinition { source, parameters }).map_err(|line| {
                     format!(
                         "{}: line {line}, in service {service}, is not NAME=VALUE",
                         path.display()

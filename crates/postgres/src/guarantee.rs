@@ -219,7 +219,8 @@ pub(crate) async fn inspect_server(
         let name = version.split(" (").next().unwrap_or_default();
         let description = format!("{name}: as this engine guarantees by itself");
         let guarantee = Guarantee { level: Level::Engine, description };
-        let (service, configured) = (Service::Unknown, String::new());
+        let service = Service::Unknown;
+        let configured = String::new();
         return Ok(Server { dialect, guarantee, service, version: 0, configured, stuck: 0 });
     }
     let state = row(client, STATE).await?;

@@ -166,7 +166,8 @@ async fn logged_values(client: &Client) -> SqlResult<Vec<String>> {
 async fn check_pooler(client: &Client, address: &Address) -> SqlResult<()> {
     // A lack of connections is reported from the catalog.
     let Ok(link) = Link::open(address, Purpose::Inspection).await else { return Ok(()) };
-    let (other, own) = (link.client(), backend_pid(client).await?);
+    let other = link.client();
+    let own = backend_pid(client).await?;
     let pooler = || Failure::new(FailureKind::Pooler, POOLER);
     let begun = other.batch_execute("BEGIN").await;
     begun.map_err(|error| if error.as_db_error().is_some() { pooler() } else { error.into() })?;

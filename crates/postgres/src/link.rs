@@ -507,7 +507,8 @@ fn log(notice: &DbError, logged: &mut BTreeMap<String, Instant>) {
         return;
     }
     logged.insert(routine.to_owned(), Instant::now());
-    let (state, text) = (notice.code().code(), notice.message());
+    let state = notice.code().code();
+    let text = notice.message();
     tracing::warn!(state, text, "the database warns");
 }
 

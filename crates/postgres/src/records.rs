@@ -33,10 +33,13 @@ fn name(key: &Key) -> Value {
 }
 
 fn read(row: &Row) -> SqlResult<Record> {
-    let (upload, started) = (nonce_of(row, 1)?, column::<i64>(row, 2)?);
-    let (size, chunks) = (slot_of(row, 3)?, column::<i64>(row, 4)?);
+    let upload = nonce_of(row, 1)?;
+    let started = column::<i64>(row, 2)?;
+    let size = slot_of(row, 3)?;
+    let chunks = column::<i64>(row, 4)?;
     if chunks == UPLOAD {
-        let (key, touched) = (Key::Upload(upload), u64::try_from(started).unwrap_or(0));
+        let key = Key::Upload(upload);
+        let touched = u64::try_from(started).unwrap_or(0);
         // The time serves as the version: a replace succeeds only while it is unchanged.
         let version = Some(started.to_string());
         return Ok(Record { key, upload, note: Note::Upload { touched }, version });
@@ -60,7 +63,8 @@ pub(crate) async fn put_chunk(
     number: u64,
     bytes: Bytes,
 ) -> SqlResult<()> {
-    let (log, bytes) = (connection.database.text(), Value::Bytes(bytes));
+    let log = connection.database.text();
+    let bytes = Value::Bytes(bytes);
     ignore_duplicate(match owner {
         Owner::Entry(slot, nonce) => {
             let values = [log, slot.0.into(), nonce.into(), number.into(), bytes];
@@ -120,7 +124,8 @@ pub(crate) async fn create_record(connection: &Connection, record: Record) -> Sq
         Note::Object { size, chunks, .. } => (Value::Int(now()), size, Value::from(chunks)),
         Note::Upload { touched } => (touched.into(), 0, Value::Int(UPLOAD)),
     };
-    let (log, name) = (connection.database.text(), name(&record.key));
+    let log = connection.database.text();
+    let name = name(&record.key);
     let values = [log, name, record.upload.into(), started, size.into(), chunks];
     match connection.change(sql::OBJECT, values).await {
         Err(failure) if failure.kind == FailureKind::Duplicate => Ok(false),

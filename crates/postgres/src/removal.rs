@@ -78,7 +78,8 @@ async fn remove_parts(connection: &Connection, before: u64) -> SqlResult<bool> {
     let rows =
         connection.query(sql::LOWEST_PART, [connection.database.text(), before.into()]).await?;
     let Some(row) = rows.first() else { return Ok(false) };
-    let (slot, nonce) = (slot_of(row, 0)?, nonce_of(row, 1)?);
+    let slot = slot_of(row, 0)?;
+    let nonce = nonce_of(row, 1)?;
     let values = [connection.database.text(), slot.into(), nonce.into()];
     connection.change(sql::REMOVE_PARTS, values).await?;
     Ok(true)

@@ -225,13 +225,15 @@ async fn row(client: &Client, log: &str) -> Result<Option<LogRow>, Failure> {
     let rows = client.query_typed(query, &[(&log, Type::TEXT)]).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let wrong = |_| Failure::new(FailureKind::Schema, "meridian_log has unexpected columns");
-    let (version, cluster) = (row.try_get(0).map_err(wrong)?, row.try_get(1).map_err(wrong)?);
+    let version = row.try_get(0).map_err(wrong)?;
+    let cluster = row.try_get(1).map_err(wrong)?;
     Ok(Some(LogRow { version, cluster }))
 }
 
 fn check(log: &str, cluster: &str, found: &LogRow) -> Result<(), Failure> {
     if found.version > VERSION {
-        let (theirs, ours) = (found.version, VERSION);
+        let theirs = found.version;
+        let ours = VERSION;
         return Err(Failure::new(
             FailureKind::Schema,
             format!(

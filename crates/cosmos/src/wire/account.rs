@@ -32,7 +32,8 @@ pub(super) struct AccountReader {
 
 impl AccountReader {
     pub(super) fn new(address: &Address, deadline: Duration) -> Result<Self, Failure> {
-        let (endpoint, emulator) = (endpoint(address)?, address.emulator);
+        let endpoint = endpoint(address)?;
+        let emulator = address.emulator;
         Ok(Self { client: new_http_client(None), endpoint, emulator, deadline })
     }
 
@@ -85,7 +86,8 @@ fn skew(headers: &Headers) -> Option<i64> {
 }
 
 fn wrong_clock(host: &str, ahead: i64) -> String {
-    let (minutes, how) = (ahead.abs() / 60, if ahead > 0 { "ahead of" } else { "behind" });
+    let minutes = ahead.abs() / 60;
+    let how = if ahead > 0 { "ahead of" } else { "behind" };
     format!(
         "the account at {host} refuses requests, because this machine's clock is {minutes} minutes {how} the \
          service's: set the clock (NTP)"

@@ -18,7 +18,8 @@ mod sub {
 /// The backoff after a 429 without a retry delay.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns true if the item is missing, as opposed to its container.
+/// Returns true if the item is missing, as opposed to its container. Any other 404 must not make a
+/// slot appear free.
 pub(super) fn is_absent(error: &CosmosError) -> bool {
     let sub = sub_status(error);
     status(error) == 404 && (sub == 0 || sub == 1000)
@@ -42,7 +43,8 @@ fn sub_status(error: &CosmosError) -> u16 {
 
 /// Classifies an error. Any error of uncertain effect is [`FailureKind::Ambiguous`].
 pub(super) fn failure(error: &CosmosError) -> Failure {
-    let (status, sub) = (status(error), sub_status(error));
+    let status = status(error);
+    let sub = sub_status(error);
     let text = describe(error, status, sub);
     let kind = match (status, sub) {
         (429, _) => {
@@ -51,6 +53,7 @@ pub(super) fn failure(error: &CosmosError) -> Failure {
                 .and_then(|response| response.headers().retry_after_ms.map(Duration::from_millis));
             return Failure { kind: FailureKind::Throttled, text, after: Some(after.unwrap_or(PAUSE)) };
         }
+        // The regions are being changed, which passes without an operator.
         (403, sub::WRITE_FORBIDDEN | sub::ACCOUNT_NOT_FOUND) => FailureKind::Ambiguous,
         (403, sub::PARTITION_FULL) => FailureKind::Full,
         (401 | 403, _) => FailureKind::Denied,

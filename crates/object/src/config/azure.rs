@@ -47,7 +47,9 @@ pub(super) fn resolve(address: &Address, env: &Environment) -> Result<Settings, 
         settings.take("use_emulator");
         settings.fill("endpoint", Some(server));
         settings.fill("account_name", Some(EMULATOR_ACCOUNT));
-        settings.fill("access_key", Some(EMULATOR_KEY).filter(|_| !settings.has("sas_token")));
+        if !settings.has("sas_token") {
+            settings.fill("access_key", Some(EMULATOR_KEY));
+        }
     }
     settings.check_endpoint("endpoint")?;
     complete_account(&mut settings)?;

@@ -20,7 +20,7 @@ pub(super) fn resolve(address: &Address, env: &Environment) -> Result<Settings, 
     let mut settings = Settings::collect(address, env, "GOOGLE_");
     settings.set("bucket", Some(&address.bucket));
     settings.set("base_url", address.parameter("endpoint"));
-    let emulator = env.get("STORAGE_EMULATOR_HOST").filter(|_| !settings.has("base_url"));
+    let emulator = if settings.has("base_url") { None } else { env.get("STORAGE_EMULATOR_HOST") };
     if let Some(host) = emulator {
         let scheme = if host.contains("://") { "" } else { "http://" };
         settings.set("base_url", Some(&format!("{scheme}{host}")));
@@ -33,7 +33,7 @@ pub(super) fn resolve(address: &Address, env: &Environment) -> Result<Settings, 
     if address.parameter("auth") != Some("managed") && !settings.is_true("skip_signature") {
         settings.fill("bearer_token", env.get("GOOGLE_OAUTH_ACCESS_TOKEN"));
         // The user's own login is never sent to an emulator.
-        let file = file.or_else(|| gcloud_login(env).filter(|_| emulator.is_none()));
+        let file = if emulator.is_some() { file } else { file.or_else(|| gcloud_login(env)) };
         find_credentials(&mut settings, key, file)?;
     }
     settings.check_endpoint("base_url")?;

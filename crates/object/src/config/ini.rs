@@ -19,14 +19,17 @@ impl Section {
     }
 
     fn parse(text: &str, name: &str) -> Self {
-        let (mut section, mut inside, mut parent) = (Self::default(), false, None);
+        let mut section = Self::default();
+        let mut inside = false;
+        let mut parent = None;
         for line in text.split(['\n', '\r']) {
             let content = without_comment(line).trim();
             if let Some(header) = content.strip_prefix('[') {
                 let header = header.split(']').next().unwrap_or_default().replace('"', "");
                 (inside, parent) = (header.split_whitespace().eq(name.split_whitespace()), None);
             } else if inside && let Some((key, value)) = content.split_once(['=', ':']) {
-                let (mut key, value) = (key.trim().to_ascii_lowercase(), value.trim());
+                let mut key = key.trim().to_ascii_lowercase();
+                let value = value.trim();
                 let indent = line.len() - line.trim_start().len();
                 match &parent {
                     Some((parent, outer)) if indent > *outer => key = format!("{parent}.{key}"),

@@ -77,7 +77,9 @@ impl Settings {
 
     /// Sets a setting that has no value yet.
     pub(super) fn fill(&mut self, name: &str, value: Option<&str>) {
-        self.set(name, value.filter(|_| !self.has(name)));
+        if !self.has(name) {
+            self.set(name, value);
+        }
     }
 
     pub(super) fn take(&mut self, name: &str) -> Option<String> {

@@ -111,7 +111,8 @@ impl Store for GoogleStore {
 
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
         let first = format!("{}?delimiter=%2F&prefix={}", self.objects_url(), encode(prefix));
-        let (mut objects, mut url) = (Vec::new(), first.clone());
+        let mut objects = Vec::new();
+        let mut url = first.clone();
         loop {
             let page = self.send_for_json(Request::get(&url), Vec::new()).await?;
             // An empty page has no `items`, so any other JSON would pass for one.

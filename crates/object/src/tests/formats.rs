@@ -6,7 +6,7 @@ use journal::remote::items::{Item, Name};
 use super::memory::refused;
 use crate::Address;
 use crate::error::ErrorKind;
-use crate::format::{decode_item, encode_item, escape, unescape};
+use crate::format::{Portion, decode_item, encode_item, escape, unescape};
 
 #[test]
 fn urls_are_normalized() {
@@ -36,7 +36,7 @@ fn invalid_urls_are_refused_without_showing_secrets() {
         ("s3://b?endpoint=http://localhost:99999", "endpoint is invalid"),
         ("s3://b?endpoint=http://u:s3cret@localhost", "endpoint is invalid"),
     ] {
-        let error = Address::parse(url).unwrap_err();
+        let error = Address::parse(url).unwrap_err().to_string();
         assert!(error.contains(words) && !error.contains("s3cret"), "{url}: {error}");
     }
 }
@@ -74,7 +74,7 @@ fn every_changed_or_missing_byte_of_an_item_is_detected() {
     let item = Item { name, slot: 3, nonce: Nonce(4), kind: 2, body: "body".into(), tag: None };
     let stored = encode_item(&item);
     assert!(stored.starts_with(b"MRDI\x02\0\0\0\x03\0\0\0\0\0\0\0\x04"));
-    let decode = |bytes| decode_item(item.name.clone(), &bytes, true);
+    let decode = |bytes| decode_item(item.name.clone(), &bytes, Portion::Whole);
     for index in 0..stored.len() {
         let mut changed = stored.to_vec();
         changed[index] ^= 1;
