@@ -53,7 +53,7 @@ pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
 pub use recovery::TornTail;
 pub use reserve::{ActiveSegment, Needs, Purpose, Reserve, Shortage};
-pub use survey::{Readable, Survey, Surveyed};
+pub use survey::{Readable, RecordPlace, Survey, Surveyed};
 pub use unsynced::UnsyncedDisk;
 
 use layout::Layout;

@@ -3,6 +3,7 @@
 //! Recovery stops at the first damage; a survey records it and continues with the next file.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use futures::FutureExt;
@@ -36,6 +37,15 @@ pub struct Surveyed {
     pub damage: Option<Damage>,
     /// The offset of the last non-zero byte after the frames of an otherwise intact file.
     pub trailing_data: Option<u64>,
+}
+
+/// Where a record is stored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecordPlace {
+    /// The segment file.
+    pub file: PathBuf,
+    /// The byte offset of its frame.
+    pub offset: u64,
 }
 
 /// The result of scanning all segments of a log.
@@ -159,18 +169,18 @@ impl Survey {
 
     /// The first slot there is a file for, and the one after the last that could be read.
     #[must_use]
-    pub fn slots(&self) -> Option<(Slot, Slot)> {
-        Some((self.files.first()?.first, self.files.last()?.next))
+    pub fn slots(&self) -> Option<Range<Slot>> {
+        Some(self.files.first()?.first..self.files.last()?.next)
     }
 
-    /// Returns the gap-free slot ranges, oldest first. The end of each is exclusive.
+    /// Returns the gap-free slot ranges, oldest first.
     #[must_use]
-    pub fn stretches(&self) -> Vec<(Slot, Slot)> {
-        let mut stretches: Vec<(Slot, Slot)> = Vec::new();
+    pub fn stretches(&self) -> Vec<Range<Slot>> {
+        let mut stretches: Vec<Range<Slot>> = Vec::new();
         for file in self.files.iter().filter(|file| file.next > file.first) {
             match stretches.last_mut() {
-                Some((_, next)) if *next == file.first => *next = file.next,
-                _ => stretches.push((file.first, file.next)),
+                Some(last) if last.end == file.first => last.end = file.next,
+                _ => stretches.push(file.first..file.next),
             }
         }
         stretches
@@ -187,7 +197,10 @@ impl Survey {
             return None;
         }
         for (file, segment) in self.files.iter().zip(&self.segments).skip(begin + 1) {
-            let (true, Some(segment)) = (file.first == tail, segment) else { break };
+            if file.first != tail {
+                break;
+            }
+            let Some(segment) = segment else { break };
             segments.push(segment.clone());
             tail = file.next;
         }
@@ -197,7 +210,7 @@ impl Survey {
 
     /// Returns the file and offset of the record of `slot`.
     #[must_use]
-    pub fn place(&self, slot: Slot) -> Option<(PathBuf, u64)> {
+    pub fn place(&self, slot: Slot) -> Option<RecordPlace> {
         let after = self.files.partition_point(|file| file.first <= slot);
         let segment = self.segments[after.checked_sub(1)?].as_ref()?;
         let seed = seed(self.log?);
@@ -206,7 +219,7 @@ impl Survey {
         while offset < segment.end {
             let Ok(Found::Frame(header)) = reader.frame(offset) else { return None };
             if header.kind == FrameKind::Record && header.slot == slot {
-                return Some((segment.path.clone(), offset));
+                return Some(RecordPlace { file: segment.path.clone(), offset });
             }
             offset += header.frame_bytes();
         }

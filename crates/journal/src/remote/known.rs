@@ -45,11 +45,12 @@
 //!
 //! # The engine's half
 //!
-//! This module can only refuse calls. The crate `engine` makes the calls, and acts on the refusal:
+//! This module can only refuse calls. The crate `engine` makes the calls, and acts on the refusal.
+//! Its half of the argument is at the top of `crates/engine/src/lost_entries.rs`. In short:
 //!
 //! * `replication/driver.rs` remembers each entry from the leader before it is applied.
 //! * `checkpoint/applied.rs` keeps the last applied entry on the member's disk. At a start,
-//!   `recover.rs` remembers it and asks for the tail, before it replays anything.
+//!   `lost_entries.rs` remembers it and asks for the tail, before it replays anything.
 //! * A write needs an append, and a linearizable read needs the tail or a later append of this
 //!   member (`replication/handle.rs`). A follower also polls the journal every second
 //!   (`replication/protocol/catch_up.rs`).

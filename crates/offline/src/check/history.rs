@@ -1,11 +1,12 @@
 //! Decodes all entries, and replays those after the checkpoint as recovery does.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use encryption::Encryption;
-use journal::file::{Readable, Survey};
+use journal::file::{Readable, RecordPlace, Survey};
 use journal::{Journal, JournalError, Record, Slot};
 use state::{Command, Digest, Entry, Epoch, Level, MemberId, State};
 
@@ -35,7 +36,7 @@ pub(super) async fn verify(
     let begin = base.slot().next();
 
     // The entries that the checkpoint covers are only decoded, as far as they can be read.
-    for (first, next) in survey.stretches() {
+    for Range { start: first, end: next } in survey.stretches() {
         let Some(journal) = survey.readable(first) else { continue };
         let journal = encryption.for_other_store().journal(Arc::new(journal));
         decode(survey, &*journal, first, next.min(begin), report).await?;
@@ -88,7 +89,7 @@ pub(super) async fn verify(
         let means = "the replay differs from the leader's state: a bug, or files of different \
          ages";
         let place = survey.place(slot);
-        let file = place.as_ref().map_or(dir, |(file, _)| file.as_path());
+        let file = place.as_ref().map_or(dir, |place| place.file.as_path());
         Finding::new(Severity::Damage, file, what)
             .means(means)
             .advice("keep the directory, report this, and restore from a backup")
@@ -98,7 +99,7 @@ pub(super) async fn verify(
 
 /// The entries from `begin` on. Reports a gap between checkpoint and journal.
 fn entries_from(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -> Option<Readable> {
-    let (first, tail) = survey.slots()?;
+    let Range { start: first, end: tail } = survey.slots()?;
     let gap = |what: String, means: String| {
         Finding::new(Severity::Damage, dir, what)
             .means(means)
@@ -126,8 +127,8 @@ fn entries_from(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -
 
 /// Adds the intact segments before `begin`: an entry's data key may be in an earlier entry.
 async fn with_earlier_segments(survey: &Survey, begin: Slot, journal: Readable) -> Readable {
-    let stretch = survey.stretches().into_iter().rfind(|(first, _)| *first <= begin);
-    let Some(longer) = stretch.and_then(|(first, _)| survey.readable(first)) else {
+    let stretch = survey.stretches().into_iter().rfind(|stretch| stretch.start <= begin);
+    let Some(longer) = stretch.and_then(|stretch| survey.readable(stretch.start)) else {
         return journal;
     };
     if longer.tail().await == journal.tail().await { longer } else { journal }
@@ -168,14 +169,14 @@ async fn decode(
 }
 
 fn altered(survey: &Survey, slot: Slot, severity: Severity, what: &str) -> Finding {
-    let (file, offset) = survey.place(slot).unwrap_or_default();
+    let RecordPlace { file, offset } = survey.place(slot).unwrap_or_default();
     Finding::new(severity, &file, format!("at byte {offset}: {what}"))
         .means("its checksum is correct, so a program has altered the file")
         .advice("keep the directory as it is, and check who can write to it")
 }
 
 fn undecoded(survey: &Survey, slot: Slot, what: &str) -> Finding {
-    let (file, offset) = survey.place(slot).unwrap_or_default();
+    let RecordPlace { file, offset } = survey.place(slot).unwrap_or_default();
     Finding::new(Severity::Damage, &file, format!("at byte {offset}: {what}"))
         .means("its checksum is correct, so a newer version or a bug wrote it")
         .advice("use the version that wrote it; if that is this one, report it")

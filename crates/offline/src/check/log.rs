@@ -61,7 +61,7 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
 }
 
 pub(super) fn tail(survey: &Survey) -> Slot {
-    survey.slots().map_or(Slot(1), |(_, tail)| tail)
+    survey.slots().map_or(Slot(1), |slots| slots.end)
 }
 
 /// The finding for a damaged segment. Its severity depends on whether a checkpoint covers it.
