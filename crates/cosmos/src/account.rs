@@ -62,7 +62,8 @@ impl Account {
     /// consistency level is ignored.
     ///
     /// # Errors
-    /// [`FailureKind::Unsafe`], with the remedy, if acknowledged writes could be missed or contradicted.
+    /// [`FailureKind::Unsafe`], with the remedy, if acknowledged writes could be missed or
+    /// contradicted.
     pub(crate) fn read(json: &[u8], emulator: bool) -> Result<Self, Failure> {
         let unsafe_ = |what: String| Failure::new(FailureKind::Unsafe, what);
         let document: Document = serde_json::from_slice(json).map_err(|why| {
@@ -108,7 +109,10 @@ fn consistency(document: &Document, emulator: bool) -> Result<Consistency, Failu
         if emulator {
             return Ok(Consistency::Strong);
         }
-        return Err(Failure::new(FailureKind::Ambiguous, "the account document has no consistency level"));
+        return Err(Failure::new(
+            FailureKind::Ambiguous,
+            "the account document has no consistency level",
+        ));
     };
     match policy.default_consistency_level.as_str() {
         "Strong" => Ok(Consistency::Strong),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote;
-use journal::remote::items::{Item, Items, ItemKind, Name, Purpose, Range};
+use journal::remote::items::{Item, ItemKind, Items, Name, Purpose, Range};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

@@ -6,8 +6,8 @@
 //! The shared client needs two things of the service, and `account` refuses settings that break
 //! either. Only one create of an item may succeed, which rules out several write regions. And a
 //! read must see every acknowledged write, which takes Strong consistency, or Bounded Staleness
-//! with all reads sent to the write region. In the second case a failover to another region can lose
-//! entries, so the client compares what it knows with every response.
+//! with all reads sent to the write region. In the second case a failover to another region can
+//! lose entries, so the client compares what it knows with every response.
 
 mod account;
 mod address;

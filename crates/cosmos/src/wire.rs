@@ -107,8 +107,15 @@ impl ServiceContainer {
         let throughput = control::throughput(&sdk_client, &credentials).await;
         let sdk_client = Arc::new(sdk_client);
 
-        let state =
-            State { credentials, account, runtime, sdk_client, throughput, changes: 0, closed: None };
+        let state = State {
+            credentials,
+            account,
+            runtime,
+            sdk_client,
+            throughput,
+            changes: 0,
+            closed: None,
+        };
         let state = RwLock::new(state);
         let reload_now = Arc::new(Notify::new());
         let pace = Pace::new(Arc::clone(&stats));

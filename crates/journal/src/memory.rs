@@ -8,7 +8,7 @@ use futures::channel::oneshot;
 use futures::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 
-use crate::remote::{Observed, Known};
+use crate::remote::{Known, Observed};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
 /// The limit on appends that wait for an earlier slot.

@@ -66,8 +66,9 @@ impl Bucket {
     /// Finds the credentials. Sends no request.
     pub(crate) fn open(address: &Address) -> Result<Self, Error> {
         let runtime = RUNTIME.as_ref();
-        let runtime = runtime
-            .map_err(|error| Error::new(ErrorKind::Invalid, format!("cannot start threads: {error}")))?;
+        let runtime = runtime.map_err(|error| {
+            Error::new(ErrorKind::Invalid, format!("cannot start threads: {error}"))
+        })?;
 
         let copy = address.clone();
         let env = Environment::of_process();

@@ -61,7 +61,10 @@ impl Error {
         }
         let message = cause.to_string();
         if message.contains("invalid peer certificate") {
-            return Self::new(ErrorKind::Invalid, format!("{message}: name the CA with ?ca_file=FILE"));
+            return Self::new(
+                ErrorKind::Invalid,
+                format!("{message}: name the CA with ?ca_file=FILE"),
+            );
         }
         Self::new(ErrorKind::Unknown, message)
     }

@@ -84,7 +84,8 @@ impl BucketItems {
         let mut bytes = 0;
         let mut window = 4;
         loop {
-            let read = |slot| self.read(Name::of_slot(range.partition.clone(), slot), Portion::Whole);
+            let read =
+                |slot| self.read(Name::of_slot(range.partition.clone(), slot), Portion::Whole);
             let reads: Vec<_> = slots.by_ref().take(window).map(read).collect();
             let is_last = reads.len() < window;
             for result in join_all(reads).await {

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::remote::items::{Beginning, ItemBackend, ItemOptions, ItemSizes, Items, Layout, Purpose};
+use journal::remote::items::{
+    Beginning, ItemBackend, ItemOptions, ItemSizes, Items, Layout, Purpose,
+};
 use journal::remote::{Client, Failure, Options, Remote};
 use journal::{FailureSignal, Journal, JournalError};
 use tokio::time::{Instant, sleep, timeout};
@@ -128,8 +130,9 @@ impl Remote for BucketJournal {
 async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Error> {
     let began = Instant::now();
     loop {
-        let late =
-            |_| Err(Error::new(ErrorKind::Unknown, "the store does not answer: check the endpoint"));
+        let late = |_| {
+            Err(Error::new(ErrorKind::Unknown, "the store does not answer: check the endpoint"))
+        };
         match timeout(ATTEMPT_TIMEOUT, bucket.get(key, None)).await.unwrap_or_else(late) {
             Err(error) if error.is_transient() && began.elapsed() < START_TIMEOUT => {
                 tracing::warn!(%error, "waiting for the bucket of the journal");

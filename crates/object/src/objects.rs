@@ -225,8 +225,8 @@ impl BucketObjects {
             }
         }
 
-        // An upload gives up after half that age, so these parts will get no manifest any more. They
-        // stay only if the object exists and may be theirs.
+        // An upload gives up after half that age, so these parts will get no manifest any more.
+        // They stay only if the object exists and may be theirs.
         for (PartOwner { key, upload }, parts) in uploads {
             let exists = listed.iter().any(|object| object.name == key);
             if !exists || self.manifest(key).await?.is_some_and(|found| found.upload != upload) {

@@ -103,8 +103,8 @@ impl Refusal {
         })
     }
 
-    /// A 404 means [`ErrorKind::NoKey`] only with the store's code for it: a 404 of a gateway must not
-    /// make a slot appear free.
+    /// A 404 means [`ErrorKind::NoKey`] only with the store's code for it: a 404 of a gateway must
+    /// not make a slot appear free.
     fn by_status(&self) -> (ErrorKind, &'static str) {
         let no_space = ["quotaexceeded", "storagefull", "insufficientstorage"];
         let no_space = no_space.iter().any(|word| self.code.to_ascii_lowercase().contains(word));
@@ -135,9 +135,10 @@ impl Refusal {
             (301, _) | (400, "AuthorizationHeaderMalformed") => {
                 (ErrorKind::Invalid, "the bucket is in another region: set ?region= or AWS_REGION")
             }
-            (302..=308, _) => {
-                (ErrorKind::Invalid, "the request was redirected: check the endpoint and the region")
-            }
+            (302..=308, _) => (
+                ErrorKind::Invalid,
+                "the request was redirected: check the endpoint and the region",
+            ),
             (501, _) => (ErrorKind::Unsupported, NO_CONDITIONS),
             // S3 answers 409 while another conditional write to the key is in progress. That write
             // may still fail.

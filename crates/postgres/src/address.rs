@@ -205,7 +205,8 @@ impl Parameters {
         let service = self.0.get("service").cloned().or_else(|| environment.get("PGSERVICE"));
         if let Some(service) = service {
             let file = self.0.get("servicefile").map(PathBuf::from);
-            let ServiceDefinition { source, parameters } = environment.service(&service, file).map_err(AddressError)?;
+            let ServiceDefinition { source, parameters } =
+                environment.service(&service, file).map_err(AddressError)?;
             for (name, value) in parameters {
                 if self.lacks(&name) {
                     self.set(&name, value, &source)?;

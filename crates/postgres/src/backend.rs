@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote::{
-    self, Backend, BatchResult, Created, EntryId, Expected, Key, Limits, Owner, ReadBatch, Record, RecordKind, Response,
-    Retry, Role, Session, Stored, TimeoutRange,
+    self, Backend, BatchResult, Created, EntryId, Expected, Key, Limits, Owner, ReadBatch, Record,
+    RecordKind, Response, Retry, Role, Session, Stored, TimeoutRange,
 };
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;

@@ -32,7 +32,8 @@
 //! A **commit** of an empty logical message lets the server do the waiting, but consumes a
 //! transaction id for every round of reads. A **non-transactional message** needs none. Nobody
 //! waits for it, so the barrier polls the condition on which the server's `SyncRepReleaseWaiters`
-//! releases a commit ([`sql::REACHED`]). It commits where that cannot be observed or takes too long.
+//! releases a commit ([`sql::REACHED`]). It commits where that cannot be observed or takes too
+//! long.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -90,7 +91,8 @@ impl Identity {
 pub(crate) struct Passed {
     /// The time at which the session had last loaded the server's configuration.
     pub(crate) configured: String,
-    /// True if the barrier was a commit. Whether that has waited for a standby is still to be shown.
+    /// True if the barrier was a commit. Whether that has waited for a standby is still to be
+    /// shown.
     pub(crate) by_commit: bool,
 }
 
@@ -197,8 +199,8 @@ impl Record {
         self.commits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_err()
     }
 
-    /// Waits until the record that ends at `end_lsn` is as durable as a commit, and returns the time
-    /// of the session's configuration. Returns `None` if the caller must commit instead.
+    /// Waits until the record that ends at `end_lsn` is as durable as a commit, and returns the
+    /// time of the session's configuration. Returns `None` if the caller must commit instead.
     async fn wait(
         &self,
         client: &Arc<Client>,

@@ -106,7 +106,10 @@ impl Connection {
         if let Err(failure) = &answer {
             self.database.note_failure(failure);
             // These leave the connection as it was.
-            if !matches!(failure.kind, FailureKind::Failed | FailureKind::Duplicate | FailureKind::Full) {
+            if !matches!(
+                failure.kind,
+                FailureKind::Failed | FailureKind::Duplicate | FailureKind::Full
+            ) {
                 self.set_broken();
             }
         }

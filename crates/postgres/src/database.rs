@@ -146,8 +146,9 @@ impl Database {
             return Ok(None);
         }
         let found = timeout(self.options.deadline, lifetime::of(&link.client())).await;
-        let late =
-            |_| Failure::new(FailureKind::Unreachable, "the server does not tell its timeline in time");
+        let late = |_| {
+            Failure::new(FailureKind::Unreachable, "the server does not tell its timeline in time")
+        };
         Ok(found.map_err(late)??.inspect(|found| *self.lifetime.lock() = Some(*found)))
     }
 

@@ -18,7 +18,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join_all};
-use journal::remote::{BatchResult, Content, Created, KnownSlot, Occupant, ReadBatch, ReadRange, State, Stored};
+use journal::remote::{
+    BatchResult, Content, Created, KnownSlot, Occupant, ReadBatch, ReadRange, State, Stored,
+};
 use journal::{JournalError, Nonce, Slot, Successor};
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -87,7 +89,8 @@ pub(crate) fn append(
             Err(failure) if failure.kind == FailureKind::Duplicate => Ok(Created::Nothing),
             // On other databases, a full disk does not prove that nothing was written.
             Err(failure)
-                if failure.kind == FailureKind::Full && connection.link.dialect != Dialect::Postgres =>
+                if failure.kind == FailureKind::Full
+                    && connection.link.dialect != Dialect::Postgres =>
             {
                 Err(Failure { kind: FailureKind::Ambiguous, ..failure })
             }

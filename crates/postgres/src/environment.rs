@@ -49,8 +49,7 @@ impl Environment {
         file: Option<PathBuf>,
     ) -> Result<ServiceDefinition, String> {
         let named = file.or_else(|| self.get("PGSERVICEFILE").map(PathBuf::from));
-        let of_user =
-            named.clone().or_else(|| Some(self.home.as_ref()?.join(".pg_service.conf")));
+        let of_user = named.clone().or_else(|| Some(self.home.as_ref()?.join(".pg_service.conf")));
         let folder = self.get("PGSYSCONFDIR").unwrap_or_else(|| SYSTEM_FOLDER.to_owned());
         let system = Path::new(&folder).join("pg_service.conf");
         let mut looked = Vec::new();
@@ -65,12 +64,14 @@ impl Environment {
             };
             if let Some(found) = section(&text, service) {
                 let source = format!("service {service} of {}", path.display());
-                return found.map(|parameters| ServiceDefinition { source, parameters }).map_err(|line| {
-                    format!(
-                        "{}: line {line}, in service {service}, is not NAME=VALUE",
-                        path.display()
-                    )
-                });
+                return found.map(|parameters| ServiceDefinition { source, parameters }).map_err(
+                    |line| {
+                        format!(
+                            "{}: line {line}, in service {service}, is not NAME=VALUE",
+                            path.display()
+                        )
+                    },
+                );
             }
             looked.push(path.display().to_string());
         }

@@ -182,7 +182,10 @@ fn of_database(error: &DbError) -> Failure {
         // The error ends the connection. Only errors during connection setup certainly had no
         // effect.
         _ => match kind_of(state) {
-            kind @ (FailureKind::Password | FailureKind::Rights | FailureKind::Database | FailureKind::Unreachable) => kind,
+            kind @ (FailureKind::Password
+            | FailureKind::Rights
+            | FailureKind::Database
+            | FailureKind::Unreachable) => kind,
             _ => FailureKind::Ambiguous,
         },
     };

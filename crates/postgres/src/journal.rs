@@ -51,14 +51,17 @@ impl PostgresJournal {
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options)?);
         let link = connect_with_retry(&database).await?;
-        
+
         let Options { log, cluster, .. } = &database.options;
         let limit = database.options.open_timeout.max(database.options.deadline);
         let connection = link.client();
         let prepared = timeout(limit, schema::prepare(&connection, link.dialect, log, cluster));
         prepared.await.map_err(|_| {
             let why = format!("no answer within {limit:?}; is a synchronous standby missing?");
-            Failure::new(FailureKind::Unreachable, format!("the tables cannot be written to: {why}"))
+            Failure::new(
+                FailureKind::Unreachable,
+                format!("the tables cannot be written to: {why}"),
+            )
         })??;
         // The first connection of a new database has found no tables.
         database.record_lifetime(&link).await?;
@@ -70,10 +73,11 @@ impl PostgresJournal {
         };
         let stats = Arc::clone(&database.stats.client);
         let backend = Arc::new(PostgresBackend::new(Arc::clone(&database), link));
-        let client =
-            Client::open(Arc::<PostgresBackend>::clone(&backend), stats, options).await.map_err(
-                |error| Failure::new(FailureKind::Unreachable, format!("the log cannot be read: {error}")),
-            )?;
+        let client = Client::open(Arc::<PostgresBackend>::clone(&backend), stats, options)
+            .await
+            .map_err(|error| {
+                Failure::new(FailureKind::Unreachable, format!("the log cannot be read: {error}"))
+            })?;
 
         let monitor = backend.monitor_settings();
         let monitor =

@@ -11,9 +11,9 @@
 //! | a standby was promoted, or a backup recovered to a point in time | `timeline` |
 //! | a restart, also one on files that were put back from a snapshot | `started` |
 //!
-//! Every new connection asks before it is used (`Database::connect`). This crate only reports the answer, and holds appends back from a
-//! server that the member has not admitted yet. The crate `engine` decides what follows from it
-//! (`incarnation.rs`, `commit/gate.rs`).
+//! Every new connection asks before it is used (`Database::connect`). This crate only reports the
+//! answer, and holds appends back from a server that the member has not admitted yet. The crate
+//! `engine` decides what follows from it (`incarnation.rs`, `commit/gate.rs`).
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};

@@ -199,7 +199,9 @@ impl Link {
         if server.dialect == Dialect::Postgres {
             // Checked on every connection, because a restore creates the indexes last.
             schema::check_indexes(&self.client).await?;
-            let session = Session::set_up(&self.client, &server, &address.timeouts, address.durability).await?;
+            let session =
+                Session::set_up(&self.client, &server, &address.timeouts, address.durability)
+                    .await?;
             self.session = Some(session);
         }
         self.dialect = server.dialect;

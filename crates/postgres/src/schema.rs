@@ -69,7 +69,10 @@ pub(crate) async fn prepare(
             begin(client, log, cluster).await?;
             let found = row(client, log).await?;
             let found = found.ok_or_else(|| {
-                Failure::new(FailureKind::Schema, format!("the log {log:?} is missing after its creation"))
+                Failure::new(
+                    FailureKind::Schema,
+                    format!("the log {log:?} is missing after its creation"),
+                )
             })?;
             check(log, cluster, &found)?;
         }

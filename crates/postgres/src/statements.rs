@@ -61,10 +61,8 @@ pub(crate) const READ: Sql = Sql {
 };
 
 /// The first slot that is kept. $1 log.
-pub(crate) const TRIMMED: Sql = Sql {
-    text: "SELECT trim_to FROM meridian_log WHERE log = $1",
-    types: &[Type::TEXT],
-};
+pub(crate) const TRIMMED: Sql =
+    Sql { text: "SELECT trim_to FROM meridian_log WHERE log = $1", types: &[Type::TEXT] };
 
 /// Lets the log begin at slot $2. Changes no row if the log ends before that. $1 log.
 pub(crate) const TRIM: Sql = Sql {

@@ -49,7 +49,10 @@ impl AccountReader {
         request.insert_header("x-ms-version", VERSION);
         let host = self.endpoint.host_str().unwrap_or_default();
         let unreachable = |why: String| {
-            Failure::new(FailureKind::Ambiguous, format!("the account at {host} does not answer: {why}"))
+            Failure::new(
+                FailureKind::Ambiguous,
+                format!("the account at {host} does not answer: {why}"),
+            )
         };
         let asked = async {
             let answer = self.client.execute_request(&request).await?;

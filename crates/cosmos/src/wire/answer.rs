@@ -51,7 +51,11 @@ pub(super) fn failure(error: &CosmosError) -> Failure {
             let after = error
                 .response()
                 .and_then(|response| response.headers().retry_after_ms.map(Duration::from_millis));
-            return Failure { kind: FailureKind::Throttled, text, after: Some(after.unwrap_or(PAUSE)) };
+            return Failure {
+                kind: FailureKind::Throttled,
+                text,
+                after: Some(after.unwrap_or(PAUSE)),
+            };
         }
         // The regions are being changed, which passes without an operator.
         (403, sub::WRITE_FORBIDDEN | sub::ACCOUNT_NOT_FOUND) => FailureKind::Ambiguous,

@@ -69,7 +69,10 @@ impl Credentials {
             Self::Key(key) => format!("type=master&ver=1.0&sig={}", sign(key, date)?),
             Self::Token(token) => {
                 let token = token.get_token(&[SCOPE], None).await.map_err(|why| {
-                    Failure::new(FailureKind::Denied, format!("cannot get an Entra ID token: {why}"))
+                    Failure::new(
+                        FailureKind::Denied,
+                        format!("cannot get an Entra ID token: {why}"),
+                    )
                 })?;
                 format!("type=aad&ver=1.0&sig={}", token.token.secret())
             }
@@ -106,8 +109,9 @@ pub(super) fn date() -> String {
 }
 
 fn key(file: &Path) -> Result<String, Failure> {
-    let text = text::read(file)
-        .map_err(|why| Failure::new(FailureKind::Address, format!("cannot read the key_file {why}")))?;
+    let text = text::read(file).map_err(|why| {
+        Failure::new(FailureKind::Address, format!("cannot read the key_file {why}"))
+    })?;
     let key = text.trim();
     if key.is_empty() || STANDARD.decode(key).is_err() {
         let file = file.display();

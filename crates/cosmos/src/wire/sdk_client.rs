@@ -108,7 +108,10 @@ pub(super) async fn client(
 
 pub(super) fn endpoint(address: &Address) -> Result<Url, Failure> {
     address.endpoint.parse().map_err(|why| {
-        Failure::new(FailureKind::Address, format!("{} is not a valid endpoint: {why}", address.endpoint))
+        Failure::new(
+            FailureKind::Address,
+            format!("{} is not a valid endpoint: {why}", address.endpoint),
+        )
     })
 }
 

@@ -1,6 +1,6 @@
 //! Rules for PostgreSQL.
 
-use postgres_journal::{Catalog, Inspection, FailureKind, Level};
+use postgres_journal::{Catalog, FailureKind, Inspection, Level};
 
 use crate::findings::Findings;
 use wire::doctor::Severity::{Critical, Notice, Warning};

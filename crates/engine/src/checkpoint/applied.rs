@@ -125,7 +125,8 @@ mod tests {
         let folder = dir.path().join("checkpoints");
         assert_eq!(read(&folder), None);
         let file = AppliedFile::new(folder.clone());
-        let mark = |slot, nonce: Option<u128>| EntryId { slot: Slot(slot), nonce: nonce.map(Nonce) };
+        let mark =
+            |slot, nonce: Option<u128>| EntryId { slot: Slot(slot), nonce: nonce.map(Nonce) };
         for kept in [mark(7, Some(u128::MAX)), mark(8, None), mark(9, Some(0))] {
             file.write(kept);
             file.write(mark(6, Some(1)));

@@ -23,10 +23,11 @@
 //!
 //! * **record**: the body of the slot.
 //! * **seal**: the end of the log. The body is the successor's address (UTF-8, at most 4,096
-//!   bytes). It has the slot number of the tail, which stays free for ever. Only confirmations may follow.
-//! * **confirmation**: no body; its slot is the next free number and is not taken. Written and synced when
-//!   the journal was idle for a second and when it is closed, for the sake of `durable`. Every
-//!   frame leaves room for a confirmation behind it.
+//!   bytes). It has the slot number of the tail, which stays free for ever. Only confirmations may
+//!   follow.
+//! * **confirmation**: no body; its slot is the next free number and is not taken. Written and
+//!   synced when the journal was idle for a second and when it is closed, for the sake of
+//!   `durable`. Every frame leaves room for a confirmation behind it.
 
 use std::io;
 

@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 
 use super::closed::ClosedFile;
 use super::disk::{Disk, DiskFile};
-use super::frame::{Found, FrameReader, FrameKind};
+use super::frame::{Found, FrameKind, FrameReader};
 use super::segment::Segment;
 use crate::{JournalError, Record, Slot, Successor};
 

@@ -64,7 +64,7 @@ use spare::{ActivateSegmentError, FillMode, Place, Remover, Spares};
 use writer::{Writer, WriterParts};
 
 use crate::failure::FailureSignal;
-use crate::remote::{Observed, Known};
+use crate::remote::{Known, Observed};
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
 /// The smallest segment: the header and one page of frames.
@@ -78,8 +78,8 @@ pub type OnFault = Arc<dyn Fn(&str) + Send + Sync>;
 pub struct FileOptions {
     /// The size of one file; a body that does not fit gets a larger one of its own.
     pub segment_bytes: u64,
-    /// The idle time after which a confirmation records that the last batch is durable. From then on,
-    /// damage to that batch cannot be mistaken for a torn tail.
+    /// The idle time after which a confirmation records that the last batch is durable. From then
+    /// on, damage to that batch cannot be mistaken for a torn tail.
     pub confirm_after: Duration,
     /// How long appends are refused after the disk was found full, before it is tried again.
     pub retry_full: Duration,
@@ -258,7 +258,8 @@ impl FileJournal {
         disk.create_dir(dir).map_err(failed)?;
         let lock = lock(&*disk, dir)?;
 
-        // Recovery would remove a spare that was left behind, and on a full disk its space would then be gone.
+        // Recovery would remove a spare that was left behind, and on a full disk its space would
+        // then be gone.
         options.reserve.recycle(&dir.join(spare::SPARE));
 
         let recovered = recovery::recover(&disk, dir)?;

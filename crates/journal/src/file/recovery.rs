@@ -18,8 +18,8 @@
 //!
 //! Frames that no later frame declares durable are written again and synced before they are shown,
 //! because a killed process or a failed sync can leave pages that are readable but not on the disk.
-//! Damage to the very last batch looks like an incomplete write until the next frame or confirmation is
-//! written. Every later read verifies the checksum again.
+//! Damage to the very last batch looks like an incomplete write until the next frame or
+//! confirmation is written. Every later read verifies the checksum again.
 
 use std::collections::VecDeque;
 use std::io;
@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::disk::{Disk, DiskFile};
-use super::frame::{Found, FrameHeader, FrameReader, FrameKind, seed};
+use super::frame::{Found, FrameHeader, FrameKind, FrameReader, seed};
 use super::layout::{Damage, Layout, Seal, close_older, damaged};
 use super::recent::RecentNonces;
 use super::segment::{self, HEADER, Header, HeaderError, Segment, SlotOffset};

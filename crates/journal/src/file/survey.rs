@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 
 use super::disk::Disk;
-use super::frame::{Found, FrameReader, FrameKind, seed};
+use super::frame::{Found, FrameKind, FrameReader, seed};
 use super::layout::{self, Damage, Layout};
 use super::recovery::{self, ScanError, Scanner, TornTail};
 use super::segment::Segment;

@@ -128,7 +128,8 @@ impl Writer {
             let layout = parts.layout.read();
             let last = &layout.segments[layout.segments.len() - 1];
             parts.options.reserve.segment_begun(last.first, last.size);
-            let sealed = layout.sealed.clone().map(|successor| Seal { slot: layout.tail, successor });
+            let sealed =
+                layout.sealed.clone().map(|successor| Seal { slot: layout.tail, successor });
             (last.path.clone(), Arc::clone(&last.file), last.size, last.end, sealed)
         };
 
@@ -475,7 +476,11 @@ impl Writer {
         self.file.sync()?;
         Ok(Flush {
             durable: Slot(self.next.0 - 1),
-            records: self.frames.iter().filter(|frame| frame.header.kind == FrameKind::Record).count(),
+            records: self
+                .frames
+                .iter()
+                .filter(|frame| frame.header.kind == FrameKind::Record)
+                .count(),
             bytes: block + used as u64 - self.end,
             write: written - started,
             sync: written.elapsed(),
@@ -488,7 +493,10 @@ impl Writer {
         let block = self.block();
         self.end = block + self.buffer.len() as u64;
         self.buffer.drain(..(self.block() - block) as usize);
-        assert!(self.end + CONFIRMATION_BYTES <= self.size || self.frames.len() == 1, "room for a confirmation");
+        assert!(
+            self.end + CONFIRMATION_BYTES <= self.size || self.frames.len() == 1,
+            "room for a confirmation"
+        );
 
         // The frames just synced declare the batch before them durable, not themselves.
         self.parts.declared = self.durable;

@@ -48,12 +48,14 @@ use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use super::backend::{Content, Created, Expected, Occupant, Response, Role, Session, State, Stored};
+use super::backend::{
+    Content, Created, Expected, Occupant, Response, Role, Session, State, Stored,
+};
 use super::connection::Connection;
 use super::failure::{Failure, unavailable};
 use super::known::{EntryId, LastTwo};
 use super::log::Log;
-use super::reading::{SlotRead, Reads};
+use super::reading::{Reads, SlotRead};
 use super::retry::{AdaptiveTimeout, SOON, TimeoutRange};
 use crate::{Append, JournalError, Slot};
 

@@ -242,7 +242,8 @@ impl<R: Remote> Journal for R {
                 // appended behind it.
                 let nonce = Nonce(rand::rng().random());
                 let bytes = Bytes::from(successor.0.clone().into_bytes());
-                match client.send(Stored { slot: tail, nonce, content: Content::End, bytes }).await {
+                match client.send(Stored { slot: tail, nonce, content: Content::End, bytes }).await
+                {
                     Append::Committed => return Ok(tail),
                     // Another member appended or sealed first; retry.
                     Append::Lost | Append::Refused(JournalError::Sealed(_)) => {}

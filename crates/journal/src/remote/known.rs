@@ -62,16 +62,19 @@
 //!   this check does not look for. Whoever reads that slot finds it.
 //! * A loss is noticed by the next request that reaches the database after it, not at the moment
 //!   when it happens. Until then the member still serves serializable reads and watches.
-//! * An entry that is remembered is taken on trust to continue the member's history. If it arrives
-//!   while a read is under way, that read may not cover it, and it is left to the next comparison.
+//! * An entry that is remembered is taken on trust to continue the member's history, and step 3
+//!   holds only if it does. Entries from a leader that went on after a loss would displace the lost
+//!   one before it is compared. And a read that is under way when an entry is remembered may not
+//!   cover it: that entry is compared by the next request, if it is still the newest then. What
+//!   slips through here is left to the members' comparison of their digests (invariant 16).
 //! * An entry that has been trimmed cannot be compared. If the next slot is trimmed too, the member
 //!   cannot read on ([`JournalError::Trimmed`]) and starts again from a shared checkpoint.
 //!   Otherwise it reads on unchecked.
 //! * An entry that is known without its nonce, such as the last one of a checkpoint, shows only
 //!   that the log must reach its slot. The first comparison adopts the nonce that it finds.
 //! * A backend that [loses nothing](super::Backend::can_lose) while it runs is spared the fourth
-//!   and fifth step. It is compared only when an entry is remembered while the client knows none yet, and before
-//!   trimmed slots are deleted (`Log::remember` and `Log::to_compare` in `log.rs`).
+//!   and fifth step. It is compared only when an entry is remembered while the client knows none
+//!   yet, and before trimmed slots are deleted (`Log::remember` and `Log::to_compare` in `log.rs`).
 //! * **Somebody must remember the lost entry.** The record on disk is written a few times a second,
 //!   and a member may have no disk, so a loss can leave no witness. The engine covers that case by
 //!   asking the database what has happened to it (`incarnation.rs`, `commit/gate.rs`).

@@ -74,7 +74,8 @@ pub(super) async fn put(
         return Err(unavailable(format!("{name:?} cannot be an object's name")));
     }
 
-    // This only saves a useless upload; step 3 decides who gets the name. It also refuses a name that the database does not take, before anything is stored.
+    // This only saves a useless upload; step 3 decides who gets the name. It also refuses a name
+    // that the database does not take, before anything is stored.
     let held = background.request(|session| session.record(Key::Object(name.clone()))).await;
     if held.map_err(Failure::into_journal)?.is_some() {
         return Err(taken(&name));
@@ -259,8 +260,9 @@ async fn sweep(background: &Background) -> Result<(), Failure> {
             continue;
         }
 
-        // The uploader may have died between steps 3 and 4, and the chunks then belong to an object.
-        // The objects are listed after the claim, from which on the upload cannot become one.
+        // The uploader may have died between steps 3 and 4, and the chunks then belong to an
+        // object. The objects are listed after the claim, from which on the upload cannot become
+        // one.
         let objects = background.request(|session| session.records(RecordKind::Object)).await?;
         if objects.iter().any(|object| object.upload == upload) {
             background.request(|session| session.delete_record(Key::Upload(upload))).await?;

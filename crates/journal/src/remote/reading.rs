@@ -14,7 +14,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::backend::{BatchResult, Content, Occupant, ReadBatch, ReadRange, Role, Session, State, Stored};
+use super::backend::{
+    BatchResult, Content, Occupant, ReadBatch, ReadRange, Role, Session, State, Stored,
+};
 use super::background::Background;
 use super::connection::Connection;
 use super::failure::{Failure, stopped, unavailable};

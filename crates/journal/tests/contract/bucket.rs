@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::remote::items::{Item, ItemBackend, ItemOptions, ItemSizes, Items, ItemKind, Name, Purpose, Range};
+use journal::remote::items::{
+    Item, ItemBackend, ItemKind, ItemOptions, ItemSizes, Items, Name, Purpose, Range,
+};
 use journal::remote::{Client, Failure, Options, Remote};
 use journal::{Journal, Nonce, Slot};
 use parking_lot::Mutex;

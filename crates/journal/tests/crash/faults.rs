@@ -185,11 +185,18 @@ fn an_idle_journal_marks_what_is_durable() {
     assert!(matches!(append(&journal, 1, 100), Append::Committed));
     let began = Instant::now();
     while disk.ops() - before < 4 {
-        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for the confirmation");
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "timed out waiting for the confirmation"
+        );
         std::thread::sleep(Duration::from_millis(5));
     }
     std::thread::sleep(Duration::from_millis(30));
-    assert_eq!(disk.ops() - before, 4, "a write and a sync for the append, and for one confirmation");
+    assert_eq!(
+        disk.ops() - before,
+        4,
+        "a write and a sync for the append, and for one confirmation"
+    );
     disk.corrupt(&Path::new(DIR).join("00000000000000000001.journal"), 4096 + 60, 1);
     let mut files = disk.crash(disk.ops(), Keeps::Everything);
     let first = files.values_mut().next().expect("file");

@@ -41,7 +41,10 @@ fn detect_missing_key(error: Error) -> Error {
 }
 
 fn malformed() -> Error {
-    Error::new(ErrorKind::Invalid, "the response is not from Google Cloud Storage: check the endpoint")
+    Error::new(
+        ErrorKind::Invalid,
+        "the response is not from Google Cloud Storage: check the endpoint",
+    )
 }
 
 impl GoogleStore {

@@ -98,10 +98,7 @@ impl ItemLog {
     }
 
     /// Reads the beginning, and updates the cached first slot.
-    pub(super) async fn beginning(
-        &self,
-        purpose: Purpose,
-    ) -> Result<TaggedBeginning, Failure> {
+    pub(super) async fn beginning(&self, purpose: Purpose) -> Result<TaggedBeginning, Failure> {
         let asked = Moment::now();
         let mut found = self.find_beginning(purpose).await?;
         if found.is_none() {
@@ -122,10 +119,7 @@ impl ItemLog {
         Ok(found)
     }
 
-    async fn find_beginning(
-        &self,
-        purpose: Purpose,
-    ) -> Result<Option<TaggedBeginning>, Failure> {
+    async fn find_beginning(&self, purpose: Purpose) -> Result<Option<TaggedBeginning>, Failure> {
         let Some(item) = self.get(purpose, self.layout.beginning()).await? else { return Ok(None) };
         let beginning = Beginning::read(&item, &self.options.cluster)?;
         Ok(Some(TaggedBeginning { beginning, tag: item.tag }))

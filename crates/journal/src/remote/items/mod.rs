@@ -6,7 +6,8 @@
 //! does the rest.
 //!
 //! Besides slots, chunks and records, a log has one item that says where it begins: its
-//! [`Beginning`]. That item is what makes it safe to delete trimmed slots, as `removal.rs` explains.
+//! [`Beginning`]. That item is what makes it safe to delete trimmed slots, as `removal.rs`
+//! explains.
 
 mod extent;
 mod layout;

@@ -65,7 +65,8 @@ pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
     }
 }
 
-/// Replaces the beginning if it still has `tag`. May return false although an earlier attempt succeeded.
+/// Replaces the beginning if it still has `tag`. May return false although an earlier attempt
+/// succeeded.
 async fn replace(
     log: &ItemLog,
     beginning: &Beginning,

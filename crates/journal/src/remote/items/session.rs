@@ -10,10 +10,11 @@ use futures::future::join;
 use super::layout::{ItemKind, damaged, segment_end};
 use super::log::{ItemLog, SlotState, Tail};
 use super::{Item, Purpose, Range, records, removal};
-use crate::remote::backend::{
-    BatchResult, Content, Created, Expected, Key, KnownSlot, Occupant, Owner, ReadBatch, ReadRange, Record, RecordKind, Response, Session, State, Stored,
-};
 use crate::remote::Failure;
+use crate::remote::backend::{
+    BatchResult, Content, Created, Expected, Key, KnownSlot, Occupant, Owner, ReadBatch, ReadRange,
+    Record, RecordKind, Response, Session, State, Stored,
+};
 use crate::{Nonce, Slot};
 
 /// The most slots that one read returns.
