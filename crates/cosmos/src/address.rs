@@ -48,8 +48,8 @@ fn refuse<T>(why: impl Into<String>) -> Result<T, AddressError> {
 }
 
 const SHAPE: &str = "an address is cosmos://ACCOUNT/DATABASE/CONTAINER";
-const NO_KEY: &str = "a key must not be in the address, where logs and process lists show it: write it \
-    into a file and name that with key_file=FILE";
+const NO_KEY: &str = "a key must not be in the address, where logs and process lists show it: \
+    write it into a file and name that with key_file=FILE";
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -161,7 +161,8 @@ impl Parameters {
                 "key" | "AccountKey" | "account_key" => return refuse(NO_KEY),
                 other => {
                     return refuse(format!(
-                        "{other:?} is not a parameter; expected key_file, client_id, region, emulator"
+                        "{other:?} is not a parameter; expected key_file, client_id, region, \
+                         emulator"
                     ));
                 }
             }

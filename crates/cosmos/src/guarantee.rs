@@ -21,13 +21,13 @@ impl Guarantee {
         let description = match account.consistency {
             _ if regions == 1 => format!("one region, {write}: a region's loss stops it"),
             Consistency::Strong => format!(
-                "strong consistency, written in {write}, read in any of {regions} regions: a region's \
-                 loss loses nothing"
+                "strong consistency, written in {write}, read in any of {regions} regions: a \
+                 region's loss loses nothing"
             ),
             Consistency::Bounded { versions, seconds } => format!(
                 "bounded staleness, written and read in {write}: if that region is lost, so may be \
-                 what was acknowledged within {seconds} s or {versions} versions before, in spite of \
-                 {} other regions",
+                 what was acknowledged within {seconds} s or {versions} versions before, in spite \
+                 of {} other regions",
                 regions - 1
             ),
         };

@@ -72,7 +72,8 @@ impl fmt::Display for Plan {
             }
             _ => write!(
                 f,
-                "+ container {container}: partitioned by /pk, indexed by slot alone, nothing expires, {}",
+                "+ container {container}: partitioned by /pk, indexed by slot alone, nothing \
+                 expires, {}",
                 self.throughput
             ),
         }

@@ -161,7 +161,8 @@ impl Database {
         let history = |lifetime: Lifetime| (lifetime.tables, lifetime.timeline);
         match (*self.admitted.lock(), link.lifetime) {
             (Some(admitted), Some(found)) if history(admitted) != history(found) => {
-                let why = "the server was promoted or restored; appends wait until the member has checked it";
+                let why = "the server was promoted or restored; appends wait until the member has \
+                           checked it";
                 Err(Failure::new(FailureKind::Unreachable, why))
             }
             _ => Ok(()),
@@ -189,8 +190,8 @@ impl Database {
             tracing::error!(
                 host,
                 guarantee,
-                "the database no longer keeps an acknowledged write on a second machine; durability=standby \
-                 in the address stops writes then"
+                "the database no longer keeps an acknowledged write on a second machine; \
+                 durability=standby in the address stops writes then"
             );
         } else {
             tracing::warn!(host, guarantee, "journal in a database that one machine can lose");

@@ -134,42 +134,46 @@ pub(crate) fn kind_of(state: &str) -> FailureKind {
     }
 }
 
-pub(crate) const POOLER: &str = "the server is behind a pooler in transaction or statement mode, and the \
-    session's settings and statements do not last: connect to the server itself, or use session mode";
+pub(crate) const POOLER: &str = "the server is behind a pooler in transaction or statement mode, \
+    and the session's settings and statements do not last: connect to the server itself, or use \
+    session mode";
 
 /// The remedy for an SQLSTATE raised in the given server routine.
 fn advice(state: &str, routine: &str) -> &'static str {
     match (state, routine) {
         ("28P01", _) => {
-            ": check that the role exists, its password, and the password's source (password_file=, \
-             PGPASSWORD, passfile=)"
+            ": check that the role exists, its password, and the password's source \
+             (password_file=, PGPASSWORD, passfile=)"
         }
         ("28000", "InitializeSessionUserId") => {
             ": create the role with CREATE ROLE ... LOGIN, or name another one in the address"
         }
         ("28000", _) => {
-            ": the server's pg_hba.conf does not let this role in from this machine: add a line such as \
-             \"hostssl DATABASE ROLE ADDRESS scram-sha-256\" before those that reject it, and reload the server"
+            ": the server's pg_hba.conf does not let this role in from this machine: add a line \
+             such as \"hostssl DATABASE ROLE ADDRESS scram-sha-256\" before those that reject it, \
+             and reload the server"
         }
         ("42501", "CheckMyDatabase" | "InitPostgres") => {
             ": GRANT CONNECT ON DATABASE to the role (docs/postgres.md, Rights)"
         }
         ("42501", _) => ": grant the role what docs/postgres.md lists under Rights",
         ("3D000", _) => {
-            ": create the database with CREATE DATABASE ... OWNER, or name another one in the address"
+            ": create the database with CREATE DATABASE ... OWNER, or name another one in the \
+             address"
         }
         ("53300", _) => {
-            ": a member keeps three connections and takes a fourth while it starts; see max_connections, and \
-             CONNECTION LIMIT of the role and the database"
+            ": a member keeps three connections and takes a fourth while it starts; see \
+             max_connections, and CONNECTION LIMIT of the role and the database"
         }
         ("53100", _) => ": the database's disk is full; make room there",
         ("42703" | "42P07" | "42804", _) => ": these tables were not made by this program",
         ("42P10", _) => {
-            ": a table has no unique index on its key; if the database is being restored, the index comes last"
+            ": a table has no unique index on its key; if the database is being restored, the \
+             index comes last"
         }
         ("26000" | "42P05" | "42704", _) => {
-            ": the server is behind a pooler in transaction or statement mode; connect to the server \
-             itself, or use session mode"
+            ": the server is behind a pooler in transaction or statement mode; connect to the \
+             server itself, or use session mode"
         }
         _ => "",
     }

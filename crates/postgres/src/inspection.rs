@@ -65,32 +65,28 @@ pub struct Catalog {
 
 /// The columns follow the fields of [`Catalog`].
 const CATALOG: &str = "SELECT quote_ident(current_user), \
-    current_setting('synchronous_standby_names'), \
-    (SELECT count(*) FROM pg_stat_replication), \
-    (SELECT CASE WHEN count(*) = count(sync_state) \
-        THEN count(*) FILTER (WHERE sync_state IN ('sync', 'quorum')) END FROM pg_stat_replication), \
-    (SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' \
-        AND query_start < clock_timestamp() - interval '2 seconds'), \
-    (SELECT 1 + least(current_setting('max_connections')::int \
-            - current_setting('superuser_reserved_connections')::int - count(datid), \
-        role_limit - count(*) FILTER (WHERE usename = current_user), \
-        database_limit - count(*) FILTER (WHERE datname = current_database())) FROM pg_stat_activity), \
-    coalesce(role_limit, database_limit) IS NOT NULL, \
+    current_setting('synchronous_standby_names'), (SELECT count(*) FROM pg_stat_replication), \
+    (SELECT CASE WHEN count(*) = count(sync_state) THEN count(*) FILTER (WHERE sync_state IN \
+    ('sync', 'quorum')) END FROM pg_stat_replication), (SELECT count(*) FROM pg_stat_activity \
+    WHERE wait_event = 'SyncRep' AND query_start < clock_timestamp() - interval '2 seconds'), \
+    (SELECT 1 + least(current_setting('max_connections')::int - \
+    current_setting('superuser_reserved_connections')::int - count(datid), role_limit - count(*) \
+    FILTER (WHERE usename = current_user), database_limit - count(*) FILTER (WHERE datname = \
+    current_database())) FROM pg_stat_activity), coalesce(role_limit, database_limit) IS NOT NULL, \
     (SELECT max(age(datfrozenxid))::int8 FROM pg_database), \
     coalesce(pg_stat_get_dead_tuples(to_regclass('meridian_journal')), 0), \
-    current_setting('autovacuum')::bool AND NOT EXISTS (SELECT FROM pg_class c, unnest(reloptions) o \
-        WHERE c.oid = to_regclass('meridian_journal') AND o ~* '^autovacuum_enabled=(f|of|n|0)'), \
-    NOT current_setting('full_page_writes')::bool, \
-    ARRAY(SELECT format('%s ON %s', string_agg(privilege, ', '), name) \
-        FROM unnest($1) name, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege \
-        WHERE NOT has_table_privilege(to_regclass(name), privilege) AND CASE privilege \
-            WHEN 'UPDATE' THEN name = 'meridian_log' \
-            WHEN 'DELETE' THEN name <> 'meridian_log' ELSE true END GROUP BY name \
-        UNION SELECT format('CREATE ON SCHEMA %I', current_schema()) \
-        WHERE to_regclass('meridian_log') IS NULL AND NOT has_schema_privilege(current_schema(), 'CREATE')) \
-    FROM (SELECT CASE WHEN NOT rolsuper THEN nullif(rolconnlimit, -1) END AS role_limit, \
-        CASE WHEN NOT rolsuper THEN nullif(datconnlimit, -1) END AS database_limit \
-        FROM pg_roles, pg_database WHERE rolname = current_user AND datname = current_database()) limits";
+    current_setting('autovacuum')::bool AND NOT EXISTS (SELECT FROM pg_class c, unnest(reloptions) \
+    o WHERE c.oid = to_regclass('meridian_journal') AND o ~* '^autovacuum_enabled=(f|of|n|0)'), \
+    NOT current_setting('full_page_writes')::bool, ARRAY(SELECT format('%s ON %s', \
+    string_agg(privilege, ', '), name) FROM unnest($1) name, \
+    unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege WHERE NOT \
+    has_table_privilege(to_regclass(name), privilege) AND CASE privilege WHEN 'UPDATE' THEN name = \
+    'meridian_log' WHEN 'DELETE' THEN name <> 'meridian_log' ELSE true END GROUP BY name UNION \
+    SELECT format('CREATE ON SCHEMA %I', current_schema()) WHERE to_regclass('meridian_log') IS \
+    NULL AND NOT has_schema_privilege(current_schema(), 'CREATE')) FROM (SELECT CASE WHEN NOT \
+    rolsuper THEN nullif(rolconnlimit, -1) END AS role_limit, CASE WHEN NOT rolsuper THEN \
+    nullif(datconnlimit, -1) END AS database_limit FROM pg_roles, pg_database WHERE rolname = \
+    current_user AND datname = current_database()) limits";
 
 /// Inspects the primary, with two connections at most. `applied` is the last entry that the member
 /// has applied. The caller limits the time.

@@ -190,7 +190,8 @@ impl Link {
         let server = inspect_server(&self.client, unsafe_no_fsync, address.durability).await?;
         if server.stuck >= MAX_STUCK_SESSIONS {
             let why = format!(
-                "{} Meridian sessions are blocked, so no more are opened: is a synchronous standby missing?",
+                "{} Meridian sessions are blocked, so no more are opened: is a synchronous standby \
+                 missing?",
                 server.stuck
             );
             return Err(Failure::new(FailureKind::Unreachable, why));
@@ -220,8 +221,8 @@ impl Link {
         })?;
         let kept = tokio::time::timeout(SETUP_TIMEOUT, session.check_identity(&self.client)).await;
         kept.unwrap_or_else(|_| {
-            let why = "a second session is not served while another one has a transaction open: a pooler must \
-                       give each member at least four connections";
+            let why = "a second session is not served while another one has a transaction open: a \
+                       pooler must give each member at least four connections";
             Err(Failure::new(FailureKind::Pooler, why))
         })
     }
@@ -339,7 +340,8 @@ async fn connect(
             static WARNED: Once = Once::new();
             WARNED.call_once(|| {
                 let why = with_tls.text;
-                tracing::warn!(%host, why, "connected to the database without TLS (sslmode=prefer)");
+                tracing::warn!(%host, why, "connected to the database without TLS \
+                                            (sslmode=prefer)");
             });
             connected
         }

@@ -34,8 +34,8 @@ const fn without_variable(name: &'static str, treatment: Treatment) -> Parameter
     Parameter { name, variable: None, treatment }
 }
 
-pub(crate) const NO_PASSWORD: &str = "the password must not be in the address, where logs and process \
-    lists show it: write it into a file and name that with password_file=FILE, or use \
+pub(crate) const NO_PASSWORD: &str = "the password must not be in the address, where logs and \
+    process lists show it: write it into a file and name that with password_file=FILE, or use \
     passfile=FILE, ~/.pgpass or PGPASSWORD";
 
 const NO_SECRET: &str = "a secret must not be in the address: use password_file=FILE";

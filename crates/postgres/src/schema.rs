@@ -98,16 +98,15 @@ pub(crate) async fn validate(client: &Client, log: &str, cluster: &str) -> Resul
 }
 
 /// The tables whose key has no unique index, or that the server would empty after a crash.
-const UNSAFE_TABLES: &str = "SELECT key.name, c.relpersistence = 'p' FROM (VALUES \
-    ('meridian_log', '{log}'), ('meridian_journal', '{log,slot}'), \
-    ('meridian_part', '{log,slot,nonce,part}'), ('meridian_object', '{log,name}'), \
-    ('meridian_chunk', '{log,upload,part}')) AS key (name, columns) \
-    JOIN pg_class c ON c.oid = to_regclass(key.name) \
-    WHERE c.relpersistence <> 'p' OR NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid \
-    AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL \
-    AND (SELECT array_agg(a.attname::text ORDER BY k.at) FROM unnest(i.indkey::int2[]) WITH ORDINALITY \
-    AS k (attribute, at) JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attribute) \
-    = key.columns::text[])";
+const UNSAFE_TABLES: &str = "SELECT key.name, c.relpersistence = 'p' FROM (VALUES ('meridian_log', \
+    '{log}'), ('meridian_journal', '{log,slot}'), ('meridian_part', '{log,slot,nonce,part}'), \
+    ('meridian_object', '{log,name}'), ('meridian_chunk', '{log,upload,part}')) AS key (name, \
+    columns) JOIN pg_class c ON c.oid = to_regclass(key.name) WHERE c.relpersistence <> 'p' OR NOT \
+    EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND \
+    i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL AND (SELECT \
+    array_agg(a.attname::text ORDER BY k.at) FROM unnest(i.indkey::int2[]) WITH ORDINALITY AS k \
+    (attribute, at) JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attribute) = \
+    key.columns::text[])";
 
 /// PostgreSQL only: refuses tables that cannot keep a slot from being written twice. Tables that
 /// are not there pass.
@@ -122,8 +121,9 @@ pub(crate) async fn check_indexes(client: &Client) -> Result<(), Failure> {
         return Err(Failure::new(FailureKind::Unsafe, why));
     }
     let why = format!(
-        "{table} has no valid unique index on its key, so two members could write the same entry: if the \
-         database is being restored, the index comes last; otherwise restore it from docs/postgres.md, Tables"
+        "{table} has no valid unique index on its key, so two members could write the same entry: \
+         if the database is being restored, the index comes last; otherwise restore it from \
+         docs/postgres.md, Tables"
     );
     Err(Failure::new(FailureKind::Index, why))
 }
@@ -198,8 +198,8 @@ async fn create(client: &Client, dialect: Dialect) -> Result<(), Failure> {
                 Err(mut failure) => {
                     failure.text = format!("cannot create the tables: {}", failure.text);
                     if failure.kind == FailureKind::Rights {
-                        failure.text += "; to let it make them, ALTER DATABASE ... OWNER TO the role, or GRANT \
-                                         CREATE ON SCHEMA public TO it";
+                        failure.text += "; to let it make them, ALTER DATABASE ... OWNER TO the \
+                                         role, or GRANT CREATE ON SCHEMA public TO it";
                     }
                     return Err(failure);
                 }

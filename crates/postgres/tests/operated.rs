@@ -166,10 +166,10 @@ fn statements_use_no_sequential_scans() {
     settle(&journal, 1);
     // For a one-page table, the planner would prefer a sequential scan by default.
     run("VACUUM ANALYZE young.meridian_journal");
-    let scans = "SELECT coalesce(sum(seq_scan), 0)::int8 FROM pg_stat_all_tables WHERE schemaname = 'young' \
-                 AND relname = 'meridian_journal'";
-    let indexed = "SELECT coalesce(sum(idx_scan), 0)::int8 FROM pg_stat_all_tables WHERE schemaname = 'young' \
-                   AND relname = 'meridian_journal'";
+    let scans = "SELECT coalesce(sum(seq_scan), 0)::int8 FROM pg_stat_all_tables WHERE schemaname \
+                 = 'young' AND relname = 'meridian_journal'";
+    let indexed = "SELECT coalesce(sum(idx_scan), 0)::int8 FROM pg_stat_all_tables WHERE \
+                   schemaname = 'young' AND relname = 'meridian_journal'";
     for slot in 2..=40 {
         settle(&journal, slot);
     }
@@ -427,7 +427,8 @@ fn a_missing_standby_does_not_take_all_connections() {
         }
     });
     let waiting = count(
-        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND application_name = 'meridian'",
+        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND application_name = \
+         'meridian'",
     );
     // The limit, and one of each kind that a member may have opened at the same moment.
     assert!((12..=12 + 3 * 4).contains(&waiting), "{waiting} connections wait");
@@ -465,9 +466,9 @@ fn values_do_not_appear_in_the_log_of_the_server() {
     assert!(!logged(&secret), "a value is in the log");
     // A role that may not hide them is told to run this.
     run(
-        "DO $$ BEGIN CREATE ROLE meridian_plain LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; END $$; \
-         DROP SCHEMA IF EXISTS plain CASCADE; CREATE SCHEMA plain AUTHORIZATION meridian_plain; \
-         ALTER ROLE meridian_plain RESET ALL",
+        "DO $$ BEGIN CREATE ROLE meridian_plain LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; \
+         END $$; DROP SCHEMA IF EXISTS plain CASCADE; CREATE SCHEMA plain AUTHORIZATION \
+         meridian_plain; ALTER ROLE meridian_plain RESET ALL",
     );
     let plain = with("options=-c%20search_path%3Dplain").replace("postgres@", "meridian_plain@");
     let advice = "ALTER ROLE meridian_plain SET log_parameter_max_length = 0";
@@ -526,8 +527,8 @@ fn common_mistakes_get_the_right_advice() {
 fn a_standby_is_blamed_only_if_one_is_missing() {
     let Some(_alone) = alone() else { return };
     run(
-        "DO $$ BEGIN CREATE ROLE meridian_blind LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; END $$; \
-         DROP SCHEMA IF EXISTS blind CASCADE; CREATE SCHEMA blind",
+        "DO $$ BEGIN CREATE ROLE meridian_blind LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; \
+         END $$; DROP SCHEMA IF EXISTS blind CASCADE; CREATE SCHEMA blind",
     );
     let url = with("options=-c%20search_path%3Dblind");
     let options = options();

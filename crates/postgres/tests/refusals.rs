@@ -144,8 +144,8 @@ fn foreign_tables_are_refused() {
         return;
     }
     run(
-        "DROP SCHEMA IF EXISTS somebody CASCADE; CREATE SCHEMA somebody; CREATE TABLE IF NOT EXISTS \
-         somebody.meridian_log (log TEXT PRIMARY KEY, version TEXT)",
+        "DROP SCHEMA IF EXISTS somebody CASCADE; CREATE SCHEMA somebody; CREATE TABLE IF NOT \
+         EXISTS somebody.meridian_log (log TEXT PRIMARY KEY, version TEXT)",
     );
     let url = format!("{}&options=-c%20search_path%3Dsomebody", url().expect("looked at before"));
     let (schema, text) = kind(&url, options());
@@ -361,8 +361,8 @@ fn a_role_without_the_right_to_the_barrier_is_told_the_grant() {
     run_at(
         &administrator,
         "DO $$ DECLARE f regprocedure; BEGIN FOR f IN SELECT oid FROM pg_proc WHERE proname = \
-         'pg_logical_emit_message' LOOP EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', f); \
-         END LOOP; END $$",
+         'pg_logical_emit_message' LOOP EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', \
+         f); END LOOP; END $$",
     );
 
     let url = administrator.replacen("postgres@", "meridian_hardened@", 1);

@@ -18,7 +18,8 @@ use crate::{Address, CosmosJournal, Options, Plan, Purpose, Throughput};
 pub(crate) fn address() -> Option<Address> {
     let Ok(url) = std::env::var("MERIDIAN_TEST_COSMOS") else {
         eprintln!(
-            "skipped: no MERIDIAN_TEST_COSMOS=cosmos://… (conformance/cosmos/run.sh BINARY contract)"
+            "skipped: no MERIDIAN_TEST_COSMOS=cosmos://… (conformance/cosmos/run.sh BINARY \
+             contract)"
         );
         return None;
     };

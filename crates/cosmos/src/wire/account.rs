@@ -92,8 +92,8 @@ fn wrong_clock(host: &str, ahead: i64) -> String {
     let minutes = ahead.abs() / 60;
     let how = if ahead > 0 { "ahead of" } else { "behind" };
     format!(
-        "the account at {host} refuses requests, because this machine's clock is {minutes} minutes {how} the \
-         service's: set the clock (NTP)"
+        "the account at {host} refuses requests, because this machine's clock is {minutes} minutes \
+         {how} the service's: set the clock (NTP)"
     )
 }
 

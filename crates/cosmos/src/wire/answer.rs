@@ -75,8 +75,8 @@ fn describe(error: &CosmosError, status: u16, sub: u16) -> String {
         (403, sub::WRITE_FORBIDDEN) => "; the write region is being changed",
         (403, sub::PARTITION_FULL) => "; the logical partition holds its 20 GB",
         (403, _) => {
-            "; is this machine's clock right, does the account's firewall let this member in, and does its \
-             identity have a data role?"
+            "; is this machine's clock right, does the account's firewall let this member in, and \
+             does its identity have a data role?"
         }
         (404, sub::OWNER_NOT_FOUND) => "; make it with `meridian cosmos init`",
         (429, _) => "; the container's throughput is spent",

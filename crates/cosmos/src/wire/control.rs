@@ -176,9 +176,9 @@ impl Control {
     fn key_required(&self) -> Failure {
         let Address { database, container, .. } = &self.address;
         let what = format!(
-            "there is no container {container} in database {database}, and the service makes one for the \
-             account's key only, not for Entra ID: name the key with key_file=FILE, or make it by \
-             template (deploy/azure)"
+            "there is no container {container} in database {database}, and the service makes one \
+             for the account's key only, not for Entra ID: name the key with key_file=FILE, or \
+             make it by template (deploy/azure)"
         );
         Failure::new(FailureKind::Missing, what)
     }

@@ -137,9 +137,9 @@ async fn errors_name_the_cause_and_not_the_credentials() {
 async fn a_delete_that_azure_refuses_inside_a_batch_names_the_lock() {
     let fake = Fake::default();
     fake.intercept(|_| {
-        let batch = "--x\r\nContent-Type: application/http\r\nContent-ID: 0\r\n\r\n\
-                     HTTP/1.1 409 This operation is not permitted as the blob is immutable due \
-                     to a policy.\r\nx-ms-error-code: BlobImmutableDueToPolicy\r\n\r\n\r\n--x--\r\n";
+        let batch = "--x\r\nContent-Type: application/http\r\nContent-ID: 0\r\n\r\nHTTP/1.1 409 \
+                     This operation is not permitted as the blob is immutable due to a \
+                     policy.\r\nx-ms-error-code: BlobImmutableDueToPolicy\r\n\r\n\r\n--x--\r\n";
         let mut answer = response(202, batch);
         answer.headers_mut().insert("content-type", "multipart/mixed; boundary=x".parse().unwrap());
         Some(Answer::Whole(answer))

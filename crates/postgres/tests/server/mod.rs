@@ -28,7 +28,8 @@ pub(crate) fn url() -> Option<String> {
 pub(crate) fn address() -> Option<Address> {
     let Some(url) = url() else {
         eprintln!(
-            "skipped: no MERIDIAN_TEST_POSTGRES=postgres://… (conformance/postgres/server.sh start PORT)"
+            "skipped: no MERIDIAN_TEST_POSTGRES=postgres://… (conformance/postgres/server.sh start \
+             PORT)"
         );
         return None;
     };
