@@ -90,7 +90,7 @@ fn certificates(config: &Config) -> Vec<Certificate> {
     if let JournalPlace::Postgres(address) = &config.journal {
         all.extend(address.root_certificate().map(|path| certificate("sslrootcert", path, None)));
         let own = address.client_certificate();
-        all.extend(own.map(|(path, key)| certificate("sslcert", path, Some(key))));
+        all.extend(own.map(|own| certificate("sslcert", own.certificate, Some(own.key))));
     }
     all
 }

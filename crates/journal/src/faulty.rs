@@ -261,7 +261,7 @@ impl<J: Journal> Journal for Faulty<J> {
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
         async move {
             self.tick();
-            let (fails, stall) = self.draw_failure();
+            let CallFault { fails, stall } = self.draw_failure();
             Stall(stall).await;
             if fails == Some(When::Before) {
                 return Err(injected());

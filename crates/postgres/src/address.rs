@@ -79,6 +79,15 @@ pub struct Address {
     pub(crate) barrier_interval: Duration,
 }
 
+/// The files with which a member proves its identity to the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClientCertificate<'a> {
+    /// The file of `sslcert`.
+    pub certificate: &'a Path,
+    /// The file of `sslkey`.
+    pub key: &'a Path,
+}
+
 /// An invalid address. The text includes the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressError(pub String);
@@ -114,8 +123,9 @@ impl Address {
 
     /// The files of `sslcert` and `sslkey`.
     #[must_use]
-    pub fn client_certificate(&self) -> Option<(&Path, &Path)> {
-        self.ssl.cert.as_deref().zip(self.ssl.key.as_deref())
+    pub fn client_certificate(&self) -> Option<ClientCertificate<'_>> {
+        let certificate = self.ssl.cert.as_deref()?;
+        Some(ClientCertificate { certificate, key: self.ssl.key.as_deref()? })
     }
 
     /// Reads `postgres://USER@HOST:PORT,HOST:PORT/DATABASE?PARAMETER=VALUE&…`. What it leaves out

@@ -211,7 +211,11 @@ impl Database {
             }
             Err(failure) => {
                 if matches!(failure.kind, FailureKind::Unsafe | FailureKind::ReadOnly) {
-                    tracing::error!(host = link.host, why = %failure, "the journal's database has changed");
+                    tracing::error!(
+                        host = link.host,
+                        why = %failure,
+                        "the journal's database has changed"
+                    );
                     let description = failure.text.clone();
                     let now = Guarantee { level: Level::Nothing, description };
                     if std::mem::replace(&mut *self.guarantee.lock(), now).survives_a_machine() {

@@ -43,7 +43,7 @@ mod stats;
 mod tls;
 
 pub use ::journal::remote::MAX_BODY;
-pub use address::{Address, AddressError};
+pub use address::{Address, AddressError, ClientCertificate};
 pub use database::Options;
 pub use failure::{Failure, FailureKind};
 pub use guarantee::{Guarantee, Level};

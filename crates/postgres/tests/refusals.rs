@@ -143,10 +143,8 @@ fn foreign_tables_are_refused() {
     if address().is_none() {
         return;
     }
-    run(
-        "DROP SCHEMA IF EXISTS somebody CASCADE; CREATE SCHEMA somebody; CREATE TABLE IF NOT \
-         EXISTS somebody.meridian_log (log TEXT PRIMARY KEY, version TEXT)",
-    );
+    run("DROP SCHEMA IF EXISTS somebody CASCADE; CREATE SCHEMA somebody; CREATE TABLE IF NOT \
+         EXISTS somebody.meridian_log (log TEXT PRIMARY KEY, version TEXT)");
     let url = format!("{}&options=-c%20search_path%3Dsomebody", url().expect("looked at before"));
     let (schema, text) = kind(&url, options());
     assert_eq!(schema, FailureKind::Schema, "{text}");

@@ -57,7 +57,7 @@ use super::known::{EntryId, LastTwo};
 use super::log::Log;
 use super::reading::{Reads, SlotRead};
 use super::retry::{AdaptiveTimeout, SOON, TimeoutRange};
-use crate::{Append, JournalError, Slot};
+use crate::{Append, JournalError, Nonce, Slot};
 
 /// The limit on pending appends, including those in flight.
 pub(super) const MAX_WAITING: usize = 8192;

@@ -16,8 +16,8 @@ macro_rules! contract {
         mod $name {
             use super::*;
             contract!(@ $make, first_slot_is_one, a_slot_is_written_once,
-                retry_with_the_same_nonce_is_committed, racing_writers_have_one_winner, readers_see_no_gap,
-                the_tail_is_linearizable, overlapping_appends_land_in_order,
+                retry_with_the_same_nonce_is_committed, racing_writers_have_one_winner,
+                readers_see_no_gap, the_tail_is_linearizable, overlapping_appends_land_in_order,
                 dropped_append_can_be_retried, trim_removes_a_prefix,
                 seal_ends_the_log, bodies_of_any_size, acknowledged_entries_survive_a_restart,
                 lost_entries_are_noticed, another_history_is_noticed,

@@ -51,22 +51,32 @@ fn settings_come_from_the_url_then_the_environment_then_files() {
     let table = "
         s3://b HOME=~ -> access_key_id=A secret_access_key=S region=r1 allow_http=
         s3://b HOME=~ AWS_PROFILE=ops -> access_key_id=B endpoint=http://localhost:1 allow_http=true
-        s3://b HOME=~ AWS_ACCESS_KEY_ID=E AWS_SECRET_ACCESS_KEY=F AWS_DEFAULT_REGION=r2 -> access_key_id=E region=r2
+        s3://b HOME=~ AWS_ACCESS_KEY_ID=E AWS_SECRET_ACCESS_KEY=F AWS_DEFAULT_REGION=r2 \
+            -> access_key_id=E region=r2
         s3://b?profile=ops HOME=~ AWS_ACCESS_KEY_ID=E AWS_SESSION_TOKEN=t -> access_key_id=B token=
-        s3://b?endpoint=http://localhost:2/ HOME=~ AWS_ENDPOINT_URL_S3=http://x -> endpoint=http://localhost:2
+        s3://b?endpoint=http://localhost:2/ HOME=~ AWS_ENDPOINT_URL_S3=http://x \
+            -> endpoint=http://localhost:2
         s3://b HOME=~ AWS_ROLE_ARN=r AWS_WEB_IDENTITY_TOKEN_FILE=f -> role_arn=r access_key_id=
         s3://b?auth=managed HOME=~ -> access_key_id=
         az://c HOME=~ -> account_name=cli credential_type=access_key
         az://c?account=a&key_file=~/sas AZURE_STORAGE_KEY=QQ== -> credential_type=sas_token
-        az://c?endpoint=http://[::1]:3 AZURE_STORAGE_ACCOUNT=a AZURE_STORAGE_KEY=QQ== -> endpoint=http://[::1]:3/a
-        az://c AZURE_STORAGE_CONNECTION_STRING=AccountName=a;AccountKey=QQ==;EndpointSuffix=test -> endpoint=https://a.blob.test
-        az://c AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=https://a.test/;SharedAccessSignature=sig=x -> account_name=a
-        az://c AZURE_STORAGE_CONNECTION_STRING=UseDevelopmentStorage=true -> endpoint=http://127.0.0.1:10000/devstoreaccount1
-        az://c?account=a AZURE_CLIENT_ID=c AZURE_TENANT_ID=t AZURE_FEDERATED_TOKEN_FILE=f -> credential_type=workload_identity
+        az://c?endpoint=http://[::1]:3 AZURE_STORAGE_ACCOUNT=a AZURE_STORAGE_KEY=QQ== \
+            -> endpoint=http://[::1]:3/a
+        az://c AZURE_STORAGE_CONNECTION_STRING=AccountName=a;AccountKey=QQ==;EndpointSuffix=test \
+            -> endpoint=https://a.blob.test
+        az://c \
+            AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=https://a.test/;SharedAccessSignature=sig=x \
+            -> account_name=a
+        az://c AZURE_STORAGE_CONNECTION_STRING=UseDevelopmentStorage=true \
+            -> endpoint=http://127.0.0.1:10000/devstoreaccount1
+        az://c?account=a AZURE_CLIENT_ID=c AZURE_TENANT_ID=t AZURE_FEDERATED_TOKEN_FILE=f \
+            -> credential_type=workload_identity
         az://c?account=a&auth=managed -> credential_type=managed_identity
         gs://b HOME=~ -> skip_signature= base_url=
-        gs://b HOME=~ STORAGE_EMULATOR_HOST=localhost:5 -> base_url=http://localhost:5 skip_signature=true
-        gs://b GOOGLE_APPLICATION_CREDENTIALS=~/emulator.json -> base_url=http://localhost:4 skip_signature=true";
+        gs://b HOME=~ STORAGE_EMULATOR_HOST=localhost:5 \
+            -> base_url=http://localhost:5 skip_signature=true
+        gs://b GOOGLE_APPLICATION_CREDENTIALS=~/emulator.json \
+            -> base_url=http://localhost:4 skip_signature=true";
     for (line, expected) in cases(table) {
         let settings = resolve(line).unwrap_or_else(|error| panic!("{line}: {error}"));
         for (name, value) in expected.split(' ').map(|pair| pair.split_once('=').unwrap()) {

@@ -177,6 +177,8 @@ impl Reserve {
             // Nothing was learnt about the space.
             return Ok(());
         }
+
+        // Only this ends a shortage of space. Otherwise puts would stay refused until a restart.
         inner.lacks_space.store(kept.as_ref().is_err_and(is_full), Relaxed);
         kept.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
     }
