@@ -76,7 +76,7 @@
 
 use std::path::Path;
 
-use journal::remote::Mark;
+use journal::remote::EntryId;
 use journal::{Journal, Slot};
 
 use crate::checkpoint;
@@ -97,12 +97,12 @@ pub(crate) async fn check_after_restart(
     // A checkpoint has no nonce, so it shows only that the journal must reach its slot. It still
     // counts, because the record may be older, damaged or missing.
     let applied = folder.and_then(checkpoint::read_applied);
-    let checkpoint = Mark { slot: checkpoint, nonce: None };
+    let checkpoint = EntryId { slot: checkpoint, nonce: None };
     let mut marks: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
 
     // The older goes first, because the client ignores an entry below the newest that it knows.
     marks.sort_by_key(|mark| mark.slot);
-    for Mark { slot, nonce } in marks.into_iter().filter(|mark| mark.slot > Slot(0)) {
+    for EntryId { slot, nonce } in marks.into_iter().filter(|mark| mark.slot > Slot(0)) {
         // The request for the tail makes the client compare. Its answer is not needed.
         journal.remember(slot, nonce);
         tail(journal).await?;
