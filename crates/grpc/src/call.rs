@@ -12,7 +12,6 @@ use tokio::time::Instant;
 use super::body::RequestBody;
 use super::compression::{GRPC_ENCODING, compressed_messages, compressed_payload, is_gzip};
 use super::deadline::{self, with_deadline};
-use super::decoder::Decoder;
 use super::handler::HttpHandler;
 use super::receive::Receiver;
 use super::room::RequestRoom;
@@ -21,7 +20,7 @@ use super::settings::Settings;
 use super::{Context, Kind, Messages, Payload, Peer, Service};
 use observe::metrics::Meter;
 use observe::spans;
-use wire::grpc::Status;
+use wire::grpc::{Decoder, Status};
 
 const GRPC: &str = "application/grpc";
 const HEADERS: Headers = Headers::Static(&[("content-type", GRPC)]);

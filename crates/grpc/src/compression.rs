@@ -1,11 +1,10 @@
 //! Messages compressed with gzip, the encoding that gRPC's clients have in common. As in etcd, the
 //! responses to a compressed request are compressed too.
 
-use std::io::{Read, Write};
+use std::io::Write;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use flate2::Compression;
-use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use futures::StreamExt;
 use http2::Fields;
@@ -28,21 +27,6 @@ pub(super) fn is_gzip(headers: &Fields) -> Result<bool, Status> {
             format!("grpc: Decompressor is not installed for grpc-encoding {other:?}"),
         )),
     }
-}
-
-/// Decompresses a message, and fails as soon as it exceeds `limit` bytes.
-pub(super) fn decompressed(message: &[u8], limit: usize) -> Result<Bytes, Status> {
-    let mut out = Vec::new();
-    let more = limit as u64 + 1;
-    if let Err(error) = GzDecoder::new(message).take(more).read_to_end(&mut out) {
-        let text = format!("grpc: failed to decompress the received message: {error}");
-        return Err(Status::new(Code::Internal, text));
-    }
-    if out.len() > limit {
-        let text = format!("grpc: received message after decompression larger than max {limit}");
-        return Err(Status::new(Code::ResourceExhausted, text));
-    }
-    Ok(out.into())
 }
 
 /// Compresses a framed message. An empty message is left unchanged.
@@ -87,6 +71,7 @@ pub(super) fn compressed_messages(messages: Messages) -> Messages {
 mod tests {
     use super::*;
     use crate::{Decoder, frame_with};
+    use wire::grpc::decompressed;
 
     fn framed(text: &[u8]) -> Bytes {
         frame_with(text.len(), |out| out.extend_from_slice(text))

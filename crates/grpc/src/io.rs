@@ -1,8 +1,8 @@
-//! Byte streams, and an adapter that replays the bytes read for protocol detection.
+//! An adapter that replays the bytes read for protocol detection.
 
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::{fmt, io};
 
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -76,8 +76,3 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for PrefixedStream<IO> {
         Pin::new(&mut self.io).poll_shutdown(cx)
     }
 }
-
-/// Any bidirectional byte stream, such as a socket or a simulated connection.
-pub trait ByteStream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> ByteStream for T {}

@@ -11,7 +11,6 @@ mod call;
 mod compression;
 mod connection;
 mod deadline;
-mod decoder;
 mod half_close;
 mod handler;
 mod io;
@@ -32,21 +31,17 @@ use futures::Stream;
 use http2::Fields;
 
 pub use body::{Chunks, ReplyBody, RequestBody};
-pub use connection::looks_like_tls;
-pub use connection::{ConnectionError, serve_connection};
+pub use connection::{ConnectionError, looks_like_tls, serve_connection};
 pub use deadline::{DEADLINE_EXCEEDED, with_deadline};
-pub use decoder::Decoder;
 pub use handler::{HttpHandler, UpgradeTask};
-pub use io::ByteStream;
 pub use io::PrefixedStream;
-pub use pieces::message_length;
-pub use pieces::{Boundaries, Pieces, Place};
-pub use room::RequestRoom;
-pub use room::Seat;
+pub use pieces::{Boundaries, Pieces, Place, message_length};
+pub use room::{RequestRoom, Seat};
 pub use settings::Settings;
 
-pub use wire::grpc::put_prefix;
-pub use wire::grpc::{Code, Kind, PREFIX, Status, frame, frame_with};
+pub use wire::grpc::{
+    ByteStream, Code, Decoder, Kind, PREFIX, Status, frame, frame_with, put_prefix,
+};
 
 use observe::metrics::Meter;
 use observe::spans::CallSpan;

@@ -7,10 +7,9 @@ use futures::stream;
 use http2::{Canceled, RequestBody};
 
 use super::Requests;
-use super::decoder::Decoder;
 use super::room::{RequestRoom, Seat};
 use observe::metrics::Meter;
-use wire::grpc::{Code, Status};
+use wire::grpc::{Code, Decoder, Status};
 
 const UNEXPECTED_EOF: Status = Status::fixed(Code::Internal, "unexpected EOF");
 const CANCELED: Status = Status::fixed(Code::Canceled, "context canceled");

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::fmt;
-use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -13,25 +12,21 @@ use engine::replication::{
     ConnectError, FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers,
 };
 use futures::future::BoxFuture;
-use http::{HeaderMap, Request, Response, header};
 use http_body::{Body, Frame};
-use hyper::body::Incoming;
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use state::MemberId;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::dial::{Dialer, Transport};
+use super::dial::Dialer;
 use super::message::{self, Opening};
 use super::queue::Queue;
 use super::store::KnownStore;
 use super::{FOLLOW, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
 use config::Url;
-use grpc::Decoder;
 use observe::peers::{ActiveConnection, Peer, PeerMetrics};
+use wire::grpc::client::{Channel, Error, Responses, Tuning};
 
 /// The HTTP/2 receive window.
 const WINDOW: u32 = 8 << 20;
@@ -155,58 +150,49 @@ async fn open(
     peer: &Arc<Peer>,
     timing: Timing,
 ) -> Result<PeerConnection, String> {
-    let transport = dialer.dial(url).await?;
-    let (mut sender, connection) = handshake(transport, timing).await.map_err(|e| e.to_string())?;
-    tokio::spawn(async move { drop(connection.await) });
+    let stream = dialer.dial(url).await?;
+    let authority = if url.scheme().is_unix() { "localhost" } else { url.authority() };
+    let tuning = Tuning {
+        window: WINDOW,
+        ping_interval: timing.ping_interval(),
+        ping_timeout: timing.ping_timeout(),
+    };
+    let channel = Channel::open_tuned(stream, format!("http://{authority}"), tuning).await;
+    let mut channel = channel.map_err(|error| error.to_string())?;
+
     let (to_leader, to_send) = mpsc::channel(MAX_QUEUED_MESSAGES);
     let (keep_open, closed) = oneshot::channel();
-    let authority = if url.scheme().is_unix() { "localhost" } else { url.authority() };
-    let (began, sent) = (Instant::now(), Arc::clone(peer));
-    let request = Request::post(format!("http://{authority}{FOLLOW}"))
-        .header(header::CONTENT_TYPE, "application/grpc")
-        .header(header::TE, "trailers")
-        .body(RequestBody {
-            hello: Some(hello),
-            to_leader: to_send,
-            next: None,
-            closed,
-            peer: sent,
-        })
-        .map_err(|error| error.to_string())?;
-    let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
-    let mut incoming = MessageReader::of(response, peer, timing.idle_timeout())?;
+    let began = Instant::now();
+    let requests = RequestBody {
+        hello: Some(hello),
+        to_leader: to_send,
+        next: None,
+        closed,
+        peer: Arc::clone(peer),
+    };
+    let responses = channel.call(FOLLOW, &[], requests, MAX_MESSAGE_BYTES).await;
+    let responses = responses.map_err(|error| error.to_string())?;
+    let mut incoming = MessageReader::of(responses, peer, timing.idle_timeout())?;
+
+    // The headers do not depend on the hello. Only the welcome says that the other end
+    // leads and has admitted this member, so the engine gets no connection before it.
     match incoming.next().await? {
         Some(first) if message::is_welcome(first.clone()) => {}
         Some(_) => return Err(message::unknown_message("the first response")),
         None => return Err("the connection closed before its first message".to_owned()),
     }
     peer.answered(began.elapsed());
+
     let active = ActiveConnection::with(Arc::clone(peer));
     let (queue, from_leader) = Queue::new(MAX_QUEUED_MESSAGES, MAX_QUEUED_BYTES);
     tokio::spawn(async move {
         let why = receive(incoming, queue).await;
         tracing::debug!(reason = why, "the peer connection has ended");
-        // Both directions end together.
-        drop((sender, keep_open, active));
+        // Both directions end together: without `keep_open` the request fails. Otherwise commands
+        // could still be forwarded on a connection that brings no answers.
+        drop((channel, keep_open, active));
     });
     Ok(PeerConnection { to_leader, from_leader })
-}
-
-type Connection = http2::Connection<TokioIo<Box<dyn Transport>>, RequestBody, TokioExecutor>;
-
-async fn handshake(
-    transport: Box<dyn Transport>,
-    timing: Timing,
-) -> hyper::Result<(http2::SendRequest<RequestBody>, Connection)> {
-    http2::Builder::new(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .initial_stream_window_size(WINDOW)
-        .initial_connection_window_size(WINDOW)
-        .keep_alive_interval(timing.ping_interval())
-        .keep_alive_timeout(timing.ping_timeout())
-        .keep_alive_while_idle(true)
-        .handshake(TokioIo::new(transport))
-        .await
 }
 
 /// Decodes the leader's messages until the connection ends, and returns the cause.
@@ -235,64 +221,40 @@ async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -
     }
 }
 
-/// Splits the response body into messages, with an idle time-out.
+/// Reads the leader's messages, with an idle time-out, and counts their bytes.
 struct MessageReader {
-    body: Incoming,
-    decoder: Decoder,
+    responses: Responses,
     idle_timeout: Duration,
     peer: Arc<Peer>,
 }
 
 impl MessageReader {
-    fn of(
-        response: Response<Incoming>,
-        peer: &Arc<Peer>,
-        idle_timeout: Duration,
-    ) -> Result<Self, String> {
-        let (head, body) = response.into_parts();
-        if !head.status.is_success() {
-            return Err(format!("it answers {}: is it the peer URL of a member?", head.status));
-        }
-        check_status(&head.headers)?;
-        let peer = Arc::clone(peer);
-        Ok(Self { body, decoder: Decoder::new(MAX_MESSAGE_BYTES, false), idle_timeout, peer })
+    fn of(responses: Responses, peer: &Arc<Peer>, idle_timeout: Duration) -> Result<Self, String> {
+        responses.check_headers().map_err(|error| match error {
+            Error::NotGrpc(http) => format!("it answers {http}: is it the peer URL of a member?"),
+            other => other.to_string(),
+        })?;
+        Ok(Self { responses, idle_timeout, peer: Arc::clone(peer) })
     }
 
-    /// The next message; none at the end. Any bytes count as a sign of life: a large entry takes
-    /// its time.
+    /// The next message; none at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, String> {
         loop {
-            let message = self.decoder.message();
-            if let Some(message) = message.map_err(|status| status.message.into_owned())? {
+            if let Some(message) = self.responses.buffered().map_err(|error| error.to_string())? {
                 return Ok(Some(message));
             }
-            let frame = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx));
-            let frame = timeout(self.idle_timeout, frame).await.map_err(|_| "idle time-out")?;
-            let frame = match frame {
-                Some(frame) => frame.map_err(|error| error.to_string())?,
-                None => return Ok(None),
-            };
-            match frame.into_data() {
-                Ok(data) => {
-                    self.peer.received(data.len());
-                    self.decoder.push(data);
-                }
-                Err(frame) => {
-                    if let Ok(trailers) = frame.into_trailers() {
-                        check_status(&trailers)?;
-                    }
-                }
+
+            // The time-out is for any bytes, not for a whole message. Otherwise an entry that is
+            // too large to cross a slow link in that time would close the connection.
+            let received = timeout(self.idle_timeout, self.responses.receive()).await;
+            match received.map_err(|_| "idle time-out")? {
+                Ok(Some(bytes)) => self.peer.received(bytes),
+                // An end without a status is an end all the same.
+                Ok(None) | Err(Error::NotGrpc(_)) => return Ok(None),
+                Err(error) => return Err(error.to_string()),
             }
         }
     }
-}
-
-/// Fails if the headers hold a gRPC status other than OK.
-fn check_status(headers: &HeaderMap) -> Result<(), String> {
-    let Some(code) = headers.get("grpc-status").filter(|code| *code != "0") else { return Ok(()) };
-    let text = headers.get("grpc-message").map_or(&b""[..], |text| text.as_bytes());
-    let text = String::from_utf8_lossy(text);
-    Err(format!("{text} (gRPC code {})", code.to_str().unwrap_or("?")))
 }
 
 /// The follower's messages. The body ends when their sender is dropped, and fails when the other

@@ -9,7 +9,6 @@ use futures::future::BoxFuture;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
@@ -34,9 +33,6 @@ pub trait Network: fmt::Debug + Send + Sync {
     -> BoxFuture<'static, io::Result<Box<dyn ByteStream>>>;
 }
 
-pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
-
 impl Dialer {
     /// With `--peer-*` credentials, if there are any.
     #[must_use]
@@ -50,11 +46,11 @@ impl Dialer {
         Self { credentials: None, network: Some(network) }
     }
 
-    pub(super) async fn dial(&self, url: &Url) -> Result<Box<dyn Transport>, String> {
+    pub(super) async fn dial(&self, url: &Url) -> Result<Box<dyn ByteStream>, String> {
         match url.scheme() {
             Scheme::Http if let Some(network) = &self.network => {
                 let stream = network.connect(url.host(), url.port()).await;
-                Ok(Box::new(stream.map_err(|error| error.to_string())?))
+                stream.map_err(|error| error.to_string())
             }
             Scheme::Http => Ok(Box::new(tcp(url).await.map_err(|e| e.to_string())?)),
             Scheme::Https => {
@@ -80,11 +76,11 @@ impl Dialer {
     }
 }
 
-async fn secure<IO: Transport + 'static>(
+async fn secure<IO: ByteStream + 'static>(
     config: Arc<ClientConfig>,
     host: &str,
     transport: IO,
-) -> Result<Box<dyn Transport>, String> {
+) -> Result<Box<dyn ByteStream>, String> {
     let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
     let stream = TlsConnector::from(config).connect(name, transport).await;
     Ok(Box::new(stream.map_err(|error| format!("TLS: {error}"))?))

@@ -4,17 +4,13 @@
 use std::error::Error;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::{HeaderMap, Request};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use http::HeaderMap;
 use serde_json::{Value, json};
 use state::MemberId;
-use tokio::task::JoinSet;
 
 use super::dial::Dialer;
 use config::Url;
+use wire::grpc::client::Channel;
 
 /// The HTTP route on a peer listener.
 pub const PATH: &str = "/position";
@@ -69,18 +65,12 @@ async fn get(
     caller: Caller,
     url: &str,
 ) -> Result<Value, Box<dyn Error + Send + Sync>> {
-    let transport = TokioIo::new(dialer.dial(&Url::parse(url)?).await?);
-    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), transport).await?;
-    // Dropping the set closes the connection.
-    let mut task = JoinSet::new();
-    task.spawn(connection);
-    let request = Request::get(format!("http://localhost{PATH}"))
-        .header(CALLER, format!("{:x}/{:x}", caller.cluster, caller.member.0))
-        .body(Empty::<Bytes>::new())?;
-    let response = sender.send_request(request).await?;
-    if !response.status().is_success() {
-        return Ok(Value::Null);
+    let stream = dialer.dial(&Url::parse(url)?).await?;
+    let channel = Channel::open(stream, "http://localhost".to_owned()).await?;
+
+    let caller = format!("{:x}/{:x}", caller.cluster, caller.member.0);
+    match channel.get(PATH, &[(CALLER, &caller)], MAX_BODY_BYTES).await? {
+        Some(body) => Ok(serde_json::from_slice(&body)?),
+        None => Ok(Value::Null),
     }
-    let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await?;
-    Ok(serde_json::from_slice(&body.to_bytes())?)
 }

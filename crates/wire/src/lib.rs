@@ -1,10 +1,10 @@
 //! What goes over the network: the protobuf messages of etcd's API and of Meridian's own services,
 //! and the parts of gRPC that clients and servers share.
 //!
-//! The messages are generated from `proto/` at build time. [`grpc`] has status codes and the
-//! framing of messages, and [`status`] turns the store's errors into etcd's, whose texts clients
-//! match on. The journal and checkpoints never store these types, so the API can change without a
-//! change of the stored format.
+//! The messages are generated from `proto/` at build time. [`grpc`] has status codes, the framing
+//! of messages and the client, and [`status`] turns the store's errors into etcd's, whose texts
+//! clients match on. The journal and checkpoints never store these types, so the API can change
+//! without a change of the stored format.
 
 pub mod grpc;
 mod nested;

@@ -6,11 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, header};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http2::{self, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use prost::Message;
+use http_body_util::Full;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -19,7 +15,8 @@ use super::Counts;
 use super::call::Finished;
 use super::message;
 use config::Tracing;
-use wire::grpc::{PREFIX, frame};
+use wire::grpc::client::{Channel, Error};
+use wire::grpc::{Code, frame};
 use wire::otlp::{ExportTraceServiceResponse, Resource};
 
 /// Calls in one batch.
@@ -30,8 +27,6 @@ const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 const METHOD: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-type Connection = SendRequest<Full<Bytes>>;
-
 /// The task that sends finished spans to the collector.
 #[derive(Debug)]
 pub struct Exporter {
@@ -40,7 +35,7 @@ pub struct Exporter {
     queue: mpsc::Receiver<Finished>,
     counts: Arc<Counts>,
     batch_delay: Duration,
-    connection: Option<Connection>,
+    connection: Option<Channel>,
     /// The last export succeeded. Only changes are logged.
     healthy: bool,
 }
@@ -114,54 +109,38 @@ impl Exporter {
 
     /// Sends one request and returns the number of rejected spans.
     async fn send(&mut self, request: Bytes) -> Result<u64, String> {
-        let mut connection = match self.connection.take().filter(|open| !open.is_closed()) {
-            Some(open) => open,
-            None => connect(&self.address).await?,
+        // The connection is put back only after a success, so a failure or a time-out closes it.
+        let mut channel = match self.connection.take() {
+            Some(open) if !open.is_closed() => open,
+            _ => self.connect().await?,
         };
-        let request = Request::post(format!("http://{}{METHOD}", self.address))
-            .header(header::CONTENT_TYPE, "application/grpc")
-            .header(header::TE, "trailers")
-            .body(Full::new(request))
-            .map_err(|error| error.to_string())?;
-        connection.ready().await.map_err(|error| error.to_string())?;
-        let response = connection.send_request(request).await.map_err(|error| error.to_string())?;
-        let rejected = rejected_spans(response).await?;
-        self.connection = Some(connection);
-        Ok(rejected)
+        let response = call(&mut channel, request).await.map_err(explain)?;
+        self.connection = Some(channel);
+
+        let rejected = response.partial_success.map_or(0, |partial| partial.rejected_spans);
+        Ok(u64::try_from(rejected).unwrap_or_default())
+    }
+
+    async fn connect(&self) -> Result<Channel, String> {
+        let socket = TcpStream::connect(&self.address).await.map_err(|error| error.to_string())?;
+        Channel::open(Box::new(socket), format!("http://{}", self.address)).await.map_err(explain)
     }
 }
 
-async fn connect(address: &str) -> Result<Connection, String> {
-    let socket = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
-    let io = TokioIo::new(socket);
-    let (sender, connection) = http2::handshake::<_, _, Full<Bytes>>(TokioExecutor::new(), io)
-        .await
-        .map_err(|error| error.to_string())?;
-    // The next request reports any connection error.
-    tokio::spawn(async move { drop(connection.await) });
-    Ok(sender)
+async fn call(channel: &mut Channel, request: Bytes) -> Result<ExportTraceServiceResponse, Error> {
+    let responses = channel.call(METHOD, &[], Full::new(request), MAX_RESPONSE_BYTES).await?;
+    responses.check_headers()?;
+    responses.single().await
 }
 
-async fn rejected_spans<B>(response: http::Response<B>) -> Result<u64, String>
-where
-    B: http_body::Body<Data = Bytes, Error = hyper::Error>,
-{
-    if !response.status().is_success() {
-        return Err(format!("HTTP status {}", response.status()));
+fn explain(error: Error) -> String {
+    match error {
+        Error::NotGrpc(http) if !http.is_success() => format!("HTTP status {http}"),
+        Error::NotGrpc(_) => "the response has no gRPC status".to_owned(),
+        Error::Failed(status) => format!("gRPC status \"{}\"", status.code as u8),
+        Error::Framing { why, .. } if why.code == Code::ResourceExhausted => {
+            "length limit exceeded".to_owned()
+        }
+        other => other.to_string(),
     }
-    let (head, body) = response.into_parts();
-    let body = http_body_util::Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-    let body = body.map_err(|error| error.to_string())?;
-    let status = body.trailers().and_then(|trailers| trailers.get("grpc-status"));
-    match status.or_else(|| head.headers.get("grpc-status")) {
-        Some(status) if status == "0" => {}
-        Some(status) => return Err(format!("gRPC status {status:?}")),
-        None => return Err("the response has no gRPC status".to_owned()),
-    }
-    let message = body.to_bytes();
-    let message = message.slice(PREFIX.min(message.len())..);
-    let response =
-        ExportTraceServiceResponse::decode(message).map_err(|error| error.to_string())?;
-    let rejected = response.partial_success.map_or(0, |partial| partial.rejected_spans);
-    Ok(u64::try_from(rejected).unwrap_or_default())
 }

@@ -7,22 +7,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use encryption::{Kms, KmsError, Wrapped};
-use http::{Request, Response, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use percent_encoding::percent_decode;
+use http_body_util::Full;
 use prost::Message;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use config::encryption::KmsConfig;
+use wire::grpc::client::{Channel, Error};
+use wire::grpc::{Code, frame};
 
 /// The protocol allows 1 KiB of ciphertext, 1 KiB of key id and 32 KiB of annotations.
 const MAX_RESPONSE: usize = 64 << 10;
-/// The compression flag and the length before a gRPC message.
-const PREFIX: usize = 5;
 /// The pause between attempts to connect to a plugin that is not there yet.
 const CONNECT_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -139,19 +134,19 @@ impl Plugin {
         if_absent: IfAbsent,
     ) -> Result<R, String> {
         let KmsConfig { socket, timeout, .. } = &self.config;
-        let request = request.encode_to_vec();
+        let request = frame(request);
         let call = async {
             let deadline = Instant::now() + *timeout;
             let connection = connect(socket, if_absent, deadline).await?;
-            let response = timeout_at(deadline, send(connection, method, &request)).await;
+            let response = timeout_at(deadline, send(connection, method, request)).await;
             response.map_err(|_| format!("no response within {timeout:?}"))?
         };
-        let run = || -> Result<Bytes, Failure> {
+        let run = || -> Result<R, Failure> {
             tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(call)
         };
         let response = thread::scope(|scope| -> Result<R, Failure> {
             let thread = thread::Builder::new().name("kms".to_owned()).spawn_scoped(scope, run)?;
-            Ok(R::decode(thread.join().map_err(|_| "its thread panicked")??)?)
+            thread.join().map_err(|_| "its thread panicked")?
         });
         response.map_err(|why| format!("{method} of the KMS plugin at {socket} failed: {why}"))
     }
@@ -184,31 +179,20 @@ async fn connect(
     }
 }
 
-async fn send(connection: UnixStream, method: &str, message: &[u8]) -> Result<Bytes, Failure> {
-    let io = TokioIo::new(connection);
-    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
-    // A broken connection also fails the request.
-    tokio::spawn(async move { drop(connection.await) });
-    let frame = [&[0][..], &u32::try_from(message.len())?.to_be_bytes(), message].concat();
-    let request = Request::post(format!("http://localhost/v2.KeyManagementService/{method}"))
-        .header(header::CONTENT_TYPE, "application/grpc")
-        .header(header::TE, "trailers")
-        .body(Full::new(Bytes::from(frame)))?;
-    message_of(sender.send_request(request).await?).await
-}
-
-async fn message_of(response: Response<Incoming>) -> Result<Bytes, Failure> {
-    let (head, body) = response.into_parts();
-    let body = Limited::new(body, MAX_RESPONSE).collect().await?;
-    let trailers = body.trailers().unwrap_or(&head.headers);
-    let code = trailers.get("grpc-status").ok_or("the response is not gRPC")?.to_str()?;
-    if code != "0" {
-        let text = trailers.get("grpc-message").map_or(&[][..], |text| text.as_bytes());
-        let text = percent_decode(text).decode_utf8_lossy();
-        return Err(format!("{text} (gRPC code {code})").into());
-    }
-    let frame = body.to_bytes();
-    Ok(frame.slice(PREFIX.min(frame.len())..))
+async fn send<R: Message + Default>(
+    connection: UnixStream,
+    method: &str,
+    request: Bytes,
+) -> Result<R, Failure> {
+    let mut channel = Channel::open(Box::new(connection), "http://localhost".to_owned()).await?;
+    let path = format!("/v2.KeyManagementService/{method}");
+    let responses = channel.call(&path, &[], Full::new(request), MAX_RESPONSE).await?;
+    responses.single().await.map_err(|error| match error {
+        Error::Framing { why, .. } if why.code == Code::ResourceExhausted => {
+            "length limit exceeded".into()
+        }
+        other => other.into(),
+    })
 }
 
 /// Identifies a call in the plugin's log.

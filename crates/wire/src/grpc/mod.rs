@@ -1,14 +1,25 @@
-//! The parts of the gRPC protocol that need no connection: status, method kinds and message
-//! framing.
+//! What the clients and servers of gRPC share: the status of a call, the kinds of methods and the
+//! framing of messages. [`client`] is the client; the server is the crate `grpc`.
 
+pub mod client;
+mod decoder;
 mod status;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::fmt;
 
+use bytes::{BufMut, Bytes, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+pub use decoder::{Decoder, decompressed};
 pub use status::{Code, Status};
 
 /// Length of the prefix: one byte for the compressed flag and four for the message length.
 pub const PREFIX: usize = 5;
+
+/// Any bidirectional byte stream, such as a socket or a simulated connection.
+pub trait ByteStream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> ByteStream for T {}
 
 /// The streaming kind of a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

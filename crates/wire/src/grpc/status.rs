@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use percent_encoding::percent_decode;
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
@@ -89,6 +90,14 @@ impl Status {
         headers.insert(GRPC_MESSAGE, message);
     }
 
+    /// Reads what [`Self::write_to`] writes. Returns `None` without a code that gRPC defines.
+    pub fn read_from(headers: &HeaderMap) -> Option<Self> {
+        let number: usize = headers.get(GRPC_STATUS)?.to_str().ok()?.parse().ok()?;
+        let code = *Code::ALL.get(number)?;
+        let text = headers.get(GRPC_MESSAGE).map_or(&[][..], HeaderValue::as_bytes);
+        Some(Self::new(code, percent_decode(text).decode_utf8_lossy().into_owned()))
+    }
+
     /// The trailers that end a response with this status.
     pub fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(2);
@@ -138,6 +147,13 @@ mod tests {
         assert_eq!(trailers["grpc-status"], "11");
         assert_eq!(trailers["grpc-message"], "too far");
         assert_eq!(Status::OK.trailers()["grpc-message"], "");
+    }
+
+    #[test]
+    fn a_status_is_read_back_from_its_trailers() {
+        let status = Status::fixed(Code::DataLoss, "50%\né");
+        assert_eq!(Status::read_from(&status.trailers()), Some(status));
+        assert_eq!(Status::read_from(&HeaderMap::new()), None);
     }
 
     #[test]

@@ -1,20 +1,13 @@
-//! A gRPC client for unary and server-streaming calls.
+//! Connects to a member as etcdctl does, logs in, and makes unary and server-streaming calls.
 
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes, BytesMut};
-use http::HeaderMap;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::client::conn::http2::{SendRequest, handshake};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use percent_encoding::percent_decode;
+use http_body_util::Full;
 use prost::Message;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -22,7 +15,7 @@ use tokio_rustls::TlsConnector;
 use super::arguments::{Login, Remote};
 use config::Url;
 use wire::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
-use wire::grpc::{Code, PREFIX, frame};
+use wire::grpc::{ByteStream, Code, client, frame};
 
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
@@ -38,6 +31,18 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Transport(why) | Self::Certificate(why) | Self::Status(_, why)) = self;
         f.write_str(why)
+    }
+}
+
+impl From<client::Error> for Failure {
+    fn from(error: client::Error) -> Self {
+        match error {
+            client::Error::Transport(error) => transport(&*error),
+            client::Error::NotGrpc(http) | client::Error::Framing { http, .. } => {
+                Self::Transport(format!("the response is not gRPC ({http})"))
+            }
+            client::Error::Failed(status) => Self::Status(status.code, status.message.into_owned()),
+        }
     }
 }
 
@@ -64,13 +69,10 @@ impl<'a> Client<'a> {
     pub(in crate::commands) async fn open(&self, url: &Url) -> Result<Channel, Failure> {
         let Remote { dial_timeout, command_timeout, login, .. } = self.remote;
         let late = |flag, limit| Failure::Transport(format!("no response within {flag}={limit:?}"));
-        let sender = timeout(*dial_timeout, self.connect(url)).await;
-        let sender = sender.map_err(|_| late("--dial-timeout", dial_timeout))??;
+        let connection = timeout(*dial_timeout, self.connect(url)).await;
+        let connection = connection.map_err(|_| late("--dial-timeout", dial_timeout))??;
 
-        let scheme = if url.scheme().is_secure() { "https" } else { "http" };
-        let authority = if url.is_tcp() { url.authority() } else { "localhost" };
-        let origin = format!("{scheme}://{authority}");
-        let mut channel = Channel { sender, origin, token: None };
+        let mut channel = Channel { connection, token: None };
         if let Some(login) = login {
             let authenticated = timeout(*command_timeout, channel.authenticate(login)).await;
             authenticated.map_err(|_| late("--command-timeout", command_timeout))??;
@@ -78,8 +80,8 @@ impl<'a> Client<'a> {
         Ok(channel)
     }
 
-    async fn connect(&self, url: &Url) -> Result<SendRequest<Full<Bytes>>, Failure> {
-        let (mut stream, host): (Box<dyn Stream>, _) = if url.is_tcp() {
+    async fn connect(&self, url: &Url) -> Result<client::Channel, Failure> {
+        let (mut stream, host): (Box<dyn ByteStream>, _) = if url.is_tcp() {
             let stream = TcpStream::connect((url.host(), url.port())).await;
             (Box::new(stream.map_err(transport)?), url.host())
         } else {
@@ -90,20 +92,16 @@ impl<'a> Client<'a> {
             let name = ServerName::try_from(host.to_owned()).map_err(transport)?;
             stream = Box::new(connector.connect(name, stream).await.map_err(handshake_failure)?);
         }
-        let opened = handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
-        let (sender, connection) = opened.map_err(transport)?;
-        tokio::spawn(connection);
-        Ok(sender)
+
+        let scheme = if url.scheme().is_secure() { "https" } else { "http" };
+        let authority = if url.is_tcp() { url.authority() } else { "localhost" };
+        Ok(client::Channel::open(stream, format!("{scheme}://{authority}")).await?)
     }
 }
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
-/// An HTTP/2 connection for gRPC calls.
+/// A connection to one member, with the token that its calls carry.
 pub(in crate::commands) struct Channel {
-    sender: SendRequest<Full<Bytes>>,
-    origin: String,
+    connection: client::Channel,
     token: Option<String>,
 }
 
@@ -130,11 +128,7 @@ impl Channel {
         method: &str,
         message: &impl Message,
     ) -> Result<R, Failure> {
-        let mut responses = self.stream(method, message).await?;
-        let response = responses.next().await?;
-        // The status follows the message.
-        responses.next::<R>().await?;
-        Ok(response.unwrap_or_default())
+        Ok(self.stream(method, message).await?.0.single().await?)
     }
 
     pub(in crate::commands) async fn stream(
@@ -142,74 +136,25 @@ impl Channel {
         method: &str,
         message: &impl Message,
     ) -> Result<Responses, Failure> {
-        let mut request = http::Request::post(format!("{}/{method}", self.origin))
-            .header("content-type", "application/grpc")
-            .header("te", "trailers")
-            .header("user-agent", "meridian");
+        let mut metadata = vec![("user-agent", "meridian")];
         if let Some(token) = &self.token {
-            request = request.header("token", token);
+            metadata.push(("token", token));
         }
-        let request = request.body(Full::new(frame(message))).map_err(transport)?;
-        let (head, body) = self.sender.send_request(request).await.map_err(transport)?.into_parts();
-        Ok(Responses {
-            http_status: head.status,
-            trailers: head.headers,
-            body,
-            buffer: BytesMut::new(),
-        })
+        let path = format!("/{method}");
+        let request = Full::new(frame(message));
+        Ok(Responses(self.connection.call(&path, &metadata, request, MAX_RESPONSE_BYTES).await?))
     }
 }
 
 /// The response messages of one call.
-pub(in crate::commands) struct Responses {
-    http_status: http::StatusCode,
-    /// The headers, until trailers arrive: a call without messages has its status there.
-    trailers: HeaderMap,
-    body: Incoming,
-    buffer: BytesMut,
-}
+pub(in crate::commands) struct Responses(client::Responses);
 
 impl Responses {
     /// `None` after the last message of a call that has succeeded.
     pub(in crate::commands) async fn next<R: Message + Default>(
         &mut self,
     ) -> Result<Option<R>, Failure> {
-        loop {
-            if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX>() {
-                let length = u32::from_be_bytes(*length) as usize;
-                if length > MAX_RESPONSE_BYTES || !self.http_status.is_success() {
-                    return Err(self.not_grpc());
-                }
-                if self.buffer.len() >= PREFIX + length {
-                    self.buffer.advance(PREFIX);
-                    return R::decode(self.buffer.split_to(length)).map(Some).map_err(transport);
-                }
-            }
-
-            let Some(frame) = self.body.frame().await else { return self.status().map(|()| None) };
-            match frame.map_err(transport)?.into_data() {
-                Ok(data) => self.buffer.extend_from_slice(&data),
-                Err(frame) => self.trailers = frame.into_trailers().unwrap_or_default(),
-            }
-        }
-    }
-
-    fn status(&self) -> Result<(), Failure> {
-        let number =
-            self.trailers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
-        match number.and_then(|number: usize| Code::ALL.get(number)) {
-            Some(Code::Ok) => Ok(()),
-            Some(code) => {
-                let text =
-                    self.trailers.get("grpc-message").map_or(&[][..], |text| text.as_bytes());
-                Err(Failure::Status(*code, percent_decode(text).decode_utf8_lossy().into_owned()))
-            }
-            None => Err(self.not_grpc()),
-        }
-    }
-
-    fn not_grpc(&self) -> Failure {
-        Failure::Transport(format!("the response is not gRPC ({})", self.http_status))
+        Ok(self.0.next().await?)
     }
 }
 

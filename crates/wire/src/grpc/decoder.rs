@@ -1,9 +1,11 @@
-//! Splits a request body into gRPC messages.
+//! Splits the body of a request or response into gRPC messages.
+
+use std::io::Read;
 
 use bytes::{Buf, Bytes, BytesMut};
+use flate2::read::GzDecoder;
 
-use super::compression::decompressed;
-use wire::grpc::{Code, PREFIX, Status};
+use super::{Code, PREFIX, Status};
 
 /// No input of deflate expands by more than this.
 const MAX_DEFLATE_RATIO: usize = 1032;
@@ -27,11 +29,13 @@ pub struct Decoder {
 impl Decoder {
     /// Refuses messages over `limit` bytes. With `gzip` they may be compressed.
     #[must_use]
+    #[inline]
     pub fn new(limit: usize, gzip: bool) -> Self {
         Self { chunk: Bytes::new(), buffer: BytesMut::new(), limit, gzip }
     }
 
     /// Adds input. Call it only after [`Decoder::message`] returned `None`.
+    #[inline]
     pub fn push(&mut self, bytes: Bytes) {
         if self.buffer.is_empty() && self.chunk.is_empty() {
             self.chunk = bytes;
@@ -48,6 +52,7 @@ impl Decoder {
     /// # Errors
     /// grpc-go's errors for a message that is too large, corrupt, or compressed without an
     /// encoding.
+    #[inline]
     pub fn message(&mut self) -> Result<Option<Bytes>, Status> {
         let Some(Prefix { length, is_compressed }) = self.prefix()? else { return Ok(None) };
         if self.buffered() < PREFIX + length {
@@ -66,7 +71,8 @@ impl Decoder {
     }
 
     /// The memory that the next message will take, once its prefix is there.
-    pub(super) fn next_size(&self) -> Result<Option<usize>, Status> {
+    #[inline]
+    pub fn next_size(&self) -> Result<Option<usize>, Status> {
         let Some(Prefix { length, is_compressed }) = self.prefix()? else { return Ok(None) };
         if !is_compressed {
             return Ok(Some(length));
@@ -81,14 +87,17 @@ impl Decoder {
     }
 
     /// The bytes that are there and not yet part of a returned message.
-    pub(super) fn buffered(&self) -> usize {
+    #[inline]
+    pub fn buffered(&self) -> usize {
         self.input().len()
     }
 
+    #[inline]
     fn input(&self) -> &[u8] {
         if self.buffer.is_empty() { &self.chunk } else { &self.buffer }
     }
 
+    #[inline]
     fn prefix(&self) -> Result<Option<Prefix>, Status> {
         let Some([flag, length @ ..]) = self.input().first_chunk::<PREFIX>() else {
             return Ok(None);
@@ -99,10 +108,12 @@ impl Decoder {
 
     /// Returns true if no partial message is buffered.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.chunk.is_empty() && self.buffer.is_empty()
     }
 
+    #[inline]
     fn is_compressed(&self, flag: u8, length: usize) -> Result<bool, Status> {
         if length > self.limit {
             let text =
@@ -124,12 +135,31 @@ impl Decoder {
     }
 }
 
+/// Decompresses a message, and fails as soon as it exceeds `limit` bytes.
+pub fn decompressed(message: &[u8], limit: usize) -> Result<Bytes, Status> {
+    let mut out = Vec::new();
+    let more = limit as u64 + 1;
+    if let Err(error) = GzDecoder::new(message).take(more).read_to_end(&mut out) {
+        let text = format!("grpc: failed to decompress the received message: {error}");
+        return Err(Status::new(Code::Internal, text));
+    }
+    if out.len() > limit {
+        let text = format!("grpc: received message after decompression larger than max {limit}");
+        return Err(Status::new(Code::ResourceExhausted, text));
+    }
+    Ok(out.into())
+}
+
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
     use proptest::prelude::*;
 
     use super::*;
-    use wire::grpc::frame_with;
+    use crate::grpc::frame_with;
 
     fn framed(body: &[u8]) -> Bytes {
         frame_with(body.len(), |out| out.extend_from_slice(body))
@@ -171,7 +201,11 @@ mod tests {
         decoder.push(framed(&[0; 100_000]).slice(..PREFIX));
         assert_eq!(decoder.next_size(), Ok(Some(100_000)));
 
-        let packed = crate::compression::compressed(framed(&[0; 100_000]));
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&[0; 100_000]).unwrap();
+        let mut packed = BytesMut::from(framed(&encoder.finish().unwrap()));
+        packed[0] = 1;
+        let packed = packed.freeze();
         let mut decoder = Decoder::new(1 << 20, true);
         decoder.push(packed.clone());
         assert_eq!(decoder.next_size(), Ok(Some(packed.len() - PREFIX + 100_000)));
