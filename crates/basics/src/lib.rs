@@ -2,6 +2,7 @@
 //! state machine may use them too.
 
 mod backoff;
+pub mod histogram;
 mod size;
 mod slot;
 pub mod varint;

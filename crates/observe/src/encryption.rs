@@ -1,5 +1,6 @@
 //! The state of encryption for operators: log lines, metrics and the lines of `meridian status`.
 
+use basics::human_size;
 use encryption::IDENTITY;
 use encryption::rotation::{KeyState, Phase, Place, Status};
 use parking_lot::Mutex;
@@ -84,8 +85,8 @@ fn phase(phase: &Phase) -> String {
         Phase::Checking => "checking the stored data; keep all keys".to_owned(),
         Phase::Waiting(why) => format!("waiting: {why}; keep all keys"),
         Phase::Rewriting { written, estimate } => {
-            let (written, estimate) = (*written as f64 / 1e6, *estimate as f64 / 1e6);
-            format!("writing a checkpoint, {written:.1} of about {estimate:.1} MB")
+            let written = human_size(*written);
+            format!("writing a checkpoint, {written} of about {}", human_size(*estimate))
         }
         Phase::Draining => "waiting for old checkpoints and entries to be removed".to_owned(),
         Phase::Complete => "complete".to_owned(),

@@ -1,9 +1,8 @@
 //! Prometheus' text format 0.0.4.
 
 use std::fmt::{Display, Write};
-use std::time::Duration;
 
-use super::histogram::Histogram;
+use basics::histogram::Histogram;
 
 /// Builds the body of a `/metrics` response.
 #[derive(Debug, Default)]
@@ -53,25 +52,6 @@ impl Exposition {
     pub fn lone_histogram(&mut self, name: &str, help: &str, histogram: &Histogram) {
         self.head(name, Type::Histogram, help);
         self.histogram(name, &[], histogram);
-    }
-
-    /// Writes a complete histogram that another crate recorded. `buckets` has upper bounds with
-    /// cumulative counts; `sum` is in seconds.
-    pub fn foreign_histogram(
-        &mut self,
-        name: &str,
-        help: &str,
-        buckets: &[(Duration, u64)],
-        sum: f64,
-        count: u64,
-    ) {
-        self.head(name, Type::Histogram, help);
-        for (bound, total) in buckets {
-            let bound = bound.as_secs_f64();
-            self.line(format_args!("{name}_bucket{{le=\"{bound}\"}} {total}\n"));
-        }
-        self.line(format_args!("{name}_bucket{{le=\"+Inf\"}} {count}\n"));
-        self.line(format_args!("{name}_sum {sum}\n{name}_count {count}\n"));
     }
 
     /// Writes the buckets, sum and count of one histogram.
@@ -126,7 +106,26 @@ impl Exposition {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+
+    #[test]
+    fn buckets_add_up() {
+        let histogram = Histogram::seconds(0.001, 2);
+        assert!(histogram.is_empty());
+        for milliseconds in [1, 2, 2, 9] {
+            histogram.observe(Duration::from_millis(milliseconds));
+        }
+        let mut out = Exposition::default();
+        out.histogram("h", &[("type", "Put")], &histogram);
+        assert_eq!(
+            out.finish(),
+            "h_bucket{type=\"Put\",le=\"0.001\"} 1\nh_bucket{type=\"Put\",le=\"0.002\"} 3\n\
+             h_bucket{type=\"Put\",le=\"+Inf\"} 4\n\
+             h_sum{type=\"Put\"} 0.014\nh_count{type=\"Put\"} 4\n"
+        );
+    }
 
     #[test]
     fn writes_the_text_format_and_escapes_labels() {

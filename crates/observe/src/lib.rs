@@ -12,7 +12,6 @@
 pub mod archive;
 pub mod encryption;
 pub mod exposition;
-pub mod histogram;
 pub mod jobs;
 pub mod journal;
 mod journald;

@@ -10,7 +10,6 @@ use parking_lot::RwLock;
 use super::archive::ArchiveMetrics;
 use super::encryption::EncryptionStatus;
 use super::exposition::{Exposition, Type};
-use super::histogram::{Histogram, Unit};
 use super::jobs::Jobs;
 pub use super::method::MethodName;
 use super::peers::PeerMetrics;
@@ -18,6 +17,7 @@ use super::process::Started;
 use super::spans::Spans;
 use super::store::StoreMetrics;
 use super::usage::Usage;
+use basics::histogram::{Histogram, Unit};
 use wire::grpc::{Code, Kind};
 
 mod meter;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::exposition::{Exposition, Type};
-use super::histogram::Histogram;
+use basics::histogram::Histogram;
 
 /// Limit on tracked members. Traffic of further members is not counted while all of these are
 /// connected.

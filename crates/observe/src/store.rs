@@ -9,8 +9,8 @@ use journal::Flush;
 use state::{AuthChange, Command, Op, OpReply, Outcome, Refusal, Reply, Txn, TxnReply};
 
 use super::exposition::{Exposition, Type};
-use super::histogram::{Histogram, Unit};
 use super::request;
+use basics::histogram::{Histogram, Unit};
 
 /// The `op` label values of `etcd_server_apply_duration_seconds`.
 const OPS: [&str; 20] = [

@@ -184,7 +184,7 @@ pub(crate) async fn read_batch(
 
     // A barrier whose own wait was interrupted succeeds with a warning, and proves nothing.
     let (reads, slots, end, trimmed) = connection.validate(warnings, answers.await)?;
-    connection.database.stats.barrier.record(began.elapsed());
+    connection.database.stats.barrier.observe(began.elapsed());
     if connection.link.is_reconfigured() {
         connection.database.reconfigured.notify_one();
     }

@@ -4,16 +4,28 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use journal::{Latency, remote};
+use basics::histogram::Histogram;
+use journal::remote;
 
 /// The counters of one journal.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Stats {
     /// From sending reads to the end of the barrier behind them.
-    pub barrier: Latency,
+    pub barrier: Histogram,
     pub(crate) client: Arc<remote::Stats>,
     warnings: AtomicU64,
     weakened: AtomicU64,
+}
+
+impl Default for Stats {
+    fn default() -> Self {
+        Self {
+            barrier: remote::Stats::latency(),
+            client: Arc::default(),
+            warnings: AtomicU64::new(0),
+            weakened: AtomicU64::new(0),
+        }
+    }
 }
 
 impl Deref for Stats {

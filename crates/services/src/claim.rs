@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::Backoff;
 use bytes::Bytes;
 use engine::watch::Create;
 use prost::Message;
@@ -23,10 +24,11 @@ use wire::status;
 
 /// TTL, in seconds, of the lease granted to a caller that passes none.
 const SESSION_TTL: i64 = 60;
-/// Attempts to withdraw a claim while the commit queue is full. The backoff doubles each time, ten
-/// seconds in total.
+/// Attempts to withdraw a claim while the commit queue is full. The pauses after them add up
+/// to ten seconds.
 const WITHDRAW_ATTEMPTS: u32 = 10;
-const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LONGEST_PAUSE: Duration = Duration::from_millis(5120);
 
 /// Selects whether the transaction that creates a claim also reads the current owner.
 #[derive(Clone, Copy, PartialEq)]
@@ -251,7 +253,7 @@ impl Drop for Claim {
 
 /// Deletes a claim's key unless it was recreated. On failure the key stays until its lease expires.
 async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
-    let mut backoff = INITIAL_BACKOFF;
+    let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     for _ in 0..WITHDRAW_ATTEMPTS {
         match session.transact(delete_if_unchanged(key.clone(), create_revision)).await {
             Err(status) if status.message == "etcdserver: too many requests" => {}
@@ -262,8 +264,7 @@ async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
             }
             Ok(_) => return,
         }
-        tokio::time::sleep(backoff).await;
-        backoff *= 2;
+        tokio::time::sleep(backoff.next_pause()).await;
     }
     tracing::warn!(
         "cannot delete an abandoned lock key before its lease expires: too many requests"

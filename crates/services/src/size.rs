@@ -1,6 +1,8 @@
 //! The size of a request as etcd measures it. `--max-request-bytes` applies to the Raft proposal,
 //! which wraps the request in a tag and a header.
 
+use basics::varint;
+
 /// The low bits of etcd's request id, which hold a timestamp and a counter.
 const SUFFIX_BITS: u32 = 48;
 /// Tag and length of the header: field 100.
@@ -8,14 +10,9 @@ const HEADER_FRAME: usize = 3;
 
 /// The size of the proposal for a request of `length` bytes.
 pub(super) fn proposal_size(length: usize, member: u64) -> usize {
-    let id_tag_and_number = 1 + varint_size(u64::from(member as u16) << SUFFIX_BITS | (1 << 47));
-    let tag_and_length = 1 + varint_size(length as u64);
+    let id_tag_and_number = 1 + varint::size(u64::from(member as u16) << SUFFIX_BITS | (1 << 47));
+    let tag_and_length = 1 + varint::size(length as u64);
     HEADER_FRAME + id_tag_and_number + tag_and_length + length
-}
-
-pub(super) const fn varint_size(number: u64) -> usize {
-    let bits = 64 - (number | 1).leading_zeros() as usize;
-    bits.div_ceil(7)
 }
 
 #[cfg(test)]
@@ -26,7 +23,7 @@ mod tests {
     fn varints() {
         for (number, size) in [(0, 1), (127, 1), (128, 2), (16_383, 2), (16_384, 3), (u64::MAX, 10)]
         {
-            assert_eq!(varint_size(number), size, "{number}");
+            assert_eq!(varint::size(number), size, "{number}");
         }
     }
 

@@ -1,6 +1,8 @@
 //! Rules for the disk and for certificate files.
 
-use super::format::{bytes, period, quoted};
+use basics::human_size;
+
+use super::format::{period, quoted};
 use crate::facts::{Certificate, Facts};
 use crate::findings::Findings;
 use security::Validity;
@@ -29,7 +31,7 @@ pub(super) fn check_disk(facts: &Facts, out: &mut Findings) {
     let needed = MIN_FREE_BYTES + checkpoint;
     // Some network file systems report no size.
     if disk.total_bytes > 0 && disk.free_bytes < needed + AMPLE_BYTES.min(disk.total_bytes / 10) {
-        let [free, total, next] = [disk.free_bytes, disk.total_bytes, needed].map(bytes);
+        let [free, total, next] = [disk.free_bytes, disk.total_bytes, needed].map(human_size);
         out.add(
             if disk.free_bytes < needed { Critical } else { Warning },
             "disk-space",

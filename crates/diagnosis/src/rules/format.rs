@@ -1,12 +1,4 @@
-//! Formats quantities and shell arguments for findings.
-
-pub(super) fn bytes(count: u64) -> String {
-    match count {
-        ..1_000_000 => format!("{} kB", count / 1000),
-        1_000_000..1_000_000_000 => format!("{} MB", count / 1_000_000),
-        _ => format!("{:.1} GB", count as f64 / 1e9),
-    }
-}
+//! Formats periods and shell arguments for findings.
 
 pub(super) fn period(seconds: u64) -> String {
     match seconds {

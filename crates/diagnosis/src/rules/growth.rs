@@ -1,6 +1,8 @@
 //! Rules for prefixes that grow and for clients that leak leases or watches.
 
-use super::format::{bytes, period, quoted};
+use basics::human_size;
+
+use super::format::{period, quoted};
 use crate::findings::Findings;
 use observe::usage::{Load, Point, PrefixUsage, Report};
 use wire::doctor::Severity::{self, Notice, Warning};
@@ -132,5 +134,5 @@ fn prefix_growth(usage: &PrefixUsage) -> Option<(Severity, String)> {
         return Some((growth.severity(), growth.describe("keys", |count| count.to_string())));
     }
     let growth = Growth::find(&usage.history, |size| size.bytes, &BYTES)?;
-    Some((growth.severity(), growth.describe("size", bytes)))
+    Some((growth.severity(), growth.describe("size", human_size)))
 }

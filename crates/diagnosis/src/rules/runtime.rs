@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use basics::human_size;
 use engine::replication::Role;
 use engine::{Pressure, WritesRefused};
 use state::AlarmType;
 
-use super::format::{bytes, period};
+use super::format::period;
 use crate::facts::{Gauges, Journal, Runtime};
 use crate::findings::Findings;
 use wire::doctor::Severity::{Critical, Warning};
@@ -123,10 +124,11 @@ pub(super) fn check_store(runtime: &Runtime, out: &mut Findings) {
         let problem = "The NOSPACE alarm is raised: the quota or a disk is full, and writes fail.";
         out.add(Critical, "quota", problem, make_room);
     } else if let Some(quota) = status.quota.filter(|quota| used > quota / 5 * 4) {
-        let problem = format!("The store uses {} of its quota of {}.", bytes(used), bytes(quota));
+        let problem =
+            format!("The store uses {} of its quota of {}.", human_size(used), human_size(quota));
         out.add(Warning, "quota", problem, make_room);
     }
-    let keys = bytes(status.values.keys);
+    let keys = human_size(status.values.keys);
     match status.values.pressure {
         Pressure::None => {}
         Pressure::SlowDisk => {
@@ -145,7 +147,7 @@ pub(super) fn check_store(runtime: &Runtime, out: &mut Findings) {
     }
     let history = used.saturating_sub(runtime.live_bytes);
     if history > LARGE_HISTORY_BYTES.max(runtime.live_bytes * 10) {
-        let [history, live] = [history, runtime.live_bytes].map(bytes);
+        let [history, live] = [history, runtime.live_bytes].map(human_size);
         let problem = format!("Old revisions take {history}, the current keys {live}.");
         let remedy = format!("Start with --auto-compaction-retention=1h, or {compact}.");
         out.add(Warning, "history", problem, remedy);

@@ -445,7 +445,7 @@ impl Appender {
                 if created == Created::Nothing {
                     return self.resolve(append);
                 }
-                self.log.stats.append.record(took);
+                self.log.stats.append.observe(took);
                 self.committed(append);
             }
             // A throttled request had no effect. It keeps its place before others for its slot.

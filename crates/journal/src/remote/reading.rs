@@ -272,7 +272,7 @@ impl Reader {
             if answer.is_ok() {
                 self.timeout.lock().answered(began.elapsed());
                 if batch.tail {
-                    self.log.stats.tail.record(began.elapsed());
+                    self.log.stats.tail.observe(began.elapsed());
                 }
             }
             return answer;

@@ -2,21 +2,39 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::Latency;
+use basics::histogram::Histogram;
 
 /// The latencies and counters of a client.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Stats {
     /// From sending an append to the answer that it created its slot.
-    pub append: Latency,
+    pub append: Histogram,
     /// From asking for the tail to the answer.
-    pub tail: Latency,
+    pub tail: Histogram,
     appended: AtomicU64,
     reconnects: AtomicU64,
     unknown: AtomicU64,
 }
 
+impl Default for Stats {
+    fn default() -> Self {
+        Self {
+            append: Self::latency(),
+            tail: Self::latency(),
+            appended: AtomicU64::new(0),
+            reconnects: AtomicU64::new(0),
+            unknown: AtomicU64::new(0),
+        }
+    }
+}
+
 impl Stats {
+    /// An empty histogram for requests to a backend, with buckets from 0.5 ms to 16 s.
+    #[must_use]
+    pub fn latency() -> Histogram {
+        Histogram::seconds(0.0005, 16)
+    }
+
     pub(super) fn appended(&self, bytes: usize) {
         self.appended.fetch_add(bytes as u64, Ordering::Relaxed);
     }

@@ -24,8 +24,7 @@ impl SharedJournal for BucketJournal {
                 &stats.client.tail,
             ),
         ] {
-            let sum = latency.sum().as_secs_f64();
-            out.foreign_histogram(name, help, &latency.buckets(), sum, latency.count());
+            out.lone_histogram(name, help, latency);
         }
         let name = "meridian_bucket_requests_total";
         out.head(name, Type::Counter, "Requests to the bucket of the journal.");

@@ -37,8 +37,7 @@ fn latencies(journal: &CosmosJournal, out: &mut Exposition) {
             &stats.tail,
         ),
     ] {
-        let sum = latency.sum().as_secs_f64();
-        out.foreign_histogram(name, help, &latency.buckets(), sum, latency.count());
+        out.lone_histogram(name, help, latency);
     }
 }
 

@@ -30,8 +30,7 @@ impl SharedJournal for PostgresJournal {
                 &stats.barrier,
             ),
         ] {
-            let sum = latency.sum().as_secs_f64();
-            out.foreign_histogram(name, help, &latency.buckets(), sum, latency.count());
+            out.lone_histogram(name, help, latency);
         }
         let counters = [
             (

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use engine::replication::Role;
 use engine::{Status, WritesRefused};
 
+use basics::histogram::Histogram;
 use observe::exposition::Type::{Counter, Gauge};
 use observe::exposition::{Exposition, Labels};
-use observe::histogram::Histogram;
 use observe::process;
 use services::Services;
 use services::{ETCD_VERSION, MIN_DB_SIZE};

@@ -1,10 +1,9 @@
 //! Protobuf's encoding of the fields of responses. Every tag here is one byte, and a field with its
 //! default value is left out.
 
+use basics::varint;
 use bytes::BufMut;
 use state::KvRef;
-
-use crate::size::varint_size;
 
 /// grpc-go's default limit for a sent message.
 pub(super) const MAX_MESSAGE: usize = i32::MAX as usize;
@@ -20,11 +19,11 @@ pub(super) const fn nested_tag(field: u8) -> u8 {
 }
 
 pub(super) const fn nested_length(length: usize) -> usize {
-    1 + varint_size(length as u64) + length
+    1 + varint::size(length as u64) + length
 }
 
 pub(super) const fn number_length(number: i64) -> usize {
-    if number == 0 { 0 } else { 1 + varint_size(number as u64) }
+    if number == 0 { 0 } else { 1 + varint::size(number as u64) }
 }
 
 const fn bytes_length(length: usize) -> usize {
@@ -61,7 +60,7 @@ pub(super) fn put_after_value(out: &mut impl BufMut, kv: &KvRef<'_>) {
 /// Writes what comes before the `length` bytes of a field.
 pub(super) fn put_nested(out: &mut impl BufMut, field: u8, length: usize) {
     out.put_u8(nested_tag(field));
-    put_varint(out, length as u64);
+    varint::put(out, length as u64);
 }
 
 pub(super) fn put_bytes(out: &mut impl BufMut, field: u8, bytes: &[u8]) {
@@ -74,7 +73,7 @@ pub(super) fn put_bytes(out: &mut impl BufMut, field: u8, bytes: &[u8]) {
 pub(super) fn put_number(out: &mut impl BufMut, field: u8, number: i64) {
     if number != 0 {
         out.put_u8(number_tag(field));
-        put_varint(out, number as u64);
+        varint::put(out, number as u64);
     }
 }
 
@@ -82,12 +81,4 @@ pub(super) fn put_number(out: &mut impl BufMut, field: u8, number: i64) {
 pub(super) fn put_message(out: &mut impl BufMut, field: u8, message: &impl prost::Message) {
     put_nested(out, field, message.encoded_len());
     message.encode_raw(out);
-}
-
-fn put_varint(out: &mut impl BufMut, mut number: u64) {
-    while number >= 0x80 {
-        out.put_u8(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.put_u8(number as u8);
 }

@@ -67,11 +67,13 @@ impl Histogram {
     }
 
     /// Counts one duration.
+    #[inline]
     pub fn observe(&self, duration: Duration) {
         self.observe_equal(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX), 1);
     }
 
     /// Counts a value `times` times.
+    #[inline]
     pub fn observe_equal(&self, ticks: u64, times: u64) {
         let index = self.bounds.partition_point(|bound| *bound < ticks);
         self.buckets[index].fetch_add(times, Relaxed);
@@ -84,19 +86,25 @@ impl Histogram {
         self.buckets.iter().all(|bucket| bucket.load(Relaxed) == 0)
     }
 
+    /// The number of recorded values.
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.buckets.iter().map(|bucket| bucket.load(Relaxed)).sum()
+    }
+
     /// Returns each bucket's `le` label and non-cumulative count.
-    pub(super) fn buckets(&self) -> impl Iterator<Item = (&str, u64)> {
+    pub fn buckets(&self) -> impl Iterator<Item = (&str, u64)> {
         let counts = self.buckets.iter().map(|bucket| bucket.load(Relaxed));
         self.labels.iter().map(String::as_str).zip(counts)
     }
 
     /// The sum of all values, in ticks.
-    pub(super) fn ticks(&self) -> u64 {
+    pub fn ticks(&self) -> u64 {
         self.sum.load(Relaxed)
     }
 
     /// The sum of all values, in the exposed unit.
-    pub(super) fn sum(&self) -> f64 {
+    pub fn sum(&self) -> f64 {
         self.ticks() as f64 / self.unit.ticks()
     }
 }
@@ -114,25 +122,7 @@ fn go_float(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::exposition::Exposition;
     use super::*;
-
-    #[test]
-    fn buckets_add_up() {
-        let histogram = Histogram::seconds(0.001, 2);
-        assert!(histogram.is_empty());
-        for milliseconds in [1, 2, 2, 9] {
-            histogram.observe(Duration::from_millis(milliseconds));
-        }
-        let mut out = Exposition::default();
-        out.histogram("h", &[("type", "Put")], &histogram);
-        assert_eq!(
-            out.finish(),
-            "h_bucket{type=\"Put\",le=\"0.001\"} 1\nh_bucket{type=\"Put\",le=\"0.002\"} 3\n\
-             h_bucket{type=\"Put\",le=\"+Inf\"} 4\n\
-             h_sum{type=\"Put\"} 0.014\nh_count{type=\"Put\"} 4\n"
-        );
-    }
 
     #[test]
     fn many_equal_values_are_counted_at_once() {
