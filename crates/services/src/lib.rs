@@ -42,7 +42,6 @@ use bytes::Bytes;
 
 pub use authorize::identity;
 pub use dispatch::Services;
-pub use maintenance::MIN_DB_SIZE;
 pub use methods::Method;
 pub use server::{Authentication, Identity, Limits, ServerState};
 pub use version::{ETCD_VERSION, VERSION};

@@ -12,12 +12,11 @@ use super::response::run_blocking;
 use super::version::{ETCD_VERSION, version_of};
 use super::{ServerState, authorize, cluster, translate, unexpected_reply};
 use grpc::{Context, Status};
+use observe::gauges::MIN_DB_SIZE;
 use pb::alarm_request::AlarmAction as Action;
 use wire::etcdserverpb as pb;
 use wire::status;
 
-/// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
-pub const MIN_DB_SIZE: u64 = 4096;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A hash reads the whole store and cannot be interrupted, so one runs at a time.

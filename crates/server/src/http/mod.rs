@@ -3,8 +3,8 @@
 
 mod access;
 mod compression;
-mod gauges;
 mod health;
+mod metrics;
 mod profiles;
 mod query;
 mod starting;
@@ -82,7 +82,7 @@ impl Pages {
             }
             "/health" => health::health(&self.services, &query).await,
             "/version" => page(StatusCode::OK, JSON, version(self.services.cluster_version())),
-            "/metrics" => page(StatusCode::OK, METRICS, gauges::metrics(&self.services)),
+            "/metrics" => page(StatusCode::OK, METRICS, metrics::of_member(&self.services)),
             "/debug/vars" => page(StatusCode::OK, "application/json; charset=utf-8", self.vars()),
             OPENAPI if self.gateway => match *method {
                 Method::GET | Method::HEAD => page(StatusCode::OK, JSON, gateway::document()),

@@ -7,7 +7,7 @@ use http::{Request, Response, StatusCode};
 use parking_lot::Mutex;
 
 use super::access::Access;
-use super::{METRICS, PLAIN, error, gauges, health, page};
+use super::{METRICS, PLAIN, error, health, metrics, page};
 use observe::process::Started;
 
 /// The step that a start is at. Probes need no credentials, so it names no address.
@@ -72,7 +72,7 @@ impl StartingPages {
 
         let reason = self.waits_for.lock().describe();
         match request.uri().path() {
-            "/metrics" => page(StatusCode::OK, METRICS, gauges::while_starting(self.started)),
+            "/metrics" => page(StatusCode::OK, METRICS, metrics::while_starting(self.started)),
             "/health" => health::unhealthy(&format!("STARTING: {reason}")),
             path if path.starts_with("/livez") => page(StatusCode::OK, PLAIN, "ok\n"),
             _ => error(StatusCode::SERVICE_UNAVAILABLE, &format!("[-]started failed: {reason}\n")),

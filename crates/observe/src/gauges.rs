@@ -1,47 +1,56 @@
-//! Renders `/metrics`: gauges read from the engine at scrape time, and the recorded metrics.
+//! The metrics that are read from the engine at each scrape, and so need no recording.
 
 use std::collections::BTreeSet;
 
-use engine::replication::Role;
-use engine::{Status, WritesRefused};
-
 use basics::histogram::Histogram;
-use observe::exposition::Type::{Counter, Gauge};
-use observe::exposition::{Exposition, Labels};
-use observe::process;
-use services::Services;
-use services::{ETCD_VERSION, MIN_DB_SIZE};
+use engine::replication::Role;
+use engine::{Engine, Status, WritesRefused};
+use state::ClusterVersion;
 
-pub(super) fn metrics(services: &Services) -> String {
-    let mut out = Exposition::default();
-    identity(services, &mut out);
-    server_status(services, &mut out);
-    refusals(&services.engine.status(), &mut out);
-    store(services, &mut out);
-    watches(services, &mut out);
-    always_zero(&mut out);
-    services.metrics.expose(&mut out);
-    if let Some(log) = services.audit_log() {
-        log.expose(&mut out);
-    }
-    services.metrics.archive.expose(&mut out);
-    process::expose(&mut out, services.metrics.started);
-    out.finish()
+use super::exposition::Type::{Counter, Gauge};
+use super::exposition::{Exposition, Labels};
+use super::journal::SharedJournal;
+use super::metrics::Metrics;
+
+/// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
+pub const MIN_DB_SIZE: u64 = 4096;
+
+/// The parts of a running member from which its gauges are read.
+pub struct Sources<'a> {
+    /// The member's engine.
+    pub engine: &'a Engine,
+    /// What the member has recorded.
+    pub metrics: &'a Metrics,
+    /// The backend, if members share the journal.
+    pub shared_journal: Option<&'a dyn SharedJournal>,
+    /// The id of this member.
+    pub member_id: u64,
+    /// The version of etcd that this member reports.
+    pub etcd_version: &'a str,
+    /// The version that the cluster reports.
+    pub cluster_version: ClusterVersion,
 }
 
-/// The metrics of a member that has no store yet. Those of the store are left out, because zeros
-/// would be untrue.
-pub(super) fn while_starting(started: process::Started) -> String {
-    let mut out = Exposition::default();
-    versions(&mut out);
-    leadership(&Status::default(), &mut out);
-    process::expose(&mut out, started);
-    out.finish()
+/// Writes the gauges of a running member, and the metrics of its peers and its backend.
+pub fn expose(sources: &Sources<'_>, out: &mut Exposition) {
+    identity(sources, out);
+    server_status(sources, out);
+    refusals(&sources.engine.status(), out);
+    store(sources.engine, out);
+    watches(sources.engine, out);
+    always_zero(out);
 }
 
-fn versions(out: &mut Exposition) {
+/// Writes the gauges of a member that has no store yet. Those of the store are left out, because
+/// zeros would be untrue.
+pub fn expose_while_starting(etcd_version: &str, out: &mut Exposition) {
+    versions(etcd_version, out);
+    leadership(&Status::default(), out);
+}
+
+fn versions(etcd_version: &str, out: &mut Exposition) {
     let help = "Which version is running.";
-    info_metric(out, "etcd_server_version", help, &[("server_version", ETCD_VERSION)]);
+    info_metric(out, "etcd_server_version", help, &[("server_version", etcd_version)]);
     let name = "meridian_build_info";
     info_metric(out, name, "The version of Meridian.", &[("version", env!("CARGO_PKG_VERSION"))]);
 }
@@ -61,30 +70,31 @@ fn info_metric(out: &mut Exposition, name: &str, help: &str, labels: Labels<'_>)
     out.value(name, labels, 1);
 }
 
-fn identity(services: &Services, out: &mut Exposition) {
-    let id = format!("{:x}", services.identity.member_id);
+fn identity(sources: &Sources<'_>, out: &mut Exposition) {
+    let id = format!("{:x}", sources.member_id);
     info_metric(
         out,
         "etcd_server_id",
         "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
         &[("server_id", &id)],
     );
-    versions(out);
+    versions(sources.etcd_version, out);
     let help = "Which cluster version is running.";
-    let cluster = services.cluster_version();
+    let cluster = sources.cluster_version;
     let cluster = format!("{}.{}", cluster.major, cluster.minor);
     info_metric(out, "etcd_cluster_version", help, &[("cluster_version", &cluster)]);
+
     // As in etcd, the known peers include this member.
     let name = "etcd_network_known_peers";
     out.head(name, Gauge, "The current number of known peers.");
-    let cluster = services.engine.status().cluster;
+    let cluster = sources.engine.status().cluster;
     let mut known: BTreeSet<u64> = cluster.members().keys().map(|member| member.0).collect();
-    known.insert(services.identity.member_id);
+    known.insert(sources.member_id);
     for remote in &known {
         let remote = &format!("{remote:x}");
         out.value(name, &[("Local", &id), ("Remote", remote)], 1);
     }
-    services.metrics.peers.expose(out, &id);
+    sources.metrics.peers.expose(out, &id);
 }
 
 /// Exposes etcd series that are always zero here, because dashboards and alerts treat an absent
@@ -107,6 +117,7 @@ fn always_zero(out: &mut Exposition) {
     for (name, kind, help) in never {
         out.single(name, kind, help, 0);
     }
+
     let latency = || Histogram::seconds(0.001, 14);
     let histograms = [
         ("etcd_snap_db_fsync_duration_seconds", "No other member sends snapshots.", latency()),
@@ -121,17 +132,17 @@ fn always_zero(out: &mut Exposition) {
     }
 }
 
-fn server_status(services: &Services, out: &mut Exposition) {
+fn server_status(sources: &Sources<'_>, out: &mut Exposition) {
     let help = "The current revision of auth store.";
-    let revision = services.engine.auth().revision().0;
+    let revision = sources.engine.auth().revision().0;
     out.single("etcd_debugging_auth_revision", Gauge, help, revision);
-    let status = services.engine.status();
+    let status = sources.engine.status();
     leadership(&status, out);
     let gauges = [
         (
             "etcd_server_is_learner",
             "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-            u64::from(services.engine.cluster().is_learner()),
+            u64::from(sources.engine.cluster().is_learner()),
         ),
         (
             "etcd_server_proposals_pending",
@@ -141,7 +152,7 @@ fn server_status(services: &Services, out: &mut Exposition) {
         (
             "etcd_server_proposals_committed_total",
             "The total number of consensus proposals committed.",
-            status.durable.0.max(services.metrics.store.durable()),
+            status.durable.0.max(sources.metrics.store.durable()),
         ),
         (
             "etcd_server_proposals_applied_total",
@@ -168,15 +179,17 @@ fn server_status(services: &Services, out: &mut Exposition) {
     for (name, help, value) in gauges {
         out.single(name, Gauge, help, value);
     }
+
     // Alerts divide by it: without a limit it must not be zero.
     let quota = status.quota.map_or(-1.0, |quota| quota as f64);
     let help = "Current backend storage quota size in bytes.";
     out.single("etcd_server_quota_backend_bytes", Gauge, help, quota);
     let name = "etcd_server_leader_changes_seen_total";
     out.single(name, Counter, "The number of leader changes seen.", status.leader_changes);
+
     journal(&status, out);
-    cluster(services, &status, out);
-    lags(services, &status, out);
+    cluster(sources, &status, out);
+    lags(sources, &status, out);
     alarms(&status, out);
     damage(&status.damage, out);
 }
@@ -193,10 +206,10 @@ fn damage(report: &engine::DamageReport, out: &mut Exposition) {
 }
 
 /// Exposes the backlog of apply, watch, compaction and checkpoints.
-fn lags(services: &Services, status: &Status, out: &mut Exposition) {
-    let durable = status.durable.0.max(services.metrics.store.durable());
-    let seen = services.engine.hub().seen();
-    let revision = services.engine.view().revision();
+fn lags(sources: &Sources<'_>, status: &Status, out: &mut Exposition) {
+    let durable = status.durable.0.max(sources.metrics.store.durable());
+    let seen = sources.engine.hub().seen();
+    let revision = sources.engine.view().revision();
     let gauges = [
         (
             "meridian_apply_lag_entries",
@@ -225,6 +238,7 @@ fn lags(services: &Services, status: &Status, out: &mut Exposition) {
     for (name, help, value) in gauges {
         out.single(name, Gauge, help, value);
     }
+
     let seconds = |at: state::Timestamp| at.0 as f64 / 1e3;
     let name = "meridian_checkpoint_time_seconds";
     let help = "When the newest checkpoint was written, in unix time; 0 if there is none.";
@@ -251,8 +265,8 @@ fn journal(status: &Status, out: &mut Exposition) {
 }
 
 /// Exposes the role, feature levels and backend metrics of a member of a shared journal.
-fn cluster(services: &Services, status: &Status, out: &mut Exposition) {
-    let Some(journal) = &services.shared_journal else { return };
+fn cluster(sources: &Sources<'_>, status: &Status, out: &mut Exposition) {
+    let Some(journal) = sources.shared_journal else { return };
     let roles = [Role::Leader, Role::Follower, Role::Detached, Role::Candidate];
     for (name, help, labels) in [
         (
@@ -271,6 +285,7 @@ fn cluster(services: &Services, status: &Status, out: &mut Exposition) {
             out.value(name, &[("role", label)], u8::from(role == status.role));
         }
     }
+
     let help = "The current epoch; it grows by one with each leader change.";
     out.single("meridian_epoch", Gauge, help, status.epoch.0);
     let help = "The feature level of the cluster.";
@@ -279,7 +294,7 @@ fn cluster(services: &Services, status: &Status, out: &mut Exposition) {
     let lowest = status.cluster.lowest().map_or(0, |(_, lowest)| lowest.level.0);
     out.single("meridian_level_lowest_member", Gauge, help, lowest);
     let help = "The feature level that this member announces.";
-    out.single("meridian_level_own", Gauge, help, services.engine.cluster().level().0);
+    out.single("meridian_level_own", Gauge, help, sources.engine.cluster().level().0);
     let help = "Number of cluster members.";
     out.single("meridian_members", Gauge, help, status.cluster.members().len());
     journal.expose(out);
@@ -308,8 +323,8 @@ fn alarms(status: &Status, out: &mut Exposition) {
     }
 }
 
-fn store(services: &Services, out: &mut Exposition) {
-    let view = services.engine.view();
+fn store(engine: &Engine, out: &mut Exposition) {
+    let view = engine.view();
     let gauges = [
         ("etcd_debugging_mvcc_keys_total", "Total number of keys.", view.len() as i64),
         (
@@ -328,8 +343,8 @@ fn store(services: &Services, out: &mut Exposition) {
     }
 }
 
-fn watches(services: &Services, out: &mut Exposition) {
-    let counts = services.engine.hub().counts();
+fn watches(engine: &Engine, out: &mut Exposition) {
+    let counts = engine.hub().counts();
     let gauges = [
         (
             "etcd_debugging_mvcc_watch_stream_total",

@@ -1,0 +1,33 @@
+//! The body of `/metrics`. The metrics themselves are in the crate `observe`.
+
+use observe::exposition::Exposition;
+use observe::{gauges, process};
+use services::{ETCD_VERSION, Services};
+
+pub(super) fn of_member(services: &Services) -> String {
+    let sources = gauges::Sources {
+        engine: &services.engine,
+        metrics: &services.metrics,
+        shared_journal: services.shared_journal.as_deref(),
+        member_id: services.identity.member_id,
+        etcd_version: ETCD_VERSION,
+        cluster_version: services.cluster_version(),
+    };
+
+    let mut out = Exposition::default();
+    gauges::expose(&sources, &mut out);
+    services.metrics.expose(&mut out);
+    if let Some(log) = services.audit_log() {
+        log.expose(&mut out);
+    }
+    services.metrics.archive.expose(&mut out);
+    process::expose(&mut out, services.metrics.started);
+    out.finish()
+}
+
+pub(super) fn while_starting(started: process::Started) -> String {
+    let mut out = Exposition::default();
+    gauges::expose_while_starting(ETCD_VERSION, &mut out);
+    process::expose(&mut out, started);
+    out.finish()
+}
