@@ -5,12 +5,14 @@
 //! and applies backpressure, and a dedicated thread writes it (`output.rs`). Begin with
 //! [`AuditLog`].
 
+mod error;
 mod log;
 mod output;
 mod policy;
 mod record;
 mod rules;
 
+pub use error::AuditError;
 pub use log::AuditLog;
 pub use policy::Policy;
 pub use record::{KeyAccess, Record, Request, RequestKind, insert_bytes};

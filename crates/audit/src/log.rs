@@ -13,6 +13,7 @@ use journal::FailureSignal;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
+use super::error::AuditError;
 use super::output::Output;
 use super::policy::{Policy, Target, WhenFull};
 use super::record::{Gap, KeyAccess, Record};
@@ -74,7 +75,7 @@ impl AuditLog {
     ///
     /// # Errors
     /// The output cannot be opened.
-    pub fn open(policy: Policy, failure: FailureSignal) -> Result<Self, String> {
+    pub fn open(policy: Policy, failure: FailureSignal) -> Result<Self, AuditError> {
         let Policy { target, when_full, rules } = policy;
         let name = match &target {
             Target::Stdout => "stdout".to_owned(),
@@ -83,7 +84,9 @@ impl AuditLog {
         let log =
             Output::open(target).and_then(|output| Self::start(output, rules, when_full, failure));
         let log = log.map_err(|error| {
-            format!("cannot open the audit log {name}: {error}; check `output` in --audit-policy")
+            AuditError(format!(
+                "cannot open the audit log {name}: {error}; check `output` in --audit-policy"
+            ))
         })?;
         tracing::info!(output = name, rules = log.rules.0.len(), "audit log enabled");
         Ok(log)

@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use super::error::AuditError;
 use super::record::RequestKind;
 use super::rules::{Level, Rule, Rules, Selector};
 use config::Rotation;
@@ -60,10 +61,11 @@ impl Policy {
     ///
     /// # Errors
     /// The file is unreadable or invalid. The message names the line and the remedy.
-    pub fn load(path: &Path, methods: &[&'static str]) -> Result<Self, String> {
-        let text = text::read(path).map_err(|error| format!("--audit-policy: {error}"))?;
+    pub fn load(path: &Path, methods: &[&'static str]) -> Result<Self, AuditError> {
+        let text =
+            text::read(path).map_err(|error| AuditError(format!("--audit-policy: {error}")))?;
         Self::parse(&text, methods)
-            .map_err(|error| format!("--audit-policy {}, {error}", path.display()))
+            .map_err(|error| AuditError(format!("--audit-policy {}, {error}", path.display())))
     }
 
     pub(super) fn parse(text: &str, methods: &[&'static str]) -> Result<Self, String> {

@@ -1,5 +1,6 @@
 //! The page of a subcommand. It shows the command's progress and no stored data.
 
+use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -30,6 +31,18 @@ pub struct CommandPage {
     _runtime: Runtime,
 }
 
+/// The reason why a [`CommandPage`] could not start.
+#[derive(Debug)]
+pub struct PageError(String);
+
+impl fmt::Display for PageError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for PageError {}
+
 struct Progress {
     command: &'static str,
     jobs: Jobs,
@@ -39,9 +52,14 @@ struct Progress {
 
 impl CommandPage {
     /// Fails if an address cannot be bound.
-    pub fn start(command: &'static str, listens: &[Listen], jobs: &Jobs) -> Result<Self, String> {
+    pub fn start(
+        command: &'static str,
+        listens: &[Listen],
+        jobs: &Jobs,
+    ) -> Result<Self, PageError> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
+        let runtime =
+            runtime.map_err(|error| PageError(format!("cannot start threads: {error}")))?;
         let (watched, ended) = Default::default();
         let progress = Arc::new(Progress { command, jobs: jobs.clone(), watched, ended });
         for Listen { url, address } in listens {
@@ -49,7 +67,8 @@ impl CommandPage {
                 ListenAddress::Tcp(address) => runtime.block_on(TcpListener::bind(address)),
                 ListenAddress::Unix(_) => Err(io::ErrorKind::Unsupported.into()),
             };
-            let failed = |error| format!("cannot listen on {url}: {error}; choose another port");
+            let failed =
+                |error| PageError(format!("cannot listen on {url}: {error}; choose another port"));
             runtime.spawn(accept(bound.map_err(failed)?, Arc::clone(&progress)));
         }
         Ok(Self { progress, _runtime: runtime })

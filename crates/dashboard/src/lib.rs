@@ -21,5 +21,5 @@ mod site;
 mod usage;
 
 pub use api::Dashboard;
-pub use command::CommandPage;
+pub use command::{CommandPage, PageError};
 pub use site::serve_connection;

@@ -68,7 +68,7 @@ async fn ask(dialer: &Dialer, caller: position::Caller, id: u64, member: &state:
         Ok(position) if !position.is_null() && position["id"] != id => {
             Err("another member listens at its peer URL".to_owned())
         }
-        position => position,
+        position => position.map_err(|error| error.to_string()),
     };
     let name = if member.name.is_empty() { id.clone() } else { member.name.clone() };
     let (urls, learner) = (member.client_urls.clone(), member.learner);

@@ -80,7 +80,7 @@ pub fn certificate(flag: &'static str, path: &Path, key: Option<&Path>) -> Certi
     Certificate {
         flag,
         path: path.display().to_string(),
-        validity: Validity::read(flag, path, key),
+        validity: Validity::read(flag, path, key).map_err(|error| error.to_string()),
     }
 }
 

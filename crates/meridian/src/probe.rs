@@ -77,7 +77,7 @@ fn fetch(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<St
 }
 
 fn connect_tls(host: &str) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
-    let config = client_config_from_env()?;
+    let config = client_config_from_env().map_err(|error| error.to_string())?;
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
     let name = ServerName::try_from(bare.to_owned()).map_err(|error| error.to_string())?;

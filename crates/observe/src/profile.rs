@@ -5,6 +5,7 @@
 //! protobuf compiler in the build.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -29,15 +30,41 @@ pub struct Profiling {
     _lock: ProfilerLock,
 }
 
+/// The reason why there is no profile.
+#[derive(Debug)]
+pub enum ProfileError {
+    /// Another profile is being taken.
+    InUse,
+    /// The samples cannot be taken or read.
+    Sampling(pprof::Error),
+    /// The profile cannot be compressed.
+    Compressing(io::Error),
+}
+
+impl fmt::Display for ProfileError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::InUse => f.write_str("cpu profiling already in use"),
+            Self::Sampling(error @ pprof::Error::CreatingError) => {
+                write!(f, "{error}: samples need a folder for temporary files (TMPDIR)")
+            }
+            Self::Sampling(error) => error.fmt(f),
+            Self::Compressing(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for ProfileError {}
+
 static RUNNING: AtomicBool = AtomicBool::new(false);
 
 /// Exclusive use of the profiler, acquired before its slow initialization.
 struct ProfilerLock;
 
 impl ProfilerLock {
-    fn take() -> Result<Self, String> {
+    fn take() -> Result<Self, ProfileError> {
         if RUNNING.swap(true, Ordering::AcqRel) {
-            return Err("cpu profiling already in use".to_owned());
+            return Err(ProfileError::InUse);
         }
         Ok(Self)
     }
@@ -54,15 +81,10 @@ impl Profiling {
     ///
     /// # Errors
     /// If another profile is running or the sample file cannot be created.
-    pub fn begin() -> Result<Self, String> {
+    pub fn begin() -> Result<Self, ProfileError> {
         let lock = ProfilerLock::take()?;
         let builder = ProfilerGuardBuilder::default().frequency(FREQUENCY).blocklist(UNWALKABLE);
-        let guard = builder.build().map_err(|error| match error {
-            pprof::Error::CreatingError => {
-                format!("{error}: samples need a folder for temporary files (TMPDIR)")
-            }
-            other => other.to_string(),
-        })?;
+        let guard = builder.build().map_err(ProfileError::Sampling)?;
         Ok(Self { guard, began: SystemTime::now(), _lock: lock })
     }
 
@@ -70,11 +92,11 @@ impl Profiling {
     ///
     /// # Errors
     /// If the samples cannot be read.
-    pub fn end(self) -> Result<Vec<u8>, String> {
+    pub fn end(self) -> Result<Vec<u8>, ProfileError> {
         let took = self.began.elapsed().unwrap_or_default();
-        let report = self.guard.report().build().map_err(|error| error.to_string())?;
+        let report = self.guard.report().build().map_err(ProfileError::Sampling)?;
         let profile = profile(&report, self.began, took);
-        compressed(&profile.encode_to_vec()).map_err(|error| error.to_string())
+        compressed(&profile.encode_to_vec()).map_err(ProfileError::Compressing)
     }
 }
 

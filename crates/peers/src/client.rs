@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::dial::Dialer;
-use super::message::{self, Opening};
+use super::message::{self, Opening, UnknownMessage};
 use super::queue::Queue;
 use super::store::KnownStore;
 use super::{FOLLOW, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
@@ -178,7 +178,7 @@ async fn open(
     // leads and has admitted this member, so the engine gets no connection before it.
     match incoming.next().await? {
         Some(first) if message::is_welcome(first.clone()) => {}
-        Some(_) => return Err(message::unknown_message("the first response")),
+        Some(_) => return Err(UnknownMessage("the first response").to_string()),
         None => return Err("the connection closed before its first message".to_owned()),
     }
     peer.answered(began.elapsed());
@@ -210,7 +210,8 @@ async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -
         let size = message.len();
         let message = match message::decode_leader_message(message) {
             Ok(message) => message,
-            Err(why) => {
+            Err(unknown) => {
+                let why = unknown.to_string();
                 tracing::error!(reason = why, "closing the connection to the leader");
                 return why;
             }

@@ -72,7 +72,7 @@ impl Dialer {
             "it is reached by https, and this member has no peer TLS: set --peer-cert-file, \
              --peer-key-file and --peer-trusted-ca-file",
         )?;
-        credentials.client_config()
+        credentials.client_config().map_err(|error| error.to_string())
     }
 }
 

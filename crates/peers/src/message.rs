@@ -1,5 +1,6 @@
 //! Encodes and decodes peer messages. An unknown message is an error, which closes the connection.
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use state::{Epoch, LeaseId, MemberId};
 use grpc::frame;
 use pb::answer::What as LeaseResponseKind;
 use pb::ask::What as LeaseRequestKind;
-use pb::fault::Kind;
+use pb::fault::Kind as FaultKind;
 use pb::follow_request::Says as Request;
 use pb::follow_response::Says as Response;
 use wire::peer as pb;
@@ -22,9 +23,17 @@ use wire::peer as pb;
 /// silent second.
 const UNSTATED_HEARTBEAT: Duration = Duration::from_millis(100);
 
-pub(super) fn unknown_message(what: &str) -> String {
-    format!("cannot decode {what}: the members run incompatible versions")
+/// A message that is malformed, or that this version does not know. Holds which one it was.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnknownMessage(pub(super) &'static str);
+
+impl fmt::Display for UnknownMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cannot decode {}: the members run incompatible versions", self.0)
+    }
 }
+
+impl std::error::Error for UnknownMessage {}
 
 /// The first request of a peer connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,11 +65,11 @@ pub(super) fn encode_hello(Opening { cluster, store, hello, heartbeat }: Opening
 ///
 /// # Errors
 /// If the message is malformed or unknown.
-pub fn decode_hello(message: Bytes) -> Result<Opening, String> {
+pub fn decode_hello(message: Bytes) -> Result<Opening, UnknownMessage> {
     let Ok(Some(Request::Hello(message))) =
         pb::FollowRequest::decode(message).map(|request| request.says)
     else {
-        return Err(unknown_message("the first request"));
+        return Err(UnknownMessage("the first request"));
     };
     let hello = Hello {
         member: MemberId(message.member),
@@ -110,7 +119,7 @@ pub(super) fn encode_follower_message(message: FollowerMessage) -> Bytes {
 ///
 /// # Errors
 /// If the message is malformed or unknown.
-pub fn decode_follower_message(message: Bytes) -> Result<FollowerMessage, String> {
+pub fn decode_follower_message(message: Bytes) -> Result<FollowerMessage, UnknownMessage> {
     let says = pb::FollowRequest::decode(message).ok().and_then(|request| request.says);
     match says {
         Some(Request::Commands(pb::Commands { epoch, first, body })) => {
@@ -125,7 +134,7 @@ pub fn decode_follower_message(message: Bytes) -> Result<FollowerMessage, String
             Ok(FollowerMessage::Lease { id, request })
         }
         Some(Request::Leaving(_)) => Ok(FollowerMessage::Leaving),
-        _ => Err(unknown_message("a follower's message")),
+        _ => Err(UnknownMessage("a follower's message")),
     }
 }
 
@@ -149,7 +158,7 @@ pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
             Response::Entry(pb::Entry { slot: slot.0, body, nonce: encode_nonce(nonce) })
         }
         LeaderMessage::Refused { first, count, error: fault } => {
-            let fault = Some(pb::Fault { kind: Some(kind(fault)) });
+            let fault = Some(pb::Fault { kind: Some(encode_error(fault)) });
             Response::Refused(pb::Refused { first, count, fault })
         }
         LeaderMessage::Lease { id, response } => {
@@ -172,7 +181,7 @@ pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
 ///
 /// # Errors
 /// If the message is malformed or unknown.
-pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, String> {
+pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, UnknownMessage> {
     let says = pb::FollowResponse::decode(message).ok().and_then(|response| response.says);
     match says {
         Some(Response::Entry(pb::Entry { slot, body, nonce })) => {
@@ -194,7 +203,7 @@ pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, String> {
             Ok(LeaderMessage::Lease { id, response })
         }
         Some(Response::Idle(_)) => Ok(LeaderMessage::Heartbeat),
-        _ => Err(unknown_message("the leader's message")),
+        _ => Err(UnknownMessage("the leader's message")),
     }
 }
 
@@ -202,28 +211,28 @@ fn response(says: Response) -> Bytes {
     frame(&pb::FollowResponse { says: Some(says) })
 }
 
-fn kind(fault: EngineError) -> Kind {
+fn encode_error(fault: EngineError) -> FaultKind {
     match fault {
-        EngineError::Stopped => Kind::Stopped(pb::Nothing {}),
-        EngineError::TooManyRequests => Kind::TooManyRequests(pb::Nothing {}),
-        EngineError::Timeout => Kind::Timeout(pb::Nothing {}),
-        EngineError::NoSpace => Kind::NoSpace(pb::Nothing {}),
-        EngineError::HeldBack(why) => Kind::HeldBack(why),
+        EngineError::Stopped => FaultKind::Stopped(pb::Nothing {}),
+        EngineError::TooManyRequests => FaultKind::TooManyRequests(pb::Nothing {}),
+        EngineError::Timeout => FaultKind::Timeout(pb::Nothing {}),
+        EngineError::NoSpace => FaultKind::NoSpace(pb::Nothing {}),
+        EngineError::HeldBack(why) => FaultKind::HeldBack(why),
         // A member checks its own values before it forwards a command, so a leader never sends this
         // error.
-        EngineError::Damaged(why) | EngineError::Unavailable(why) => Kind::Unavailable(why),
+        EngineError::Damaged(why) | EngineError::Unavailable(why) => FaultKind::Unavailable(why),
     }
 }
 
 /// An error of a later version becomes `Unavailable`.
 fn decode_error(fault: Option<pb::Fault>) -> EngineError {
     match fault.and_then(|fault| fault.kind) {
-        Some(Kind::Stopped(_)) => EngineError::Stopped,
-        Some(Kind::TooManyRequests(_)) => EngineError::TooManyRequests,
-        Some(Kind::Timeout(_)) => EngineError::Timeout,
-        Some(Kind::NoSpace(_)) => EngineError::NoSpace,
-        Some(Kind::HeldBack(why)) => EngineError::HeldBack(why),
-        Some(Kind::Unavailable(why)) => EngineError::Unavailable(why),
+        Some(FaultKind::Stopped(_)) => EngineError::Stopped,
+        Some(FaultKind::TooManyRequests(_)) => EngineError::TooManyRequests,
+        Some(FaultKind::Timeout(_)) => EngineError::Timeout,
+        Some(FaultKind::NoSpace(_)) => EngineError::NoSpace,
+        Some(FaultKind::HeldBack(why)) => EngineError::HeldBack(why),
+        Some(FaultKind::Unavailable(why)) => EngineError::Unavailable(why),
         None => EngineError::Unavailable(
             "the leader refused the command for a reason that this version does not know"
                 .to_owned(),

@@ -2,6 +2,7 @@
 //! the peer connection does not tell.
 
 use std::error::Error;
+use std::fmt;
 use std::time::Duration;
 
 use http::HeaderMap;
@@ -47,16 +48,41 @@ pub fn describe(status: &engine::Status) -> Value {
     })
 }
 
-/// Returns the first response from one of a member's `urls`; null if it does not tell.
-pub async fn fetch(dialer: &Dialer, caller: Caller, urls: &[String]) -> Result<Value, String> {
-    if urls.is_empty() {
-        return Err("it has no peer URL".to_owned());
+/// The reason why a member's progress is not known.
+#[derive(Debug)]
+pub enum FetchError {
+    /// The member has no address to ask at.
+    NoUrl,
+    /// None of its URLs answered in time.
+    Timeout,
+    /// All of its URLs failed. This is the last failure.
+    Failed(Box<dyn Error + Send + Sync>),
+}
+
+impl fmt::Display for FetchError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoUrl => f.write_str("it has no peer URL"),
+            Self::Timeout => write!(f, "no response within {TIMEOUT:?}"),
+            Self::Failed(error) => error.fmt(f),
+        }
     }
+}
+
+impl Error for FetchError {}
+
+/// Asks at all of a member's `urls` at once, and returns the first response; null if the member
+/// does not tell.
+pub async fn fetch(dialer: &Dialer, caller: Caller, urls: &[String]) -> Result<Value, FetchError> {
+    if urls.is_empty() {
+        return Err(FetchError::NoUrl);
+    }
+
     let attempts =
         futures::future::select_ok(urls.iter().map(|url| Box::pin(get(dialer, caller, url))));
     match tokio::time::timeout(TIMEOUT, attempts).await {
-        Ok(result) => result.map(|(position, _)| position).map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response within {TIMEOUT:?}")),
+        Ok(result) => result.map(|(progress, _)| progress).map_err(FetchError::Failed),
+        Err(_) => Err(FetchError::Timeout),
     }
 }
 

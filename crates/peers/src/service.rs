@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use super::message::{self, Opening};
+use super::message::{self, Opening, UnknownMessage};
 use super::queue::Queue;
 use super::store::KnownStore;
 use super::{Leader, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
@@ -185,7 +185,7 @@ async fn receive(
         let size = message.len();
         peer.received(size);
         let decoded = message::decode_follower_message(message).map_err(|why| {
-            tracing::error!(reason = why, "closing a follower's connection");
+            tracing::error!(reason = why.to_string(), "closing a follower's connection");
             malformed(why)
         })?;
         if !queue.send(decoded, size).await {
@@ -200,8 +200,8 @@ fn hello_timeout() -> Status {
     Status::fixed(Code::DeadlineExceeded, "the peer connection had no first message in time")
 }
 
-fn malformed(why: String) -> Status {
-    Status::new(Code::InvalidArgument, why)
+fn malformed(why: UnknownMessage) -> Status {
+    Status::new(Code::InvalidArgument, why.to_string())
 }
 
 impl Service for PeerService {

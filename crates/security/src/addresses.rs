@@ -1,19 +1,35 @@
 //! Compares the certificate of a member that connects to the peer port with the address that it
 //! connects from, as etcd does. DNS names are looked up; wildcards cannot be.
 
+use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use rustls::pki_types::CertificateDer;
 use tls::Certificate;
+
+/// A member's certificate is not valid for the address that it connects from.
+#[derive(Debug)]
+pub struct AddressMismatch(String);
+
+impl fmt::Display for AddressMismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for AddressMismatch {}
 
 /// Checks the leaf certificate's SANs against the remote address. A certificate without SANs
 /// passes.
 ///
 /// # Errors
 /// No SAN matches the address.
-pub async fn check(chain: Option<&[CertificateDer<'_>]>, from: SocketAddr) -> Result<(), String> {
+pub async fn check(
+    chain: Option<&[CertificateDer<'_>]>,
+    from: SocketAddr,
+) -> Result<(), AddressMismatch> {
     let Some(leaf) = chain.and_then(<[_]>::first) else { return Ok(()) };
-    let leaf = Certificate::parse(leaf).map_err(|error| error.to_string())?;
+    let leaf = Certificate::parse(leaf).map_err(|why| AddressMismatch(why.to_string()))?;
     let names = leaf.names();
     let from = from.ip().to_canonical();
     if names.has_no_host() || names.are_valid_for(&from.to_string()) {
@@ -24,10 +40,10 @@ pub async fn check(chain: Option<&[CertificateDer<'_>]>, from: SocketAddr) -> Re
             return Ok(());
         }
     }
-    Err(format!(
-        "the certificate is valid for {names}, and the member connects from {from}, which is none of them; \
-         see its certificate, or --peer-skip-client-san-verification"
-    ))
+    Err(AddressMismatch(format!(
+        "the certificate is valid for {names}, and the member connects from {from}, which is none \
+         of them; see its certificate, or --peer-skip-client-san-verification"
+    )))
 }
 
 async fn resolves_to(name: &str, from: IpAddr) -> bool {

@@ -9,6 +9,7 @@ use rustls::crypto::aws_lc_rs;
 use rustls::sign::SingleCertAndKey;
 use tls::{Names, ServerVerifier};
 
+use super::error::CredentialsError;
 use super::files::Source;
 use super::{material, sources};
 
@@ -20,14 +21,14 @@ const KEY: &str = "ETCDCTL_KEY";
 ///
 /// # Errors
 /// A file is unreadable or invalid.
-pub fn from_environment() -> Result<Arc<ClientConfig>, String> {
+pub fn from_environment() -> Result<Arc<ClientConfig>, CredentialsError> {
     let path = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
     if path(CERTIFICATE).is_some() != path(KEY).is_some() {
-        return Err(format!("{CERTIFICATE} and {KEY} go together: set both or neither"));
+        return Err(format!("{CERTIFICATE} and {KEY} go together: set both or neither").into());
     }
     let identity = path(CERTIFICATE).zip(path(KEY));
     let tls = ClientTls { authorities: path(CAS), identity, skip_verify: false };
-    tls.config([CAS, CERTIFICATE, KEY]).map(Arc::new)
+    tls.config(SettingNames { authorities: CAS, certificate: CERTIFICATE, key: KEY }).map(Arc::new)
 }
 
 /// The TLS settings of a client.
@@ -41,17 +42,29 @@ pub struct ClientTls {
     pub skip_verify: bool,
 }
 
+/// The flags or variables that name the files of a [`ClientTls`], for error messages.
+#[derive(Clone, Copy, Debug)]
+pub struct SettingNames {
+    /// The name of the setting for the CAs.
+    pub authorities: &'static str,
+    /// That for the certificate.
+    pub certificate: &'static str,
+    /// That for its key.
+    pub key: &'static str,
+}
+
 impl ClientTls {
-    /// Reads the files. Errors call the CAs, the certificate and the key by these `names`.
-    pub fn config(&self, names: [&'static str; 3]) -> Result<ClientConfig, String> {
-        let [cas_name, cert_name, key_name] = names;
+    /// Reads the files.
+    pub fn config(&self, names: SettingNames) -> Result<ClientConfig, CredentialsError> {
         let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(self.verifier(cas_name)?));
+            .with_custom_certificate_verifier(Arc::new(self.verifier(names.authorities)?));
         let Some((cert, key)) = &self.identity else { return Ok(builder.with_no_client_auth()) };
-        let (cert, key) = (Source::new(cert_name, cert), Source::new(key_name, key));
+
+        let cert = Source::new(names.certificate, cert);
+        let key = Source::new(names.key, key);
         let identity = material::identity((&cert, &cert.read()?), (&key, &key.read()?))?;
         Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.key))))
     }

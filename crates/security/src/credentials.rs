@@ -11,6 +11,7 @@ use rustls::{ClientConfig, ServerConfig};
 use tls::Seconds;
 
 use super::configuration;
+use super::error::CredentialsError;
 use super::files::{Contents, Source, Stamp};
 use super::material::{self, Authority, Identity};
 use super::reason::Diagnosis;
@@ -43,18 +44,6 @@ struct Loaded {
     config: Arc<ServerConfig>,
 }
 
-/// An unusable TLS file. The message names the file, the cause and the remedy.
-#[derive(Debug)]
-pub struct CredentialsError(String);
-
-impl fmt::Display for CredentialsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for CredentialsError {}
-
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").field("sources", &self.sources).finish_non_exhaustive()
@@ -70,12 +59,12 @@ impl Credentials {
     /// starts and rejects every client until it is fixed.
     pub fn open(tls: &Tls) -> Result<Self, CredentialsError> {
         if let Some(wanted) = &tls.self_signed {
-            self_signed::ensure_exists(tls, wanted).map_err(CredentialsError)?;
+            self_signed::ensure_exists(tls, wanted)?;
         }
         let provider = Arc::new(configuration::provider(tls));
-        sources::client_identity(tls).map_err(CredentialsError)?;
-        let sources = Sources::of(tls).map_err(CredentialsError)?;
-        let loaded = Loaded::load(tls, &sources, &provider).map_err(CredentialsError)?;
+        sources::client_identity(tls)?;
+        let sources = Sources::of(tls)?;
+        let loaded = Loaded::load(tls, &sources, &provider)?;
         Ok(Self { tls: tls.clone(), provider, sources, loaded: Mutex::new(loaded) })
     }
 
@@ -96,7 +85,7 @@ impl Credentials {
     ///
     /// # Errors
     /// The client certificate, its key or the CAs are unusable.
-    pub fn client_config(&self) -> Result<Arc<ClientConfig>, String> {
+    pub fn client_config(&self) -> Result<Arc<ClientConfig>, CredentialsError> {
         drop(self.current());
         let own = sources::client_identity(&self.tls)?;
         let loaded = self.loaded.lock();
@@ -104,9 +93,9 @@ impl Credentials {
         let (tls, sources, provider) = (&self.tls, &self.sources, &self.provider);
         let builder = configuration::ConfigBuilder { tls, sources, provider, identity };
         if tls.trusted_ca_file.is_some() || tls.self_signed.is_some() {
-            return builder.client_config(&loaded.authorities);
+            return Ok(builder.client_config(&loaded.authorities)?);
         }
-        builder.client_config(&sources::system_authorities("--peer-trusted-ca-file")?)
+        Ok(builder.client_config(&sources::system_authorities("--peer-trusted-ca-file")?)?)
     }
 
     /// Returns true if a client certificate must match the connection's remote address.

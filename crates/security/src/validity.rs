@@ -4,6 +4,7 @@ use std::path::Path;
 
 use tls::{Certificate, Seconds};
 
+use super::error::CredentialsError;
 use super::files::Source;
 use super::material;
 
@@ -22,7 +23,11 @@ impl Validity {
     ///
     /// # Errors
     /// A file is unusable, or the key does not match.
-    pub fn read(flag: &'static str, path: &Path, key: Option<&Path>) -> Result<Self, String> {
+    pub fn read(
+        flag: &'static str,
+        path: &Path,
+        key: Option<&Path>,
+    ) -> Result<Self, CredentialsError> {
         let source = Source::new(flag, path);
         let pem = source.read()?;
         if let Some(key) = key.map(|key| Source::new("the key", key)) {
@@ -37,6 +42,6 @@ impl Validity {
             Some(_) => periods.min_by_key(|period| (period.not_before <= now, period.not_after)),
             None => periods.max_by_key(|period| (period.not_before <= now, period.not_after)),
         };
-        decisive.ok_or_else(|| source.error("holds no certificate"))
+        decisive.ok_or_else(|| source.error("holds no certificate").into())
     }
 }

@@ -37,7 +37,8 @@ impl<'a> Lines<'a> {
         let page = (!dashboard.is_empty()).then(|| CommandPage::start(command, dashboard, &jobs));
         let terminal =
             io::stderr().is_terminal() && std::env::var_os("TERM").is_some_and(|it| it != "dumb");
-        let mut lines = Self { out, terminal, jobs, _page: page.transpose()? };
+        let page = page.transpose().map_err(|error| error.to_string())?;
+        let mut lines = Self { out, terminal, jobs, _page: page };
         for listen in dashboard {
             lines.say(&format!("progress is shown at {}", listen.url));
         }

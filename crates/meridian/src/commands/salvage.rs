@@ -111,7 +111,8 @@ async fn run(arguments: &Arguments, out: &mut dyn io::Write) -> Result<u8, Store
             dir.display()
         )));
     }
-    let encryption = keys::load(arguments.encryption_config.as_deref()).map_err(StoreError)?;
+    let encryption = keys::load(arguments.encryption_config.as_deref())
+        .map_err(|error| StoreError(error.to_string()))?;
     let salvage = Salvage::open(dir, &encryption, arguments.assume).await?;
 
     // Nothing is given up unless the list has reached the operator.

@@ -15,15 +15,16 @@ use std::time::Duration;
 use aws_lc_rs::digest as sha;
 use state::{Auth, AuthRevision, Identity, TokenDigest};
 
+use crate::error::CredentialsError;
 use config::AuthToken;
 use jwt::Jwt;
 use simple::Simple;
 use wire::grpc::{Code, Status};
 
 /// Issues and checks tokens of the kind that `--auth-token` names.
-pub struct Tokens(Kind);
+pub struct Tokens(Issuer);
 
-enum Kind {
+enum Issuer {
     Off,
     Simple(Box<Simple>),
     Jwt(Box<Jwt>),
@@ -34,18 +35,18 @@ impl Tokens {
     ///
     /// # Errors
     /// A key is unusable. The message is etcd's where one exists.
-    pub fn open(settings: &AuthToken) -> Result<Self, String> {
+    pub fn open(settings: &AuthToken) -> Result<Self, CredentialsError> {
         Ok(Self(match settings {
-            AuthToken::Off => Kind::Off,
-            AuthToken::Simple { ttl } => Kind::Simple(Box::new(Simple::new(*ttl))),
-            AuthToken::Jwt(options) => Kind::Jwt(Box::new(Jwt::open(options)?)),
+            AuthToken::Off => Issuer::Off,
+            AuthToken::Simple { ttl } => Issuer::Simple(Box::new(Simple::new(*ttl))),
+            AuthToken::Jwt(options) => Issuer::Jwt(Box::new(Jwt::open(options)?)),
         }))
     }
 
     /// Returns true if a token is valid only after its digest is committed to the state machine.
     #[must_use]
     pub const fn are_stored(&self) -> bool {
-        matches!(self.0, Kind::Simple(_))
+        matches!(self.0, Issuer::Simple(_))
     }
 
     /// Issues a token for a user authenticated at auth revision `at`. `index` is the numeric suffix
@@ -55,12 +56,12 @@ impl Tokens {
     /// There are too many simple tokens, there is no signing key, or tokens are disabled.
     pub fn issue(&self, user: &str, at: AuthRevision, index: u64) -> Result<String, Status> {
         match &self.0 {
-            Kind::Off => Err(Status::fixed(
+            Issuer::Off => Err(Status::fixed(
                 Code::InvalidArgument,
                 "etcdserver: authentication failed, invalid user ID or password",
             )),
-            Kind::Simple(simple) => simple.issue(index),
-            Kind::Jwt(jwt) => jwt.issue(user, at),
+            Issuer::Simple(simple) => simple.issue(index),
+            Issuer::Jwt(jwt) => jwt.issue(user, at),
         }
     }
 
@@ -69,12 +70,12 @@ impl Tokens {
     #[must_use]
     pub fn identify(&self, token: &str, auth: &Auth) -> Option<Identity> {
         match &self.0 {
-            Kind::Off => None,
-            Kind::Simple(simple) => {
+            Issuer::Off => None,
+            Issuer::Simple(simple) => {
                 let name = simple.identify(token, |digest| auth.token_user(digest).cloned())?;
                 Some(Identity::User { name, auth_revision: auth.revision() })
             }
-            Kind::Jwt(jwt) => jwt.identify(token),
+            Issuer::Jwt(jwt) => jwt.identify(token),
         }
     }
 
@@ -84,9 +85,9 @@ impl Tokens {
     pub fn expired(&self, auth: &Auth) -> Vec<TokenDigest> {
         let stored = auth.tokens().map(|(digest, _)| *digest);
         match &self.0 {
-            Kind::Simple(simple) => simple.expired(stored),
+            Issuer::Simple(simple) => simple.expired(stored),
             // Left over from an earlier configuration with simple tokens.
-            Kind::Off | Kind::Jwt(_) => stored.take(simple::MAX_EXPIRED).collect(),
+            Issuer::Off | Issuer::Jwt(_) => stored.take(simple::MAX_EXPIRED).collect(),
         }
     }
 }
@@ -94,16 +95,16 @@ impl Tokens {
 /// etcd's default: simple tokens with a TTL of five minutes.
 impl Default for Tokens {
     fn default() -> Self {
-        Self(Kind::Simple(Box::new(Simple::new(Duration::from_secs(300)))))
+        Self(Issuer::Simple(Box::new(Simple::new(Duration::from_secs(300)))))
     }
 }
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match &self.0 {
-            Kind::Off => "Tokens(off)",
-            Kind::Simple(_) => "Tokens(simple)",
-            Kind::Jwt(_) => "Tokens(jwt)",
+            Issuer::Off => "Tokens(off)",
+            Issuer::Simple(_) => "Tokens(simple)",
+            Issuer::Jwt(_) => "Tokens(jwt)",
         })
     }
 }

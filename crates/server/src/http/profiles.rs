@@ -79,7 +79,7 @@ async fn profile(query: &Query<'_>) -> Response<Bytes> {
     // Scanning shared libraries and resolving symbols would block a runtime worker.
     let profiling = match tokio::task::spawn_blocking(Profiling::begin).await {
         Ok(Ok(profiling)) => profiling,
-        Ok(Err(why)) => return failed(&why),
+        Ok(Err(why)) => return failed(&why.to_string()),
         Err(why) => return failed(&why.to_string()),
     };
     tokio::time::sleep(Duration::from_secs(seconds)).await;
@@ -90,7 +90,7 @@ async fn profile(query: &Query<'_>) -> Response<Bytes> {
             response.headers_mut().insert(header::CONTENT_DISPOSITION, name);
             response
         }
-        Ok(Err(why)) => failed(&why),
+        Ok(Err(why)) => failed(&why.to_string()),
         Err(why) => failed(&why.to_string()),
     }
 }

@@ -1,5 +1,6 @@
 //! Turns the file of `--encryption-config` into providers.
 
+use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,15 +9,27 @@ use encryption::{Encryption, Provider};
 use super::kms::{IfAbsent, Plugin};
 use config::encryption::{ProviderConfig, parse};
 
+/// The keys cannot be loaded. The message names the file, and the line or the plugin.
+#[derive(Debug)]
+pub struct KeysError(String);
+
+impl fmt::Display for KeysError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for KeysError {}
+
 /// Reads the file and generates a data key. Blocks until a KMS plugin has appeared and answered.
 /// Without a file, nothing is encrypted.
 ///
 /// # Errors
-/// A message that names the file, and the line or the plugin.
-pub fn load(path: Option<&Path>) -> Result<Encryption, String> {
+/// The file is invalid, or a plugin fails.
+pub fn load(path: Option<&Path>) -> Result<Encryption, KeysError> {
     let Some(path) = path else { return Ok(Encryption::default()) };
-    Encryption::new(providers(&read(path)?, IfAbsent::Wait))
-        .map_err(|why| format!("--encryption-config {}: {why}", path.display()))
+    Encryption::new(providers(&read(path).map_err(KeysError)?, IfAbsent::Wait))
+        .map_err(|why| KeysError(format!("--encryption-config {}: {why}", path.display())))
 }
 
 pub(super) fn read(path: &Path) -> Result<Vec<ProviderConfig>, String> {

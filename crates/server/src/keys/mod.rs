@@ -5,6 +5,6 @@ mod kms;
 mod member;
 mod task;
 
-pub use file::load;
+pub use file::{KeysError, load};
 pub use member::EngineStore;
 pub use task::RotationTask;

@@ -192,7 +192,7 @@ async fn negotiate(
             let certificate = ClientCertificate::from_chain(chain);
             if let Some(from) = raw.inner().peer().filter(|_| credentials.compares_addresses()) {
                 let compared = check_address(chain, from).await;
-                compared.map_err(|why| (address_mismatch(why), None))?;
+                compared.map_err(|why| (address_mismatch(why.to_string()), None))?;
             }
             Ok((Stream::tls(stream), certificate))
         }

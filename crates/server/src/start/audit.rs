@@ -11,7 +11,7 @@ use services::Method;
 pub(super) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {
     let Some(path) = &config.flags.audit_policy else { return Ok(None) };
     let methods: Vec<_> = Method::ALL.iter().map(|method| method.audit_name()).collect();
-    Policy::load(path, &methods).map(Some).map_err(StartError)
+    Policy::load(path, &methods).map(Some).map_err(|error| StartError(error.to_string()))
 }
 
 /// Called after the data directory is opened, because the log may be inside it.
@@ -19,5 +19,8 @@ pub(super) fn open(
     policy: Option<Policy>,
     failure: &FailureSignal,
 ) -> Result<Option<AuditLog>, StartError> {
-    policy.map(|policy| AuditLog::open(policy, failure.clone())).transpose().map_err(StartError)
+    policy
+        .map(|policy| AuditLog::open(policy, failure.clone()))
+        .transpose()
+        .map_err(|error| StartError(error.to_string()))
 }

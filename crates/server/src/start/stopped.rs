@@ -27,7 +27,8 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
         return Err(StartError(why.to_owned()));
     }
     let lock = directory::open_shared(config)?.lock;
-    let keys = keys::load(config.flags.encryption_config.as_deref()).map_err(StartError)?;
+    let keys = keys::load(config.flags.encryption_config.as_deref())
+        .map_err(|error| StartError(error.to_string()))?;
 
     let store = shared_store(config, &keys).await?;
     check_directory(config, &store).await?;

@@ -24,7 +24,8 @@ use server::keys;
 pub fn run(arguments: &Arguments, progress: &mut dyn Write) -> Result<String, String> {
     let failed = |error: Error| format!("{}: {error}", arguments.url);
     let runtime = Runtime::new().map_err(|error| format!("cannot start threads: {error}"))?;
-    let encryption = keys::load(arguments.encryption_config.as_deref())?;
+    let encryption =
+        keys::load(arguments.encryption_config.as_deref()).map_err(|error| error.to_string())?;
     let store = Store::new(archive::find(&arguments.url).map_err(failed)?, encryption);
     let mut lines = Lines::open("backup", progress, &arguments.dashboard)?;
     match &arguments.action {

@@ -118,7 +118,8 @@ fn examine(
     progress: offline::check::Progress<'_>,
 ) -> Result<Report, StoreError> {
     let dir = &arguments.dir;
-    let encryption = keys::load(arguments.encryption_config.as_deref()).map_err(StoreError)?;
+    let encryption = keys::load(arguments.encryption_config.as_deref())
+        .map_err(|error| StoreError(error.to_string()))?;
     let file = dir.join(start::IDENTITY);
     let identity = std::fs::read(&file);
     let text = identity.as_ref().map(|bytes| String::from_utf8_lossy(bytes));

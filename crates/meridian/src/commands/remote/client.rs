@@ -14,6 +14,7 @@ use tokio_rustls::TlsConnector;
 
 use super::arguments::{Login, Remote};
 use config::Url;
+use security::SettingNames;
 use wire::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use wire::grpc::{ByteStream, Code, client, frame};
 
@@ -55,7 +56,8 @@ pub(in crate::commands) struct Client<'a> {
 
 impl<'a> Client<'a> {
     pub(in crate::commands) fn new(remote: &'a Remote) -> Result<Self, String> {
-        let tls = remote.tls.config(["--cacert", "--cert", "--key"]).map(|mut config| {
+        let names = SettingNames { authorities: "--cacert", certificate: "--cert", key: "--key" };
+        let tls = remote.tls.config(names).map_err(|error| error.to_string()).map(|mut config| {
             config.alpn_protocols = vec![b"h2".to_vec()];
             Arc::new(config)
         });

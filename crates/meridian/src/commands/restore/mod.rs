@@ -36,7 +36,8 @@ const CHECKPOINT: &[u8] = b"MRDNCKP";
 pub fn restore(options: &Options, out: &mut dyn io::Write) -> Result<(), StoreError> {
     let lines = &mut Lines::open("restore", out, &options.dashboard).map_err(StoreError)?;
     Destination::check(&options.data_dir)?;
-    let encryption = &keys::load(options.encryption_config.as_deref()).map_err(StoreError)?;
+    let encryption = &keys::load(options.encryption_config.as_deref())
+        .map_err(|error| StoreError(error.to_string()))?;
     let runtime =
         &Runtime::new().map_err(|error| StoreError(format!("cannot start threads: {error}")))?;
     let output = Output::open(options, encryption, runtime)?;
