@@ -143,7 +143,7 @@ impl KeyAccess {
         if !self.range.is_point() {
             insert_bytes(&mut object, "range_end", &self.range.range_end);
         }
-        if let Some(value) = self.value.as_ref().filter(|_| shows_value) {
+        if shows_value && let Some(value) = &self.value {
             insert_bytes(&mut object, "value", value);
         }
         if self.skipped {

@@ -119,7 +119,10 @@ fn prefix_matching_agrees_with_enumerating_keys() {
     for (key, end) in bounds.iter().flat_map(|key| bounds.iter().map(move |end| (key, end))) {
         let range = KeyRange { key: key.clone().into(), range_end: end.clone().into() };
         let inside: Vec<_> = keys.iter().filter(|key| range.contains(key)).collect();
-        for prefix in bounds.iter().filter(|_| !inside.is_empty()) {
+        if inside.is_empty() {
+            continue;
+        }
+        for prefix in &bounds {
             let matching = inside.iter().filter(|key| key.starts_with(prefix)).count();
             assert_eq!(overlaps(&range, prefix), matching > 0, "{range:?} {prefix:?}");
             assert_eq!(is_within(&range, prefix), matching == inside.len(), "{range:?} {prefix:?}");

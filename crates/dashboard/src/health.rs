@@ -78,7 +78,7 @@ fn writes(status: &Status) -> Value {
 }
 
 fn cluster(members: &[Member]) -> Vec<Value> {
-    let problem = |Member { name, position, lag, .. }: &Member| match position {
+    let problem = |Member { name, progress, lag, .. }: &Member| match progress {
         Err(error) => Some(warning(
             &format!("Member {name} is unreachable: {error}"),
             "Start it, or remove it with etcdctl member remove.",
@@ -103,8 +103,11 @@ fn quota(status: &Status) -> Option<Value> {
 
 /// Only the leader archives.
 fn archive(services: &Services, status: &Status) -> Option<Value> {
-    let archiver =
-        services.metrics.archive.archiver().filter(|_| status.leader == status.member)?;
+    let archiver = services.metrics.archive.archiver()?;
+    if status.leader != status.member {
+        return None;
+    }
+
     let lag = archiver.lag();
     let text = format!("The archive is {} s behind", lag.as_secs());
     Some(if lag < MAX_ARCHIVE_LAG { ok(&text) } else { warning(&text, "The log has the cause.") })

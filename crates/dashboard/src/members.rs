@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use peers::{Dialer, position};
+use peers::{Dialer, progress};
 use services::Services;
 
 /// A member as it described itself a moment ago.
@@ -13,27 +13,27 @@ pub(super) struct Member {
     urls: Vec<String>,
     learner: bool,
     local: bool,
-    pub(super) position: Result<Value, String>,
+    pub(super) progress: Result<Value, String>,
     /// Entries behind the most advanced member, including those applied between the two responses.
     pub(super) lag: Option<u64>,
 }
 
 impl Member {
     fn applied(&self) -> Option<u64> {
-        self.position.as_ref().ok()?["applied"].as_u64()
+        self.progress.as_ref().ok()?["applied"].as_u64()
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let position = self.position.as_ref().unwrap_or(&Value::Null);
+        let progress = self.progress.as_ref().unwrap_or(&Value::Null);
         json!({
             "id": self.id,
             "name": self.name,
             "urls": self.urls,
             "local": self.local,
-            "role": if self.learner { Some("learner") } else { position["role"].as_str() },
-            "revision": position["revision"].as_i64(),
+            "role": if self.learner { Some("learner") } else { progress["role"].as_str() },
+            "revision": progress["revision"].as_i64(),
             "lag": self.lag,
-            "error": self.position.as_ref().err(),
+            "error": self.progress.as_ref().err(),
         })
     }
 }
@@ -42,7 +42,7 @@ impl Member {
 pub(super) async fn survey(services: &Services, dialer: &Dialer) -> Vec<Member> {
     let status = services.engine.status();
     let others = status.cluster.members().iter().filter(|(id, _)| **id != status.member);
-    let caller = position::Caller { cluster: services.identity.cluster_id, member: status.member };
+    let caller = progress::Caller { cluster: services.identity.cluster_id, member: status.member };
     let asked: Vec<_> = others.map(|(id, member)| ask(dialer, caller, id.0, member)).collect();
     let mut members = join_all(asked).await;
     members.push(Member {
@@ -51,7 +51,7 @@ pub(super) async fn survey(services: &Services, dialer: &Dialer) -> Vec<Member> 
         urls: services.identity.client_urls.clone(),
         learner: services.engine.cluster().is_learner(),
         local: true,
-        position: Ok(position::describe(&status)),
+        progress: Ok(progress::describe(&status)),
         lag: None,
     });
     let newest = members.iter().filter_map(Member::applied).max().unwrap_or_default();
@@ -62,15 +62,15 @@ pub(super) async fn survey(services: &Services, dialer: &Dialer) -> Vec<Member> 
     members
 }
 
-async fn ask(dialer: &Dialer, caller: position::Caller, id: u64, member: &state::Member) -> Member {
+async fn ask(dialer: &Dialer, caller: progress::Caller, id: u64, member: &state::Member) -> Member {
     let id = format!("{id:x}");
-    let position = match position::fetch(dialer, caller, &member.peer_urls).await {
-        Ok(position) if !position.is_null() && position["id"] != id => {
+    let progress = match progress::fetch(dialer, caller, &member.peer_urls).await {
+        Ok(progress) if !progress.is_null() && progress["id"] != id => {
             Err("another member listens at its peer URL".to_owned())
         }
-        position => position.map_err(|error| error.to_string()),
+        progress => progress.map_err(|error| error.to_string()),
     };
     let name = if member.name.is_empty() { id.clone() } else { member.name.clone() };
     let (urls, learner) = (member.client_urls.clone(), member.learner);
-    Member { id, name, urls, learner, local: false, position, lag: None }
+    Member { id, name, urls, learner, local: false, progress, lag: None }
 }

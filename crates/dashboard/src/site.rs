@@ -74,9 +74,10 @@ pub async fn serve_connection(
 async fn route(api: &dyn Api, request: Request<Incoming>, peer: &Peer) -> Response<Bytes> {
     let (path, method) = (request.uri().path(), request.method());
     let Some(name) = path.strip_prefix("/api/").map(str::to_owned) else {
-        return match assets::find(path).filter(|_| matches!(*method, Method::GET | Method::HEAD)) {
-            Some((content_type, contents)) => response(content_type, contents),
-            None => error(StatusCode::NOT_FOUND, "Not found. This port serves the dashboard at /."),
+        let is_read = matches!(*method, Method::GET | Method::HEAD);
+        return match assets::find(path) {
+            Some((content_type, contents)) if is_read => response(content_type, contents),
+            _ => error(StatusCode::NOT_FOUND, "Not found. This port serves the dashboard at /."),
         };
     };
     if method != Method::POST || !guard::is_from_page(request.headers()) {

@@ -85,8 +85,10 @@ pub fn certificate(flag: &'static str, path: &Path, key: Option<&Path>) -> Certi
 }
 
 fn certificates(config: &Config) -> Vec<Certificate> {
-    let peers = config.peer_tls.iter().filter(|_| config.journal.is_shared());
-    let mut all: Vec<_> = config.tls.iter().chain(peers).flat_map(listener_certificates).collect();
+    let mut all: Vec<_> = config.tls.iter().flat_map(listener_certificates).collect();
+    if config.journal.is_shared() {
+        all.extend(config.peer_tls.iter().flat_map(listener_certificates));
+    }
     if let JournalPlace::Postgres(address) = &config.journal {
         all.extend(address.root_certificate().map(|path| certificate("sslrootcert", path, None)));
         let own = address.client_certificate();

@@ -19,7 +19,7 @@ use serde_json::value::RawValue;
 
 use super::number::integer;
 use super::protobuf::Wire;
-use super::schema::{Field, Kind, Message, Schema};
+use super::schema::{Field, FieldType, Message, Schema};
 use wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 /// Transcodes one JSON object as the message with schema index `message`.
@@ -127,7 +127,7 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
         let Self { schema, depth, field, wire } = self;
-        if let Kind::Message(index) = field.kind {
+        if let FieldType::Message(index) = field.kind {
             let message = &schema.messages[index];
             return wire.nested(field.number, |wire| {
                 parser.deserialize_map(MessageVisitor { schema, message, depth: depth + 1, wire })
@@ -149,21 +149,21 @@ fn put_scalar(schema: &Schema, field: &Field, raw: &str, wire: &mut Vec<u8>) -> 
     };
     let text = string.as_deref().unwrap_or(raw);
     let varint = match field.kind {
-        Kind::Bool => raw.parse::<bool>().ok()?.into(),
-        Kind::Enum(index) if string.is_some() => {
+        FieldType::Bool => raw.parse::<bool>().ok()?.into(),
+        FieldType::Enum(index) if string.is_some() => {
             match schema.enums[index].values.iter().find(|(name, _)| name == text) {
                 Some((_, number)) => i64::from(*number).cast_unsigned(),
                 // An unknown name is ignored like an unknown field.
                 None => return Some(()),
             }
         }
-        Kind::Int32 | Kind::Enum(_) => i64::from(integer::<i32>(text)?).cast_unsigned(),
-        Kind::Int64 => integer::<i64>(text)?.cast_unsigned(),
-        Kind::Uint32 => integer::<u32>(text)?.into(),
-        Kind::Uint64 => integer(text)?,
-        Kind::Text => return string.map(|text| put_bytes(field, text.as_bytes(), wire)),
-        Kind::Bytes => return base64(&string?).map(|bytes| put_bytes(field, &bytes, wire)),
-        Kind::Message(_) => return None,
+        FieldType::Int32 | FieldType::Enum(_) => i64::from(integer::<i32>(text)?).cast_unsigned(),
+        FieldType::Int64 => integer::<i64>(text)?.cast_unsigned(),
+        FieldType::Uint32 => integer::<u32>(text)?.into(),
+        FieldType::Uint64 => integer(text)?,
+        FieldType::Text => return string.map(|text| put_bytes(field, text.as_bytes(), wire)),
+        FieldType::Bytes => return base64(&string?).map(|bytes| put_bytes(field, &bytes, wire)),
+        FieldType::Message(_) => return None,
     };
     encode_key(field.number, WireType::Varint, wire);
     encode_varint(varint, wire);

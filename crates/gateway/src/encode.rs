@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-use super::schema::{Field, Kind, Schema};
+use super::schema::{Field, FieldType, Schema};
 use wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 /// The wire bytes do not match the message's descriptor.
@@ -114,13 +114,13 @@ fn read_value<'a>(wire_type: WireType, wire: &mut &'a [u8]) -> Result<WireValue<
     Ok(WireValue::Bytes(bytes))
 }
 
-const fn is_delimited(kind: Kind) -> bool {
-    matches!(kind, Kind::Text | Kind::Bytes | Kind::Message(_))
+const fn is_delimited(kind: FieldType) -> bool {
+    matches!(kind, FieldType::Text | FieldType::Bytes | FieldType::Message(_))
 }
 
-pub(super) const fn is_default(kind: Kind, raw: WireValue<'_>) -> bool {
+pub(super) const fn is_default(kind: FieldType, raw: WireValue<'_>) -> bool {
     match (kind, raw) {
-        (Kind::Message(_), _) => false,
+        (FieldType::Message(_), _) => false,
         (_, WireValue::Number(number)) => number == 0,
         (_, WireValue::Bytes(bytes)) => bytes.is_empty(),
     }
@@ -128,7 +128,7 @@ pub(super) const fn is_default(kind: Kind, raw: WireValue<'_>) -> bool {
 
 fn list(
     schema: &Schema,
-    kind: Kind,
+    kind: FieldType,
     values: &[(usize, WireValue<'_>)],
     json: &mut String,
     depth: usize,
@@ -144,36 +144,38 @@ fn list(
 /// Appends one value.
 pub(super) fn value(
     schema: &Schema,
-    kind: Kind,
+    kind: FieldType,
     raw: WireValue<'_>,
     json: &mut String,
     depth: usize,
 ) -> Result<(), Malformed> {
     let written = match (kind, raw) {
-        (Kind::Bool, WireValue::Number(number)) => write!(json, "{}", number != 0),
+        (FieldType::Bool, WireValue::Number(number)) => write!(json, "{}", number != 0),
         // Protobuf truncates to the lower 32 bits.
-        (Kind::Int32, WireValue::Number(number)) => write!(json, "{}", number as i32),
-        (Kind::Uint32, WireValue::Number(number)) => write!(json, "{}", number as u32),
-        (Kind::Int64, WireValue::Number(number)) => write!(json, "\"{}\"", number.cast_signed()),
-        (Kind::Uint64, WireValue::Number(number)) => write!(json, "\"{number}\""),
-        (Kind::Enum(index), WireValue::Number(number)) => {
+        (FieldType::Int32, WireValue::Number(number)) => write!(json, "{}", number as i32),
+        (FieldType::Uint32, WireValue::Number(number)) => write!(json, "{}", number as u32),
+        (FieldType::Int64, WireValue::Number(number)) => {
+            write!(json, "\"{}\"", number.cast_signed())
+        }
+        (FieldType::Uint64, WireValue::Number(number)) => write!(json, "\"{number}\""),
+        (FieldType::Enum(index), WireValue::Number(number)) => {
             let number = number as i32;
             match schema.enums[index].values.iter().find(|(_, one)| *one == number) {
                 Some((name, _)) => write!(json, "\"{name}\""),
                 None => write!(json, "{number}"),
             }
         }
-        (Kind::Text, WireValue::Bytes(bytes)) => {
+        (FieldType::Text, WireValue::Bytes(bytes)) => {
             json.push_str(&serde_json::Value::from(String::from_utf8_lossy(bytes)).to_string());
             return Ok(());
         }
-        (Kind::Bytes, WireValue::Bytes(bytes)) => {
+        (FieldType::Bytes, WireValue::Bytes(bytes)) => {
             json.push('"');
             STANDARD.encode_string(bytes, json);
             json.push('"');
             return Ok(());
         }
-        (Kind::Message(index), WireValue::Bytes(bytes)) => {
+        (FieldType::Message(index), WireValue::Bytes(bytes)) => {
             return object(schema, index, bytes, json, depth + 1);
         }
         _ => return Err(Malformed),

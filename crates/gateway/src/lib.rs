@@ -29,7 +29,7 @@ use percent_encoding::percent_decode_str;
 use tokio::time::Instant;
 
 use grpc::{
-    Code, Context, DEADLINE_EXCEEDED, Kind, Peer, ReplyBody, RequestBody, Requests, Service,
+    Code, Context, DEADLINE_EXCEEDED, MethodKind, Peer, ReplyBody, RequestBody, Requests, Service,
     Status, with_deadline,
 };
 use observe::metrics::Meter;
@@ -125,9 +125,9 @@ impl Gateway {
 
     async fn dispatch(&self, call: Call) -> Response<ReplyBody> {
         match call.target.method.name().kind {
-            Kind::Unary => self.unary(call).await,
-            Kind::ServerStream => self.server_stream(call).await,
-            Kind::Bidirectional => self.bidirectional(call).await,
+            MethodKind::Unary => self.unary(call).await,
+            MethodKind::ServerStream => self.server_stream(call).await,
+            MethodKind::Bidirectional => self.bidirectional(call).await,
         }
     }
 
@@ -164,12 +164,26 @@ impl Gateway {
         if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(DEADLINE_EXCEEDED);
         }
-        if call.target.method.name().kind != Kind::Unary
+        if call.target.method.name().kind != MethodKind::Unary
             || self.services.waits_for_others(call.target.method)
         {
             call.values.leave_seat();
         }
         Ok(message)
+    }
+
+    /// Applies gRPC's size limit to the one message of a call, and counts it.
+    fn admit(
+        &self,
+        target: Target,
+        context: &Context,
+        message: &[u8],
+        meter: &Meter,
+    ) -> Result<(), Status> {
+        check_size(self.max_message(), message.len())
+            .inspect_err(|status| self.report(target, context, status))?;
+        meter.received(message.len());
+        Ok(())
     }
 
     async fn unary(&self, mut call: Call) -> Response<ReplyBody> {
@@ -179,9 +193,7 @@ impl Gateway {
         };
         let mut meter = self.services.meter(call.target.method);
         let work = async {
-            check_size(self.max_message(), message.len())
-                .inspect_err(|status| self.report(call.target, &call.context, status))?;
-            meter.received(message.len());
+            self.admit(call.target, &call.context, &message, &meter)?;
             self.services.unary(call.target.method, call.context, message).await
         };
         match with_deadline(call.deadline, work).await {
@@ -200,9 +212,7 @@ impl Gateway {
         };
         let mut meter = self.services.meter(call.target.method);
         let work = async {
-            check_size(self.max_message(), message.len())
-                .inspect_err(|status| self.report(call.target, &call.context, status))?;
-            meter.received(message.len());
+            self.admit(call.target, &call.context, &message, &meter)?;
             self.services.server_stream(call.target.method, call.context, message).await
         };
         match with_deadline(call.deadline, work).await {

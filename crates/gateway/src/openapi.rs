@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
 use super::routes::{ROUTES, Route};
-use super::schema::{Field, Kind, Message, SCHEMA};
+use super::schema::{Field, FieldType, Message, SCHEMA};
 use services::ETCD_VERSION;
 
 /// The name of the error schema.
@@ -50,10 +50,11 @@ fn path(route: &Route) -> Value {
         "operationId": route.path["/v3/".len()..].replace('/', "_"),
         "requestBody": {"required": true, "content": content(&reference(route.request))},
     });
-    let (mut response, error) = (reference(route.reply), reference(STATUS));
-    if name.kind != grpc::Kind::Unary {
+    let mut response = reference(route.reply);
+    let error = reference(STATUS);
+    if name.kind != grpc::MethodKind::Unary {
         let mut text = "Each response line has a `result`, or a final `error`.".to_owned();
-        if name.kind == grpc::Kind::Bidirectional {
+        if name.kind == grpc::MethodKind::Bidirectional {
             text += " The request body may hold several messages.";
         }
         post["description"] = text.into();
@@ -82,9 +83,9 @@ fn schemas() -> Map<String, Value> {
     let mut schemas = Map::from_iter([(STATUS.to_owned(), status)]);
     let names = ROUTES.iter().flat_map(|route| [route.request, route.reply]);
     let mut pending: Vec<_> =
-        names.filter_map(|name| SCHEMA.find(name)).map(Kind::Message).collect();
+        names.filter_map(|name| SCHEMA.find(name)).map(FieldType::Message).collect();
     while let Some(kind) = pending.pop() {
-        let Kind::Message(index) = kind else { continue };
+        let FieldType::Message(index) = kind else { continue };
         let message = &SCHEMA.messages[index];
         if schemas.insert(message.name.clone(), message_schema(message)).is_none() {
             pending.extend(message.fields.iter().map(|field| field.kind));
@@ -106,16 +107,20 @@ fn message_schema(message: &Message) -> Value {
 
 fn field_schema(field: &Field) -> Value {
     let item = match field.kind {
-        Kind::Bool => json!({"type": "boolean"}),
-        Kind::Int32 | Kind::Uint32 => json!({"type": "integer", "format": field.kind.name()}),
-        Kind::Int64 | Kind::Uint64 => json!({"type": "string", "format": field.kind.name()}),
-        Kind::Text => json!({"type": "string"}),
-        Kind::Bytes => json!({"type": "string", "format": "byte"}),
-        Kind::Enum(index) => {
+        FieldType::Bool => json!({"type": "boolean"}),
+        FieldType::Int32 | FieldType::Uint32 => {
+            json!({"type": "integer", "format": field.kind.name()})
+        }
+        FieldType::Int64 | FieldType::Uint64 => {
+            json!({"type": "string", "format": field.kind.name()})
+        }
+        FieldType::Text => json!({"type": "string"}),
+        FieldType::Bytes => json!({"type": "string", "format": "byte"}),
+        FieldType::Enum(index) => {
             let names: Vec<_> = SCHEMA.enums[index].values.iter().map(|(name, _)| name).collect();
             json!({"type": "string", "enum": names})
         }
-        Kind::Message(index) => reference(&SCHEMA.messages[index].name),
+        FieldType::Message(index) => reference(&SCHEMA.messages[index].name),
     };
     if field.repeated { json!({"type": "array", "items": item}) } else { item }
 }

@@ -6,7 +6,7 @@ use bytes::{Buf, BytesMut};
 use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::encode::{self, Malformed, WireValue, is_default};
-use super::schema::{Field, Kind, Schema};
+use super::schema::{Field, FieldType, Schema};
 use grpc::{PREFIX, message_length};
 
 /// Turns the pieces of one message into pieces of JSON. It enters nested messages and fields of
@@ -109,7 +109,7 @@ impl Transcoder {
         };
         let at = message.fields.iter().position(|field| field.number == number).ok_or(Malformed)?;
         let field = &message.fields[at];
-        if value.is_none() && !matches!(field.kind, Kind::Message(_) | Kind::Bytes) {
+        if value.is_none() && !matches!(field.kind, FieldType::Message(_) | FieldType::Bytes) {
             return Ok(false);
         }
 
@@ -125,7 +125,7 @@ impl Transcoder {
 
         message.begin_value(at, json)?;
         self.input.advance(head);
-        if let Kind::Message(nested) = field.kind {
+        if let FieldType::Message(nested) = field.kind {
             self.enter(nested, length, json);
         } else {
             self.bytes_left = length;

@@ -16,7 +16,7 @@ use prost_types::{
 pub(super) struct Schema {
     pub(super) messages: Vec<Message>,
     pub(super) enums: Vec<Enumeration>,
-    kinds: BTreeMap<String, Kind>,
+    types: BTreeMap<String, FieldType>,
 }
 
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub(super) struct Field {
     /// The name in camel case.
     pub(super) json_name: String,
     pub(super) number: u32,
-    pub(super) kind: Kind,
+    pub(super) kind: FieldType,
     pub(super) repeated: bool,
     /// An index into the message's `oneofs`.
     pub(super) oneof: Option<usize>,
@@ -43,8 +43,9 @@ pub(super) struct Enumeration {
     pub(super) values: Vec<(String, i32)>,
 }
 
+/// The type of a field's values. Enums and messages have their index in the [`Schema`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FieldType {
     Bool,
     Int32,
     Int64,
@@ -90,8 +91,8 @@ impl Schema {
 
     /// Returns the index of a message such as `etcdserverpb.PutRequest`.
     pub(super) fn find(&self, name: &str) -> Option<usize> {
-        match self.kinds.get(&format!(".{name}")) {
-            Some(Kind::Message(index)) => Some(*index),
+        match self.types.get(&format!(".{name}")) {
+            Some(FieldType::Message(index)) => Some(*index),
             _ => None,
         }
     }
@@ -114,7 +115,7 @@ impl Schema {
         for one in &message.enum_type {
             self.declare_enum(&name, one);
         }
-        self.kinds.insert(name, Kind::Message(index));
+        self.types.insert(name, FieldType::Message(index));
         declared.push((index, message));
     }
 
@@ -122,20 +123,20 @@ impl Schema {
         let name = format!("{scope}.{}", one.name());
         let values = one.value.iter().map(|value| (value.name().to_owned(), value.number()));
         let enumeration = Enumeration { values: values.collect() };
-        self.kinds.insert(name, Kind::Enum(self.enums.len()));
+        self.types.insert(name, FieldType::Enum(self.enums.len()));
         self.enums.push(enumeration);
     }
 
     fn field(&self, field: &FieldDescriptorProto) -> Field {
         let kind = match field.r#type() {
-            Type::Bool => Kind::Bool,
-            Type::Int32 => Kind::Int32,
-            Type::Int64 => Kind::Int64,
-            Type::Uint32 => Kind::Uint32,
-            Type::Uint64 => Kind::Uint64,
-            Type::String => Kind::Text,
-            Type::Bytes => Kind::Bytes,
-            Type::Enum | Type::Message => self.kinds[field.type_name()],
+            Type::Bool => FieldType::Bool,
+            Type::Int32 => FieldType::Int32,
+            Type::Int64 => FieldType::Int64,
+            Type::Uint32 => FieldType::Uint32,
+            Type::Uint64 => FieldType::Uint64,
+            Type::String => FieldType::Text,
+            Type::Bytes => FieldType::Bytes,
+            Type::Enum | Type::Message => self.types[field.type_name()],
             other => panic!("no message of etcd has a field of {other:?}"),
         };
         Field {
@@ -149,7 +150,7 @@ impl Schema {
     }
 }
 
-impl Kind {
+impl FieldType {
     /// The protobuf type name.
     pub(super) const fn name(self) -> &'static str {
         match self {

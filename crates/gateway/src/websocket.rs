@@ -22,7 +22,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::values::ObjectReader;
 use super::{Gateway, NOT_ALLOWED, reply, target};
-use grpc::{Kind, ReplyBody, RequestBody, UpgradeTask};
+use grpc::{MethodKind, ReplyBody, RequestBody, UpgradeTask};
 
 /// The GUID of the RFC 6455 handshake.
 const HANDSHAKE_GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -60,9 +60,11 @@ pub(super) fn accept(
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY).cloned();
     let valid = |key: &HeaderValue| STANDARD.decode(key).is_ok_and(|key| key.len() == 16);
     let is_supported = has_token(request.headers(), header::SEC_WEBSOCKET_VERSION.as_str(), "13");
-    let Some(key) = key.filter(valid).filter(|_| is_supported) else {
-        return reject(StatusCode::BAD_REQUEST);
+    let key = match key {
+        Some(key) if valid(&key) && is_supported => key,
+        _ => return reject(StatusCode::BAD_REQUEST),
     };
+
     let mut response = Response::new(ReplyBody::plain(Bytes::new()));
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = response.headers_mut();
@@ -174,7 +176,7 @@ async fn answer(
 ) -> Response<ReplyBody> {
     let call = target(path).and_then(|target| {
         // In etcd a unary call hangs, waiting for the end of the body.
-        if target.method.name().kind == Kind::Unary {
+        if target.method.name().kind == MethodKind::Unary {
             return Err(NOT_ALLOWED);
         }
         gateway.call(target, headers, None, values)

@@ -17,7 +17,7 @@ use super::receive::Receiver;
 use super::room::RequestRoom;
 use super::send::{ResponseBody, Streaming};
 use super::settings::Settings;
-use super::{Context, Kind, Messages, Payload, Peer, Service};
+use super::{Context, Messages, MethodKind, Payload, Peer, Service};
 use observe::metrics::Meter;
 use observe::spans;
 use wire::grpc::{Decoder, Status};
@@ -52,7 +52,7 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     };
     let mut meter = shared.service.meter(method);
     meter.follow(shared.service.start_span(method, &head.fields));
-    let (deadline, gzip) = match options(&head.fields) {
+    let Options { deadline, gzip } = match Options::of(&head.fields) {
         Ok(options) => options,
         Err(status) => return failed(meter, &status),
     };
@@ -60,7 +60,7 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     let mut receiver = Receiver::new(body, decoder, shared.room.clone());
     let context = Context { metadata: head.fields, peer: shared.peer.clone(), gateway: false };
     let call = Call { service: &shared.service, method, meter: &meter };
-    let body = if kind == Kind::Unary {
+    let body = if kind == MethodKind::Unary {
         let result = with_deadline(deadline, pin!(call.unary(context, &mut receiver))).await;
         match result {
             Ok(payload) if gzip => {
@@ -84,9 +84,17 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     Response { status: StatusCode::OK, headers, body: Some(body) }
 }
 
-/// The deadline of a call, and whether it uses gzip.
-fn options(metadata: &Fields) -> Result<(Option<Instant>, bool), Status> {
-    Ok((deadline::from_headers(metadata)?, is_gzip(metadata)?))
+/// What the headers of a call say about how to serve it.
+struct Options {
+    deadline: Option<Instant>,
+    /// The request may be compressed, and the response will be.
+    gzip: bool,
+}
+
+impl Options {
+    fn of(metadata: &Fields) -> Result<Self, Status> {
+        Ok(Self { deadline: deadline::from_headers(metadata)?, gzip: is_gzip(metadata)? })
+    }
 }
 
 /// A routed gRPC call.
@@ -108,11 +116,11 @@ impl<S: Service> Call<'_, S> {
 
     async fn stream(
         &self,
-        kind: Kind,
+        kind: MethodKind,
         context: Context,
         mut receiver: Receiver,
     ) -> Result<Messages, Status> {
-        if kind == Kind::Bidirectional {
+        if kind == MethodKind::Bidirectional {
             let requests = receiver.into_requests(self.meter.counter());
             return self.service.bidirectional(self.method, context, requests);
         }

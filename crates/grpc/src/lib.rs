@@ -40,7 +40,7 @@ pub use room::{RequestRoom, Seat};
 pub use settings::Settings;
 
 pub use wire::grpc::{
-    ByteStream, Code, Decoder, Kind, PREFIX, Status, frame, frame_with, put_prefix,
+    ByteStream, Code, Decoder, MethodKind, PREFIX, Status, frame, frame_with, put_prefix,
 };
 
 use observe::metrics::Meter;
@@ -100,7 +100,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// UNIMPLEMENTED for an unknown path.
-    fn route(&self, path: &str) -> Result<(Self::Method, Kind), Status>;
+    fn route(&self, path: &str) -> Result<(Self::Method, MethodKind), Status>;
 
     /// Counts the start of a call. Dropping the meter records its result.
     fn meter(&self, method: Self::Method) -> Meter;

@@ -27,19 +27,36 @@ pub struct Estimate {
     pub done: u64,
     /// All of the work; 0 while it is unknown.
     pub total: u64,
-    /// Two earlier readings of `done`. The rate is measured from the first.
-    marks: Option<[(Instant, u64); 2]>,
+    window: Option<Window>,
+}
+
+/// Two earlier readings. The rate is measured from the older, which the newer replaces in time.
+#[derive(Clone, Copy, Debug)]
+struct Window {
+    older: Reading,
+    newer: Reading,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    at: Instant,
+    done: u64,
 }
 
 impl Estimate {
     /// Records a reading. The measurement restarts if `done` has decreased.
     pub fn update(&mut self, now: Instant, done: u64, total: u64) {
-        self.marks = Some(match self.marks.filter(|_| done >= self.done) {
-            None => [(now, done); 2],
-            Some([_, newer]) if now - newer.0 >= RATE_WINDOW => [newer, (now, done)],
-            Some(marks) => marks,
-        });
-        (self.done, self.total) = (done, total);
+        if done < self.done {
+            self.window = None;
+        }
+
+        let reading = Reading { at: now, done };
+        let window = self.window.get_or_insert(Window { older: reading, newer: reading });
+        if now - window.newer.at >= RATE_WINDOW {
+            *window = Window { older: window.newer, newer: reading };
+        }
+        self.done = done;
+        self.total = total;
     }
 
     /// The share that is done, from 0 to 100.
@@ -52,7 +69,7 @@ impl Estimate {
     /// remaining work is unknown.
     #[must_use]
     pub fn left(&self, now: Instant) -> Option<Duration> {
-        let [(since, before), _] = self.marks?;
+        let Reading { at: since, done: before } = self.window?.older;
         let measured = Some(now - since).filter(|measured| *measured >= MIN_MEASURED)?;
         let remaining = self.total.checked_sub(self.done).filter(|remaining| *remaining > 0)?;
         let seconds = measured.as_secs_f64() * remaining as f64 / (self.done - before) as f64;

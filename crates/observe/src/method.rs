@@ -1,6 +1,6 @@
 //! The name of a gRPC method in metrics and spans.
 
-use wire::grpc::Kind;
+use wire::grpc::MethodKind;
 
 /// The metric labels of a gRPC method.
 #[derive(Clone, Copy, Debug)]
@@ -10,7 +10,7 @@ pub struct MethodName {
     /// `Put`
     pub method: &'static str,
     /// Unary or streaming.
-    pub kind: Kind,
+    pub kind: MethodKind,
     /// etcd's name for the request, if its duration is measured.
     pub timed: Option<&'static str>,
 }
@@ -18,9 +18,9 @@ pub struct MethodName {
 impl MethodName {
     pub(super) fn labels(&self) -> [(&'static str, &'static str); 3] {
         let kind = match self.kind {
-            Kind::Unary => "unary",
-            Kind::ServerStream => "server_stream",
-            Kind::Bidirectional => "bidi_stream",
+            MethodKind::Unary => "unary",
+            MethodKind::ServerStream => "server_stream",
+            MethodKind::Bidirectional => "bidi_stream",
         };
         [("grpc_method", self.method), ("grpc_service", self.service), ("grpc_type", kind)]
     }

@@ -18,7 +18,7 @@ use super::spans::Spans;
 use super::store::StoreMetrics;
 use super::usage::Usage;
 use basics::histogram::{Histogram, Unit};
-use wire::grpc::{Code, Kind};
+use wire::grpc::{Code, MethodKind};
 
 mod meter;
 mod totals;
@@ -124,6 +124,7 @@ struct Counters {
     received: AtomicU64,
     sent: AtomicU64,
     handled: [AtomicU64; Code::ALL.len()],
+    /// The durations of failed calls, then those of successful ones, if the method is timed.
     took: Option<[Histogram; 2]>,
     handling: Option<Histogram>,
 }
@@ -160,7 +161,7 @@ impl Metrics {
     }
 
     /// Counts a call by the version its client claims.
-    pub fn client(&self, version: &str, kind: Kind) {
+    pub fn client(&self, version: &str, kind: MethodKind) {
         let versions = self.versions.read();
         let known = versions.iter().find(|known| &*known.version == version);
         if let Some(known) = known.or_else(|| versions.get(MAX_VERSIONS)) {
@@ -355,8 +356,8 @@ impl Counters {
 }
 
 impl ClientVersion {
-    fn count(&self, kind: Kind) {
-        let counter = if kind == Kind::Unary { &self.unary } else { &self.stream };
+    fn count(&self, kind: MethodKind) {
+        let counter = if kind == MethodKind::Unary { &self.unary } else { &self.stream };
         counter.fetch_add(1, Relaxed);
     }
 }

@@ -198,8 +198,11 @@ impl Tables {
 /// inlined functions have only bare names: `poll` in `h2-0.4.1/src/proto/connection.rs` becomes
 /// `h2::proto::connection::poll`.
 fn qualified(name: String, file: &str) -> String {
-    let position = file.rsplit_once("/src/").filter(|_| !name.contains("::"));
-    let Some((folder, module)) = position else { return name };
+    if name.contains("::") {
+        return name;
+    }
+    let Some((folder, module)) = file.rsplit_once("/src/") else { return name };
+
     let package = folder.rsplit('/').next().unwrap_or_default();
     let versioned = package.rsplit_once('-').filter(|(_, version)| version.contains('.'));
     let package = versioned.map_or(package, |(package, _)| package).replace('-', "_");

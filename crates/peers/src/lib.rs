@@ -11,7 +11,7 @@
 mod client;
 mod dial;
 pub mod message;
-pub mod position;
+pub mod progress;
 mod queue;
 mod service;
 mod store;

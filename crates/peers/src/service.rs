@@ -18,7 +18,7 @@ use super::message::{self, Opening, UnknownMessage};
 use super::queue::Queue;
 use super::store::KnownStore;
 use super::{Leader, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
-use grpc::{Code, Context, Kind, Messages, Payload, Requests, Service, Settings, Status};
+use grpc::{Code, Context, Messages, MethodKind, Payload, Requests, Service, Settings, Status};
 use observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
 use observe::peers::{ActiveConnection, Peer, PeerMetrics};
 
@@ -55,7 +55,7 @@ pub enum Method {
 const NAME: MethodName = MethodName {
     service: "meridian.peer.v1.Replicas",
     method: "Follow",
-    kind: Kind::Bidirectional,
+    kind: MethodKind::Bidirectional,
     timed: None,
 };
 
@@ -207,9 +207,9 @@ fn malformed(why: UnknownMessage) -> Status {
 impl Service for PeerService {
     type Method = Method;
 
-    fn route(&self, path: &str) -> Result<(Method, Kind), Status> {
+    fn route(&self, path: &str) -> Result<(Method, MethodKind), Status> {
         if path == super::FOLLOW {
-            return Ok((Method::Follow, Kind::Bidirectional));
+            return Ok((Method::Follow, MethodKind::Bidirectional));
         }
         let text = format!("{path:?} is not served on the peer port; clients use the client URLs");
         Err(Status::new(Code::Unimplemented, text))

@@ -17,7 +17,7 @@ use super::material::{self, Authority, Identity};
 use super::reason::Diagnosis;
 use super::revoked::RevocationList;
 use super::self_signed;
-use super::sources::{self, Sources};
+use super::sources::{self, PerFile, Sources};
 use config::{Side, Tls};
 
 /// The TLS certificate, key, CAs and revocation list of the client or peer listeners. Changed files
@@ -31,11 +31,11 @@ pub struct Credentials {
 
 /// The last file contents and the configuration in use.
 struct Loaded {
-    stamps: [Stamp; 4],
+    stamps: PerFile<Stamp>,
     /// Reload even if the stamps are equal: a file is too recent for its stamp to be reliable, or a
     /// read failed, perhaps temporarily.
     must_reload: bool,
-    read: [Contents; 4],
+    read: PerFile<Contents>,
     identity: Identity,
     authorities: Vec<Authority>,
     revoked: Arc<Result<RevocationList, String>>,
@@ -139,8 +139,8 @@ impl Credentials {
         }
     }
 
-    fn reload_identity(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
-        if read[..2] == loaded.read[..2] {
+    fn reload_identity(&self, loaded: &mut Loaded, read: &PerFile<Contents>) -> bool {
+        if read.cert == loaded.read.cert && read.key == loaded.read.key {
             return false;
         }
         match self.sources.identity(read) {
@@ -156,8 +156,8 @@ impl Credentials {
         }
     }
 
-    fn reload_authorities(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
-        if read[2] == loaded.read[2] {
+    fn reload_authorities(&self, loaded: &mut Loaded, read: &PerFile<Contents>) -> bool {
+        if read.authorities == loaded.read.authorities {
             return false;
         }
         match self.sources.authorities(&self.tls, read) {
@@ -174,8 +174,8 @@ impl Credentials {
         }
     }
 
-    fn reload_revocations(&self, loaded: &mut Loaded, read: &[Contents; 4]) -> bool {
-        if read[3] == loaded.read[3] {
+    fn reload_revocations(&self, loaded: &mut Loaded, read: &PerFile<Contents>) -> bool {
+        if read.revoked == loaded.read.revoked {
             return false;
         }
         loaded.revoked = Arc::new(self.sources.revoked(read));
@@ -183,8 +183,8 @@ impl Credentials {
     }
 }
 
-fn needs_reload(stamps: &[Stamp; 4], read: &[Contents; 4]) -> bool {
-    stamps.iter().any(Stamp::is_recent) || read.iter().any(Result::is_err)
+fn needs_reload(stamps: &PerFile<Stamp>, read: &PerFile<Contents>) -> bool {
+    stamps.any(Stamp::is_recent) || read.any(Result::is_err)
 }
 
 impl Loaded {

@@ -19,12 +19,41 @@ const SYSTEM_BUNDLES: [&str; 6] = [
     "/etc/ssl/cert.pem",
 ];
 
+const CLIENT_FLAGS: PerFile<&str> = PerFile {
+    cert: "--cert-file",
+    key: "--key-file",
+    authorities: "--trusted-ca-file",
+    revoked: "--client-crl-file",
+};
+const PEER_FLAGS: PerFile<&str> = PerFile {
+    cert: "--peer-cert-file",
+    key: "--peer-key-file",
+    authorities: "--peer-trusted-ca-file",
+    revoked: "--peer-crl-file",
+};
+
+/// The files of one side's listeners.
 #[derive(Debug)]
 pub(super) struct Sources {
     pub(super) cert: Source,
     pub(super) key: Source,
     pub(super) authorities: Option<Source>,
     pub(super) revoked: Option<Source>,
+}
+
+/// One value for each of the [`Sources`], also for a file that is not configured.
+#[derive(PartialEq, Eq)]
+pub(super) struct PerFile<T> {
+    pub(super) cert: T,
+    pub(super) key: T,
+    pub(super) authorities: T,
+    pub(super) revoked: T,
+}
+
+impl<T> PerFile<T> {
+    pub(super) fn any(&self, holds: impl Fn(&T) -> bool) -> bool {
+        [&self.cert, &self.key, &self.authorities, &self.revoked].into_iter().any(holds)
+    }
 }
 
 /// Loads the separate certificate for outgoing connections, if configured. It is unused on the
@@ -48,28 +77,18 @@ pub(super) fn system_authorities(setting: &str) -> Result<Vec<Authority>, String
     material::authorities(&source, &source.read()?, true)
 }
 
-/// Flags by side: certificate, key, CAs, revocation list.
-fn flags(tls: &Tls) -> [&'static str; 4] {
-    let auto = tls.self_signed.is_some();
-    match (tls.side, auto) {
-        (Side::Clients, false) => {
-            ["--cert-file", "--key-file", "--trusted-ca-file", "--client-crl-file"]
-        }
-        (Side::Clients, true) => {
-            ["--auto-tls", "--auto-tls", "--trusted-ca-file", "--client-crl-file"]
-        }
-        (Side::Peers { .. }, false) => {
-            ["--peer-cert-file", "--peer-key-file", "--peer-trusted-ca-file", "--peer-crl-file"]
-        }
-        (Side::Peers { .. }, true) => {
-            ["--peer-auto-tls", "--peer-auto-tls", "--peer-trusted-ca-file", "--peer-crl-file"]
-        }
-    }
+/// The flags that name the files.
+fn flags(tls: &Tls) -> PerFile<&'static str> {
+    let (named, auto) = match tls.side {
+        Side::Clients => (CLIENT_FLAGS, "--auto-tls"),
+        Side::Peers { .. } => (PEER_FLAGS, "--peer-auto-tls"),
+    };
+    if tls.self_signed.is_some() { PerFile { cert: auto, key: auto, ..named } } else { named }
 }
 
 impl Sources {
     pub(super) fn of(tls: &Tls) -> Result<Self, String> {
-        let [cert, key, authorities, revoked] = flags(tls);
+        let PerFile { cert, key, authorities, revoked } = flags(tls);
         let authorities = match &tls.trusted_ca_file {
             Some(path) => Some(Source::new(authorities, path)),
             None if tls.client_cert_auth => {
@@ -89,32 +108,37 @@ impl Sources {
             }
             None => None,
         };
+        let revoked = match &tls.client_crl_file {
+            Some(path) if tls.demands_certificate() => Some(Source::new(revoked, path)),
+            _ => None,
+        };
         Ok(Self {
             cert: Source::new(cert, &tls.cert_file),
             key: Source::new(key, &tls.key_file),
             authorities,
-            revoked: tls
-                .client_crl_file
-                .as_ref()
-                .filter(|_| tls.demands_certificate())
-                .map(|path| Source::new(revoked, path)),
+            revoked,
         })
     }
 
-    fn all(&self) -> [Option<&Source>; 4] {
-        [Some(&self.cert), Some(&self.key), self.authorities.as_ref(), self.revoked.as_ref()]
+    fn each<T>(&self, of: impl Fn(Option<&Source>) -> T) -> PerFile<T> {
+        PerFile {
+            cert: of(Some(&self.cert)),
+            key: of(Some(&self.key)),
+            authorities: of(self.authorities.as_ref()),
+            revoked: of(self.revoked.as_ref()),
+        }
     }
 
-    pub(super) fn stamps(&self) -> [Stamp; 4] {
-        self.all().map(|source| source.map_or(Stamp::Absent, Source::stamp))
+    pub(super) fn stamps(&self) -> PerFile<Stamp> {
+        self.each(|source| source.map_or(Stamp::Absent, Source::stamp))
     }
 
     /// Reads all files, and retries if any changed meanwhile.
-    pub(super) fn read(&self) -> ([Stamp; 4], [Contents; 4]) {
+    pub(super) fn read(&self) -> (PerFile<Stamp>, PerFile<Contents>) {
         let mut stamps = self.stamps();
         let mut attempts = 1;
         loop {
-            let read = self.all().map(|source| source.map_or(Ok(Vec::new()), Source::read));
+            let read = self.each(|source| source.map_or(Ok(Vec::new()), Source::read));
             let after = self.stamps();
             if after == stamps || attempts == ATTEMPTS {
                 return (stamps, read);
@@ -124,19 +148,23 @@ impl Sources {
         }
     }
 
-    pub(super) fn identity(&self, read: &[Contents; 4]) -> Result<Identity, String> {
-        let [cert, key, ..] = read;
-        let (cert, key) = (cert.as_ref()?, key.as_ref()?);
+    pub(super) fn identity(&self, read: &PerFile<Contents>) -> Result<Identity, String> {
+        let cert = read.cert.as_ref()?;
+        let key = read.key.as_ref()?;
         material::identity((&self.cert, cert), (&self.key, key))
     }
 
     pub(super) fn authorities(
         &self,
         tls: &Tls,
-        read: &[Contents; 4],
+        read: &PerFile<Contents>,
     ) -> Result<Vec<Authority>, String> {
         let Some(source) = &self.authorities else { return Ok(Vec::new()) };
-        let all = material::authorities(source, read[2].as_ref()?, tls.trusted_ca_file.is_none())?;
+        let all = material::authorities(
+            source,
+            read.authorities.as_ref()?,
+            tls.trusted_ca_file.is_none(),
+        )?;
         self.warn_if_outside_validity(&all);
         Ok(all)
     }
@@ -149,9 +177,10 @@ impl Sources {
     }
 
     /// Parses the revocation list and logs the result, since it decides which clients are rejected.
-    pub(super) fn revoked(&self, read: &[Contents; 4]) -> Result<RevocationList, String> {
+    pub(super) fn revoked(&self, read: &PerFile<Contents>) -> Result<RevocationList, String> {
         let Some(source) = &self.revoked else { return Ok(RevocationList::none()) };
-        let list = read[3]
+        let list = read
+            .revoked
             .as_ref()
             .map_err(Clone::clone)
             .and_then(|bytes| RevocationList::read(bytes).map_err(|why| source.error(&why)));

@@ -160,9 +160,14 @@ pub(super) fn authenticates_by_certificate(server: &ServerState, peer: &Peer) ->
 }
 
 fn certificate_user<'a>(server: &ServerState, context: &'a Context) -> Option<&'a Arc<str>> {
+    if !server.authentication.certificates {
+        return None;
+    }
     // In etcd the gateway is a gRPC client itself, so the HTTP client's certificate never counts.
-    let is_direct = || !context.gateway && context.metadata.get(GATEWAY_MARKER).is_none();
-    context.peer.common_name().filter(|_| server.authentication.certificates && is_direct())
+    if context.gateway || context.metadata.get(GATEWAY_MARKER).is_some() {
+        return None;
+    }
+    context.peer.common_name()
 }
 
 /// A token takes precedence over the certificate, even if it is invalid.

@@ -20,7 +20,7 @@ use super::{
 };
 use audit::AuditLog;
 use config::Config;
-use grpc::{Context, Kind, Messages, Payload, Peer, RequestRoom, Requests, Service, Status};
+use grpc::{Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service, Status};
 use observe::metrics::{Meter, Metrics, Settings};
 use observe::spans::CallSpan;
 use wire::etcdserverpb as pb;
@@ -318,7 +318,7 @@ impl Deref for Services {
 impl Service for Services {
     type Method = Method;
 
-    fn route(&self, path: &str) -> Result<(Method, Kind), Status> {
+    fn route(&self, path: &str) -> Result<(Method, MethodKind), Status> {
         let method = Method::of_path(path)?;
         Ok((method, method.name().kind))
     }

@@ -79,7 +79,10 @@ fn parse_semver(text: &str) -> Option<ClusterVersion> {
 /// Parses decimal digits within the range of Go's `int64`.
 fn number(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse::<i64>().ok().filter(|_| is_number).and_then(|n| n.try_into().ok())
+    if !is_number {
+        return None;
+    }
+    text.parse::<i64>().ok()?.try_into().ok()
 }
 
 #[cfg(test)]

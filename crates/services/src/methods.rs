@@ -1,6 +1,6 @@
 //! The table of etcd's gRPC methods: service, name, streaming kind and latency label.
 
-use grpc::{Code, Kind, Status};
+use grpc::{Code, MethodKind, Status};
 use observe::metrics::MethodName;
 
 macro_rules! methods {
@@ -24,7 +24,7 @@ macro_rules! methods {
                     $($(Self::$name => MethodName {
                         service: $service,
                         method: $method,
-                        kind: Kind::$kind,
+                        kind: MethodKind::$kind,
                         timed: methods!(@timed $($timed)?),
                     }),*),*
                 }

@@ -52,13 +52,27 @@ struct Permissions {
     /// permissions are checked again whenever they change.
     user: Option<Arc<str>>,
     changes: Receiver<Arc<Auth>>,
-    checked: (bool, AuthRevision),
+    /// The permissions against which the watchers were last checked.
+    checked: AuthVersion,
+}
+
+/// Changes whenever the result of a permission check may change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct AuthVersion {
+    is_enabled: bool,
+    revision: AuthRevision,
+}
+
+impl AuthVersion {
+    fn of(auth: &Auth) -> Self {
+        Self { is_enabled: auth.is_enabled(), revision: auth.revision() }
+    }
 }
 
 pub(super) fn watch(server: &Arc<ServerState>, context: &Context, requests: Requests) -> Messages {
     let stream = server.engine.watch();
     let changes = server.engine.auth_changes();
-    let checked = auth_version(&changes.borrow());
+    let checked = AuthVersion::of(&changes.borrow());
     let permissions = Permissions {
         credentials: authorize::credentials(server, context),
         user: None,
@@ -221,9 +235,7 @@ impl WatchCall {
             fragment: create.fragment,
         });
     }
-}
 
-impl WatchCall {
     /// Checks read permission on the range exactly as requested.
     fn may_watch(&mut self, mut range: KeyRange) -> Result<(), Refusal> {
         let auth = self.server.engine.auth();
@@ -243,7 +255,7 @@ impl WatchCall {
     /// Cancels the watchers that are no longer permitted, and returns their ids.
     fn reauthorize(&mut self) -> Vec<i64> {
         let auth = Arc::clone(&self.permissions.changes.borrow_and_update());
-        let now = auth_version(&auth);
+        let now = AuthVersion::of(&auth);
         // Issuing and expiring tokens does not affect permissions.
         if now == std::mem::replace(&mut self.permissions.checked, now) || !auth.is_enabled() {
             return Vec::new();
@@ -271,10 +283,6 @@ impl WatchCall {
 /// etcd's `cancel_reason` is the error as grpc-go formats it.
 fn reason(refusal: Refusal) -> String {
     Status::from(refusal).to_string()
-}
-
-fn auth_version(auth: &Auth) -> (bool, AuthRevision) {
-    (auth.is_enabled(), auth.revision())
 }
 
 /// The next request. Never completes after the client has half-closed.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::{Engine, Options, Parts, SystemClock, Threads};
 use futures::{StreamExt, stream};
-use grpc::{Context, Decoder, Kind, Messages, Service};
+use grpc::{Context, Decoder, Messages, MethodKind, Service};
 use journal::MemoryJournal;
 use observe::metrics::Settings;
 use peers::message;
@@ -77,16 +77,16 @@ impl Store {
         let kind = method.name().kind;
         let answered = async {
             match kind {
-                Kind::Unary => {
+                MethodKind::Unary => {
                     if let Err(status) = self.services.unary(method, context, message).await {
                         check_status(&status);
                     }
                 }
-                Kind::ServerStream => {
+                MethodKind::ServerStream => {
                     let begun = self.services.server_stream(method, context, message).await;
                     drain(begun).await;
                 }
-                Kind::Bidirectional => {
+                MethodKind::Bidirectional => {
                     let requests = stream::iter([Ok(message)]).boxed();
                     drain(self.services.bidirectional(method, context, requests)).await;
                 }

@@ -25,7 +25,10 @@ pub(super) fn of_key(view: &View, key: &[u8], revision: Revision) -> Result<Valu
             changes.push(describe(&kv));
         }
         // Compacted records stay in memory for a while.
-        older = kv.previous.filter(|_| kv.mod_revision > compacted).and_then(|at| view.record(at));
+        older = match kv.previous {
+            Some(at) if kv.mod_revision > compacted => view.record(at),
+            _ => None,
+        };
     }
     let next = older.map(|kv| kv.mod_revision.max(compacted).0);
     Ok(json!({ "changes": changes, "next": next, "compacted": compacted.0 }))

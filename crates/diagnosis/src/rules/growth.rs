@@ -38,12 +38,12 @@ impl Growth {
         (0..history.len().saturating_sub(3)).find_map(|start| {
             let points = &history[start..];
             let last = points.len() - 1;
-            let marks = [0, 1, 2, 3].map(|third| value(&points[last * third / 3].value));
-            let [from, .., to] = marks;
+            let samples = [0, 1, 2, 3].map(|third| value(&points[last * third / 3].value));
+            let [from, .., to] = samples;
             let rise = to.checked_sub(from)?;
             let large = rise >= least.amount.max(from * least.percent / 100);
-            let steady = marks.windows(2).all(|pair| pair[1] >= pair[0] + rise / 10);
-            let new_high = history[..start].iter().all(|point| value(&point.value) < marks[2]);
+            let steady = samples.windows(2).all(|pair| pair[1] >= pair[0] + rise / 10);
+            let new_high = history[..start].iter().all(|point| value(&point.value) < samples[2]);
             let seconds = points[last].at - points[0].at;
             (large && steady && new_high && peak - to < rise / 6).then_some(Self {
                 from,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::Options;
 use grpc::{
-    Context, Kind, Messages, Payload, Peer, Requests, Service, Settings, Status, frame,
+    Context, Messages, MethodKind, Payload, Peer, Requests, Service, Settings, Status, frame,
     serve_connection,
 };
 use journal::MemoryJournal;
@@ -26,7 +26,7 @@ struct WhoAmI(Services);
 impl Service for WhoAmI {
     type Method = Method;
 
-    fn route(&self, path: &str) -> Result<(Method, Kind), Status> {
+    fn route(&self, path: &str) -> Result<(Method, MethodKind), Status> {
         self.0.route(path)
     }
 

@@ -50,7 +50,9 @@ pub fn breakdown(view: &View, prefix: &[u8]) -> Breakdown {
     let mut result = Breakdown::default();
     let mut gaps = Vec::new();
     let (mut next, mut covered, mut steps) = (all.start, all.start, 0);
-    while let Some(record) = view.nth(next).filter(|_| next < all.end) {
+    while next < all.end
+        && let Some(record) = view.nth(next)
+    {
         steps += 1;
         next += if steps < EXACT_STEPS { 1 } else { all.len().div_ceil(SKIPPING_STEPS) };
         let Some(child) = child_of(prefix, record.key) else { continue };
@@ -96,7 +98,9 @@ pub(super) fn largest(view: &View) -> BTreeMap<Vec<u8>, Size> {
     let mut found: BTreeMap<Vec<u8>, Size> = BTreeMap::new();
     let mut undivided = BinaryHeap::from([(0, Vec::new())]);
     let mut reads = 0;
-    while let Some((estimate, prefix)) = undivided.pop().filter(|_| reads < MAX_READS) {
+    while reads < MAX_READS
+        && let Some((estimate, prefix)) = undivided.pop()
+    {
         let parts = breakdown(view, &prefix);
         reads += parts.reads;
         // The new total rests on more samples than the estimate that the ancestors include.

@@ -84,7 +84,10 @@ impl Report {
 }
 
 fn prefix_json(usage: &PrefixUsage) -> Value {
-    let point = |Point { at, value }: &Point<Size>| json!({ "at": at, "keys": value.keys, "bytes": value.bytes });
+    let point = |point: &Point<Size>| {
+        let Point { at, value } = point;
+        json!({ "at": at, "keys": value.keys, "bytes": value.bytes })
+    };
     json!({
         "prefix": String::from_utf8_lossy(&usage.prefix),
         "keys": usage.size.keys,

@@ -22,7 +22,7 @@ use gateway::Gateway;
 use grpc::page::{PLAIN, error, page};
 use grpc::{HttpHandler, Peer, ReplyBody, RequestBody};
 use observe::process;
-use peers::position;
+use peers::progress;
 use query::Query;
 use services::ETCD_VERSION;
 use services::Services;
@@ -138,17 +138,17 @@ impl Pages {
     pub(crate) async fn handle_peers(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
         match request.uri().path() {
             "/version" => self.route(request).await,
-            position::PATH => {
+            progress::PATH => {
                 let status = self.services.engine.status();
-                let is_member = position::Caller::of(request.headers()).is_some_and(|caller| {
+                let is_member = progress::Caller::of(request.headers()).is_some_and(|caller| {
                     caller.cluster == self.services.identity.cluster_id
                         && status.cluster.members().contains_key(&caller.member)
                 });
                 if !is_member {
                     return error(StatusCode::FORBIDDEN, "for members only").map(ReplyBody::plain);
                 }
-                let position = position::describe(&status);
-                page(StatusCode::OK, JSON, position.to_string()).map(ReplyBody::plain)
+                let progress = progress::describe(&status);
+                page(StatusCode::OK, JSON, progress.to_string()).map(ReplyBody::plain)
             }
             _ => error(StatusCode::NOT_FOUND, "404 page not found").map(ReplyBody::plain),
         }
@@ -243,8 +243,8 @@ fn cleaned(path: &str) -> Option<String> {
 
 /// Redirects to the canonical `path`.
 fn redirect(method: &Method, path: &str, query: &str) -> Response<Bytes> {
-    let mark = if query.is_empty() { "" } else { "?" };
-    let target = format!("{path}{mark}{query}");
+    let separator = if query.is_empty() { "" } else { "?" };
+    let target = format!("{path}{separator}{query}");
     let mut response = Response::default();
     if *method == Method::GET || *method == Method::HEAD {
         let shown = target.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use state::KeyRange;
 
 use crate::{Method as M, claim};
-use audit::{KeyAccess, Request, RequestKind as Kind, insert_bytes};
+use audit::{KeyAccess, Request, RequestKind, insert_bytes};
 use pb::request_op::Request as Op;
 use wire::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
@@ -25,23 +25,27 @@ pub(super) fn describe(method: M, message: Option<&Bytes>) -> Request {
 }
 
 /// The match is exhaustive so that a new method cannot be left unclassified.
-const fn kind(method: M) -> Kind {
+const fn kind(method: M) -> RequestKind {
     match method {
-        M::Range | M::RangeStream | M::Leader => Kind::Read,
-        M::Put | M::DeleteRange | M::Txn => Kind::Write,
-        M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Resign => Kind::Write,
-        M::Watch | M::Observe => Kind::Watch,
-        M::LeaseGrant | M::LeaseRevoke | M::LeaseKeepAlive => Kind::Lease,
-        M::LeaseTimeToLive | M::LeaseLeases => Kind::Lease,
-        M::AuthEnable | M::AuthDisable | M::AuthStatus | M::Authenticate => Kind::Auth,
-        M::UserAdd | M::UserGet | M::UserList | M::UserDelete => Kind::Auth,
-        M::UserChangePassword | M::UserGrantRole | M::UserRevokeRole => Kind::Auth,
-        M::RoleAdd | M::RoleGet | M::RoleList | M::RoleDelete => Kind::Auth,
-        M::RoleGrantPermission | M::RoleRevokePermission => Kind::Auth,
-        M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => Kind::Admin,
-        M::Compact | M::Alarm | M::Defragment | M::Hash | M::HashKv => Kind::Admin,
-        M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose | M::Rollback => Kind::Admin,
-        M::Status | M::MemberList | M::HealthCheck | M::HealthList | M::HealthWatch => Kind::Status,
+        M::Range | M::RangeStream | M::Leader => RequestKind::Read,
+        M::Put | M::DeleteRange | M::Txn => RequestKind::Write,
+        M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Resign => RequestKind::Write,
+        M::Watch | M::Observe => RequestKind::Watch,
+        M::LeaseGrant | M::LeaseRevoke | M::LeaseKeepAlive => RequestKind::Lease,
+        M::LeaseTimeToLive | M::LeaseLeases => RequestKind::Lease,
+        M::AuthEnable | M::AuthDisable | M::AuthStatus | M::Authenticate => RequestKind::Auth,
+        M::UserAdd | M::UserGet | M::UserList | M::UserDelete => RequestKind::Auth,
+        M::UserChangePassword | M::UserGrantRole | M::UserRevokeRole => RequestKind::Auth,
+        M::RoleAdd | M::RoleGet | M::RoleList | M::RoleDelete => RequestKind::Auth,
+        M::RoleGrantPermission | M::RoleRevokePermission => RequestKind::Auth,
+        M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => RequestKind::Admin,
+        M::Compact | M::Alarm | M::Defragment | M::Hash | M::HashKv => RequestKind::Admin,
+        M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose | M::Rollback => {
+            RequestKind::Admin
+        }
+        M::Status | M::MemberList | M::HealthCheck | M::HealthList | M::HealthWatch => {
+            RequestKind::Status
+        }
     }
 }
 
@@ -74,11 +78,10 @@ fn keys(method: M, message: &Bytes) -> Option<Vec<KeyAccess>> {
             parse(message).map(|it: pb::DeleteRangeRequest| delete(it.key, it.range_end))?
         }
         M::Txn => return Some(txn_keys(parse(message)?, None)),
-        M::Watch => {
-            watch_create(message).map(|it| access("watch", Kind::Watch, it.key, it.range_end))?
-        }
+        M::Watch => watch_create(message)
+            .map(|it| access("watch", RequestKind::Watch, it.key, it.range_end))?,
         // A snapshot reads every key, so a rule for any prefix selects it.
-        M::Snapshot => access("range", Kind::Admin, "\0".into(), "\0".into()),
+        M::Snapshot => access("range", RequestKind::Admin, "\0".into(), "\0".into()),
         M::Lock => claims("put", parse::<lock::LockRequest>(message)?.name),
         M::Unlock => delete(parse::<lock::UnlockRequest>(message)?.key, Bytes::new()),
         M::Campaign => claims("put", parse::<election::CampaignRequest>(message)?.name),
@@ -123,20 +126,20 @@ fn nested(response: Option<&pb::TxnResponse>, index: usize) -> Option<&pb::TxnRe
     }
 }
 
-fn access(op: &'static str, kind: Kind, key: Bytes, range_end: Bytes) -> KeyAccess {
+fn access(op: &'static str, kind: RequestKind, key: Bytes, range_end: Bytes) -> KeyAccess {
     KeyAccess { op, kind, range: KeyRange { key, range_end }, value: None, skipped: false }
 }
 
 fn range(request: pb::RangeRequest) -> KeyAccess {
-    access("range", Kind::Read, request.key, request.range_end)
+    access("range", RequestKind::Read, request.key, request.range_end)
 }
 
 fn put(key: Bytes, value: Bytes) -> KeyAccess {
-    KeyAccess { value: Some(value), ..access("put", Kind::Write, key, Bytes::new()) }
+    KeyAccess { value: Some(value), ..access("put", RequestKind::Write, key, Bytes::new()) }
 }
 
 fn delete(key: Bytes, range_end: Bytes) -> KeyAccess {
-    access("delete", Kind::Write, key, range_end)
+    access("delete", RequestKind::Write, key, range_end)
 }
 
 fn compare(compare: pb::Compare) -> KeyAccess {
@@ -144,7 +147,7 @@ fn compare(compare: pb::Compare) -> KeyAccess {
         Some(pb::compare::TargetUnion::Value(value)) => Some(value),
         _ => None,
     };
-    KeyAccess { value, ..access("compare", Kind::Read, compare.key, compare.range_end) }
+    KeyAccess { value, ..access("compare", RequestKind::Read, compare.key, compare.range_end) }
 }
 
 fn details(method: M, message: &Bytes) -> Option<Value> {

@@ -23,7 +23,7 @@ impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin> ByteStream for T {}
 
 /// The streaming kind of a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum MethodKind {
     /// One message each way.
     Unary,
     /// One message in, many out.

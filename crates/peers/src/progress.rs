@@ -1,5 +1,5 @@
-//! Asks another member how far it has applied the journal. Followers acknowledge no entries, so
-//! the peer connection does not tell.
+//! Asks another member for its progress: how far it has applied the journal. Followers acknowledge
+//! no entries, so the peer connection does not tell.
 
 use std::error::Error;
 use std::fmt;
