@@ -46,6 +46,7 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     if !shared.settings.grpc || !is_grpc(&head) {
         return Box::pin(handle_http(&shared.http, head, body)).await;
     }
+
     let (method, kind) = match shared.service.route(head.path()) {
         Ok(route) => route,
         Err(status) => return trailers_only(&status),
@@ -56,10 +57,14 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
         Ok(options) => options,
         Err(status) => return failed(meter, &status),
     };
+
+    // The receiver holds the seat of a large request. For a unary call it stays here, so the memory
+    // counts as taken until the method has returned.
     let decoder = Decoder::new(shared.settings.max_message, gzip);
     let mut receiver = Receiver::new(body, decoder, shared.room.clone());
     let context = Context { metadata: head.fields, peer: shared.peer.clone(), gateway: false };
     let call = Call { service: &shared.service, method, meter: &meter };
+
     let body = if kind == MethodKind::Unary {
         let result = with_deadline(deadline, pin!(call.unary(context, &mut receiver))).await;
         match result {
@@ -80,6 +85,7 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
             Err(status) => return failed(meter, &status),
         }
     };
+
     let headers = if gzip { GZIP_HEADERS } else { HEADERS };
     Response { status: StatusCode::OK, headers, body: Some(body) }
 }
@@ -107,6 +113,9 @@ struct Call<'a, S: Service> {
 impl<S: Service> Call<'_, S> {
     async fn unary(&self, context: Context, receiver: &mut Receiver) -> Result<Payload, Status> {
         let message = self.single_request(&context, receiver).await?;
+
+        // A call that waits for a lock must not keep its seat: it can wait without end, and the
+        // lock's holder may need that seat before it lets go.
         if self.service.waits_for_others(self.method) {
             receiver.leave_seat();
         }
@@ -149,6 +158,7 @@ async fn handle_http(http: &impl HttpHandler, head: Head, body: http2::RequestBo
             body: None,
         };
     };
+
     let (mut head, body) = http.handle(request).await.into_parts();
     if let Some(length @ 1..) = body.size_hint().exact() {
         head.headers.entry(header::CONTENT_LENGTH).or_insert(length.into());

@@ -81,10 +81,12 @@ where
     let mut shutdown = pin!(shutdown);
     let first = tokio::select! {
         first = tokio::time::timeout(settings.header_timeout, first_bytes(&mut io)) => {
-            first.map_err(|_| ConnectionError::Timeout)?.map_err(|error| ConnectionError::Other(error.into()))?
+            let first = first.map_err(|_| ConnectionError::Timeout)?;
+            first.map_err(|error| ConnectionError::Other(error.into()))?
         }
         () = &mut shutdown => return Ok(()),
     };
+
     let is_http2 = first.starts_with(PREFACE);
     match first.first() {
         None => return Ok(()),
@@ -93,6 +95,7 @@ where
         Some(_) if !is_http2 && !settings.http1 => return Err(ConnectionError::Version),
         Some(_) => {}
     }
+
     let io = PrefixedStream::new(first, io);
     let room = service.request_room().map(RequestRoom::for_connection);
     let http2_settings = http2_settings(&settings, room.as_ref());
@@ -118,6 +121,7 @@ async fn serve_http1<S: Service, W: HttpHandler>(
     let service = service_fn(move |request| {
         infallible(handle_http1(Arc::clone(&shared), request, half_close.clone(), next.clone()))
     });
+
     let connection = builder.serve_connection(io, service).with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
@@ -127,6 +131,10 @@ async fn serve_http1<S: Service, W: HttpHandler>(
             return Ok(connection.await?);
         }
     }
+
+    // hyper gives the socket to a WebSocket only when it has finished with the connection. The
+    // WebSocket runs here and not in a task of its own, so that dropping this future still closes
+    // it.
     if let Some(task) = upgrade.take() {
         tokio::select! {
             () = task => {}
@@ -148,6 +156,10 @@ async fn handle_http1<S: Service, W: HttpHandler>(
     next: UpgradeTask,
 ) -> Response<ReplyBody> {
     let request = request.map(RequestBody::Http1);
+
+    // hyper cancels a request when it reads the end of the stream, but a client may close its
+    // sending side and still want the response. Once the response has begun, the end must be seen
+    // again, or a client that has left would go unnoticed.
     half_close.ignore(!shared.http.cancels_on_half_close(&request));
     let mut response = shared.http.handle(request).await;
     half_close.ignore(false);

@@ -33,6 +33,8 @@ impl Receiver {
     /// The next message, or `None` after the client has half-closed.
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
+            // The seat comes first, because `message` allocates the whole announced length as soon
+            // as it has seen a prefix.
             if let Some(size) = self.size_that_needs_a_seat()? {
                 // Boxed, like the wait below, because this future is part of that of every request.
                 Box::pin(self.take_seat(size)).await?;
@@ -90,6 +92,9 @@ impl Receiver {
                 Ok(message) => {
                     let message = message?;
                     meter.received(message.len());
+
+                    // A stream may stay open for days, so it has a seat only while a message
+                    // arrives.
                     receiver.leave_seat();
                     Some((Ok(message), Some((receiver, meter))))
                 }

@@ -90,6 +90,9 @@ impl RequestRoom {
 
     async fn queue(&self, bytes: u32) -> OwnedSemaphorePermit {
         let room = &self.0.room;
+
+        // Counted before the connection's own line, so that a request which waits there also makes
+        // a stalled one give up its seat.
         let _waiting = Waiting::at(room);
         let _first = self.0.first_in_line.lock().await;
         let permit = Arc::clone(&room.free).acquire_many_owned(bytes).await;

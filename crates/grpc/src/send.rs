@@ -83,6 +83,8 @@ impl Streaming {
 
     /// The next message, or the final status.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {
+        // The deadline is polled first. Otherwise a stream that always has a message ready would
+        // never reach it.
         if let Some(deadline) = &mut self.deadline
             && deadline.as_mut().poll(cx).is_ready()
         {

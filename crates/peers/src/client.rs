@@ -93,6 +93,9 @@ impl Peers for PeerClient {
             hello,
             heartbeat: timing.heartbeat,
         });
+
+        // A spawned task outlives its handle. If the engine gives up on this member, the attempt
+        // must end too, and not go on to open a connection that nobody uses.
         let opening = runtime.spawn(open_any(dialer, peer_urls, first, Arc::clone(&peer), timing));
         let mut opening = AbortOnDrop(opening);
         Box::pin(async move {
@@ -207,6 +210,7 @@ async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -
             Ok(None) => return "closed by the leader".to_owned(),
             Err(why) => return why,
         };
+
         let size = message.len();
         let message = match message::decode_leader_message(message) {
             Ok(message) => message,
@@ -216,6 +220,8 @@ async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -
                 return why;
             }
         };
+
+        // While the queue is full nothing is read, and flow control slows the leader down.
         if !queue.send(message, size).await {
             return "closed by this member".to_owned();
         }
@@ -290,6 +296,7 @@ impl Body for RequestBody {
         if Pin::new(&mut self.closed).poll(cx).is_ready() {
             return Poll::Ready(Some(Err(Closed)));
         }
+
         if let Some(hello) = self.hello.take() {
             self.peer.sent(hello.len());
             return Poll::Ready(Some(Ok(Frame::data(hello))));
@@ -299,6 +306,10 @@ impl Body for RequestBody {
             Poll::Ready(None) => return Poll::Ready(None),
             Poll::Pending => return Poll::Pending,
         };
+
+        // Only messages that are ready now are added, so none is delayed. A second one that does
+        // not fit is kept in `next`, which is sent before anything newer, and the first goes out
+        // without a copy.
         let mut coalesced = BytesMut::new();
         while first.len() + coalesced.len() < COALESCE_BYTES {
             let Poll::Ready(Some(next)) = self.poll_next(cx) else { break };
@@ -314,6 +325,7 @@ impl Body for RequestBody {
                 break;
             }
         }
+
         let data = if coalesced.is_empty() { first } else { coalesced.freeze() };
         self.peer.sent(data.len());
         Poll::Ready(Some(Ok(Frame::data(data))))

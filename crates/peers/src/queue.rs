@@ -22,6 +22,10 @@ impl<T> Queue<T> {
     /// Waits for room; an empty queue takes a message of any size. False if the receiver is gone.
     pub(super) async fn send(&mut self, message: T, size: usize) -> bool {
         self.forget_taken();
+
+        // The receiver is a plain channel, which reports free places but not bytes. It takes
+        // messages in order, though, so a number of bytes can be turned into a number of places:
+        // count how many of the newest messages may stay beside this one.
         let mut kept = self.sizes.len();
         let mut bytes = self.bytes.saturating_add(size);
         for oldest in &self.sizes {
@@ -31,10 +35,12 @@ impl<T> Queue<T> {
             bytes -= oldest;
             kept -= 1;
         }
+
         // The message fits once this many places are free.
         let free = self.sender.max_capacity() - kept;
         let Ok(permits) = self.sender.reserve_many(free).await else { return false };
         drop(permits);
+
         self.forget_taken();
         self.sizes.push_back(size);
         self.bytes += size;

@@ -120,6 +120,9 @@ impl PeerService {
         let first = first.ok_or_else(hello_timeout)??;
         let Opening { cluster, store, hello, heartbeat } =
             message::decode_hello(first).map_err(malformed)?;
+
+        // The follower is checked before the engine serves it, and before it gets counters:
+        // otherwise a stranger could put ids that it makes up into `/metrics`.
         if cluster != self.cluster
             || self.store.differs_from(store)
             || !self.leader.admits(hello).await
@@ -134,21 +137,26 @@ impl PeerService {
         let (queue, from_follower) = Queue::new(MAX_QUEUED_MESSAGES, MAX_QUEUED_BYTES);
         let mut following =
             self.leader.serve_follower(hello, heartbeat, from_follower, to_follower);
+
         // An immediate refusal reaches the follower instead of the welcome.
         if let Poll::Ready(ended) = poll!(&mut following) {
             return ended.map_err(Status::from);
         }
+
         let peer = Arc::clone(follower.get_or_init(|| self.counts.of(hello.member.0)));
         if open.send(()).is_err() {
             return Ok(());
         }
+
         let active = ActiveConnection::with(peer);
         let broken = tokio::select! {
             ended = &mut following => return ended.map_err(Status::from),
             ended = receive(requests, queue, &active.0) => ended,
             _ = dropped => Ok(()),
         };
-        // The closed channel lets the engine finish in order.
+
+        // `receive` has been dropped, and with it the sending end of the follower's messages. The
+        // engine sees that channel close, and gets a moment to finish in order.
         drop(timeout(limit, following).await);
         broken
     }
@@ -232,6 +240,10 @@ impl Service for PeerService {
         let (open, opened) = oneshot::channel();
         let (keep_open, dropped) = oneshot::channel();
         let follower = Arc::default();
+
+        // The follower is served by a task of its own. The response stream is polled only while the
+        // follower reads, and is dropped without warning; the engine must still get the follower's
+        // messages, and finish in order.
         let serving = self.clone().serve(requests, sender, open, dropped, Arc::clone(&follower));
         let task = Some(tokio::spawn(serving));
         let connection =
@@ -259,6 +271,8 @@ struct Responses {
 
 impl Responses {
     async fn next(&mut self) -> Option<Result<Bytes, Status>> {
+        // The welcome goes first, though the engine may have queued messages already: a follower
+        // closes a connection that begins with anything else.
         if let Some(opened) = &mut self.opened {
             let is_open = opened.await.is_ok();
             self.opened = None;
@@ -267,6 +281,7 @@ impl Responses {
             }
             return self.end().await;
         }
+
         match self.to_follower.recv().await {
             Some(next) => {
                 let message = message::encode_leader_message(next);

@@ -2,6 +2,12 @@
 //!
 //! That has to happen before the journal: once such a request is in an entry, every member runs out
 //! of memory when it applies it, and again at every start.
+//!
+//! Three kinds of request cost far more than their size: a transaction of very many operations
+//! ([`check_operations`]), a put that keeps a large value ([`reserve_copies`]), and the deletion of
+//! a large range ([`check_deletions`]). The last two are measured on the present view, and the
+//! store may change before the command is applied. So these are estimates, and only the state
+//! machine decides what a command does.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use state::{
@@ -29,6 +35,8 @@ const TOO_MANY_DELETIONS: Status = Status::fixed(
 /// two bytes before that, and hundreds afterwards.
 pub(super) fn check_operations(server: &ServerState, request: &[u8]) -> Result<(), Status> {
     let Some(most) = server.engine.readers().shares.operations() else { return Ok(()) };
+
+    // An operation takes at least two bytes, so a short request needs no counting.
     if request.len() as u64 <= 2 * most || count_operations(request, most) <= most {
         return Ok(());
     }
@@ -44,6 +52,7 @@ fn count_operations(request: &[u8], most: u64) -> u64 {
     const COMPARE: u32 = 1;
     const NESTED_TXN: u32 = 4;
 
+    // The nesting is the client's choice, so it is kept on a list and not on the stack.
     let mut count = 0;
     let mut transactions = vec![request];
     while let Some(txn) = transactions.pop() {
@@ -131,7 +140,10 @@ async fn wait_for_copies<'a>(
         return Err(Status::new(Code::ResourceExhausted, text));
     }
 
+    // No more than `most` is asked for, because a request for more than the semaphore has would
+    // wait for ever.
     let permit = readers.copies.acquire_many(bytes.min(most) as u32).await;
+
     // The copies that were made during the wait may have used up the memory for values.
     server.check_quota(1).await?;
     Ok(permit.expect("nothing closes the semaphore"))
@@ -172,6 +184,8 @@ async fn check_ranges(server: &ServerState, mut ranges: Vec<&KeyRange>) -> Resul
         return Ok(());
     };
 
+    // Equal ranges, as in the two branches of a transaction, count once. Ranges that only overlap
+    // count twice, which errs on the safe side.
     ranges.sort_unstable();
     ranges.dedup();
     let revision = view.revision();

@@ -1,7 +1,12 @@
 //! Identifies the caller and checks permissions.
 //!
-//! Reads are checked here, against permissions at least as new as the data read. Commands carry the
-//! caller's identity and are checked by the state machine when they are applied.
+//! A command carries the caller's identity, and the state machine checks it when it is applied.
+//! A check here could not replace that: a revocation may enter the journal between the check and
+//! the command.
+//!
+//! A read never enters the journal, so it is checked here, **after** its view was taken. Apply
+//! publishes permissions before the view, so they are then at least as new as the data. The other
+//! way round, a user could read what was written after the permission was revoked.
 
 use std::sync::Arc;
 
@@ -16,7 +21,6 @@ use state::{
 use super::response::{Halt, Reader};
 use super::{Method, ServerState};
 use grpc::{Context, Peer, Status};
-
 use security::tokens::fingerprint;
 
 /// Metadata keys of the token: that of gRPC clients, then that of the gateway.
@@ -181,6 +185,7 @@ fn identify(
         let auth_revision = auth.revision();
         return Ok(common_name.cloned().map(|name| Identity::User { name, auth_revision }));
     };
+
     let text = token_text(token);
     let found = server.authentication.tokens.identify(text, auth);
     if found.is_none() {
@@ -297,6 +302,8 @@ pub(super) fn as_caller_within_size(
     }
     let caller = identity(server, &auth, context)?;
     server.check_size(size)?;
+
+    // The state machine would report an alarm before the missing user, so this does too.
     let Some(caller) = caller else {
         state::check_alarms(server.engine.status().alarms.iter(), &command)?;
         return Err(Refusal::UserEmpty.into());
@@ -315,6 +322,9 @@ pub(super) async fn may_renew(
         return Ok(());
     }
     let caller = stream_identity(server, &auth, credentials)?.ok_or(Refusal::UserEmpty)?;
+
+    // The keys of a lease are known only to the state machine. Root needs none of them, and so does
+    // not have to wait for it.
     if auth.may_administer(Some(&caller)).is_err() {
         server.engine.inspect(move |state| state.may_revoke_lease(Some(&caller), id)).await??;
     }
@@ -328,6 +338,7 @@ pub(super) async fn may_list_leases(server: &ServerState, context: &Context) -> 
     if auth.may_administer(caller.as_ref()).is_ok() {
         return Ok(());
     }
+
     let mut after = None;
     loop {
         let caller = caller.clone();
@@ -352,6 +363,9 @@ pub(super) async fn sweep_tokens(server: &ServerState) {
         if expired.is_empty() {
             continue;
         }
+
+        // Tokens expire by this member's clock, which the state machine must not read. So the
+        // result goes through the journal.
         let command = Command::Auth(state::AuthChange::TokenExpire { digests: expired });
         match server.engine.commit_internal(command).await {
             Ok(_) => {}

@@ -4,6 +4,11 @@
 //! owns the name; every other claim watches for the deletion of its predecessor. Keys and
 //! transactions are those of etcd's `clientv3/concurrency`, so its users contend for the same
 //! names. All requests go through the KV service with the caller's credentials.
+//!
+//! Revisions only grow, so no claim can enter the queue ahead of an existing one: a claim that once
+//! finds no older one stays the owner for as long as its key exists. A claim whose client has left
+//! would block all later ones until its lease expires, which is why a [`Claim`] deletes its key
+//! when it is dropped.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,6 +143,10 @@ impl Session {
             (lookup == OwnerLookup::Read).then(|| op(Request::RequestRange(oldest(&prefix))));
         let put = self.put(key.clone(), value);
         let get = pb::RangeRequest { key: key.clone(), ..pb::RangeRequest::default() };
+
+        // One transaction creates the key or finds it, and then reads the owner. A repeated request
+        // with the same lease thus keeps its place, and a lock that is free takes no second
+        // request.
         let request = pb::TxnRequest {
             compare: vec![created_at(key.clone(), Revision(0))],
             success: [Some(op(Request::RequestPut(put))), owner.clone()]
@@ -146,9 +155,11 @@ impl Session {
                 .collect(),
             failure: [Some(op(Request::RequestRange(get))), owner].into_iter().flatten().collect(),
         };
+
         let txn = self.transact(request).await?;
         let revision = txn.revision;
         let is_new = txn.reply.succeeded;
+
         let found = self.first_read(&txn, 0).await?;
         let owner = self.first_read(&txn, 1).await?;
         let (create_revision, value) = match found {
@@ -157,6 +168,8 @@ impl Session {
             None => return Err(unexpected_reply()),
         };
         let is_owner = owner.is_some_and(|owner| owner.create_revision == create_revision);
+
+        // A key that was only found belongs to an earlier request, which may hold the lock with it.
         Ok(Claim {
             session: self,
             prefix,
@@ -176,6 +189,8 @@ impl Session {
     /// Waits until a key that existed at `revision` is deleted, or the watch is compacted. The
     /// caller must read again in both cases.
     async fn until_deleted(&self, key: Bytes, revision: Revision) -> Result<(), Status> {
+        // The watch begins right after the read, not at the present revision. A deletion between
+        // the two would otherwise be missed, and the caller would wait for ever.
         let mut watch = self.server.engine.watch();
         watch.create(Create {
             range: KeyRange { key, range_end: Bytes::new() },
@@ -192,12 +207,12 @@ impl Session {
     }
 }
 
-/// A position in the queue for a lock or election. Dropping it before [`Claim::keep`] withdraws it.
+/// A place in the queue for a lock or election. Dropping it before [`Claim::keep`] withdraws it.
 pub(super) struct Claim {
     session: Session,
     prefix: Bytes,
     pub(super) key: Bytes,
-    /// Determines the position in the queue.
+    /// Determines the place in the queue.
     pub(super) create_revision: Revision,
     /// The key's value, if the claim already existed.
     pub(super) existing_value: Option<Bytes>,
@@ -217,6 +232,10 @@ impl Claim {
     /// an earlier request created.
     pub(super) async fn wait(&mut self) -> Result<(), Status> {
         self.withdraw_on_drop = true;
+
+        // Each waiter watches only the claim just before its own, so a release wakes one waiter and
+        // not all. That claim may also have been withdrawn while an older one still owns the name,
+        // so the queue is read again after each deletion.
         let mut before = oldest(&self.prefix);
         before.sort_order = pb::range_request::SortOrder::Descend as i32;
         before.max_create_revision = self.create_revision.0 - 1;
@@ -234,6 +253,7 @@ impl Claim {
 
     /// Withdraws the claim and waits for the result.
     pub(super) async fn withdraw(mut self) {
+        // Set first, so that the drop takes over if this future is canceled.
         self.withdraw_on_drop = true;
         let (session, key) = (self.session.clone(), self.key.clone());
         withdraw(session, key, self.create_revision).await;
@@ -251,7 +271,8 @@ impl Drop for Claim {
     }
 }
 
-/// Deletes a claim's key unless it was recreated. On failure the key stays until its lease expires.
+/// Deletes a claim's key unless it was recreated: the same lease makes the same key, so it may by
+/// now be the claim of a later request. On failure the key stays until its lease expires.
 async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
     let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     for _ in 0..WITHDRAW_ATTEMPTS {
@@ -259,7 +280,10 @@ async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
             Err(status) if status.message == "etcdserver: too many requests" => {}
             Err(_) if session.server.engine.stopping() => return,
             Err(status) => {
-                tracing::warn!(%status, "cannot delete an abandoned lock key before its lease expires");
+                tracing::warn!(
+                    %status,
+                    "cannot delete an abandoned lock key before its lease expires"
+                );
                 return;
             }
             Ok(_) => return,

@@ -69,6 +69,9 @@ pub(super) async fn put(
 ) -> Result<Payload, Status> {
     let size = message.len();
     let request: pb::PutRequest = decode(message)?;
+
+    // The order of the checks decides which error a client sees. As in etcd, the quota comes before
+    // the arguments.
     server.check_quota(put_cost(&request)).await?;
     let command = authorize::as_caller_within_size(
         server,
@@ -76,6 +79,7 @@ pub(super) async fn put(
         Command::Put(translate::put(request)?),
         size,
     )?;
+
     let copies = admission::reserve_copies(server, &command).await?;
     let committed = server.commit_for_response(command).await?;
     drop(copies);
@@ -110,6 +114,8 @@ pub(super) async fn txn(
     message: Bytes,
 ) -> Result<Payload, Status> {
     let size = message.len();
+
+    // Checked on the bytes, because it is the decoding that would use up the memory.
     admission::check_operations(server, &message)?;
     let request = decode(message)?;
     transact(server, context, request, size).await?.respond(server).await
@@ -141,6 +147,8 @@ async fn read_only_txn(
     serializable: bool,
 ) -> Result<Executed, Status> {
     let started = Instant::now();
+
+    // The view comes first, so that the permissions are at least as new as its data.
     let view = server.read_view(serializable).await?;
     authorize::may_read_txn(server, context, &txn)?;
 

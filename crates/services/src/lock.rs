@@ -23,6 +23,9 @@ pub(super) async fn lock(
     let mut revision = claim.revision;
     if !claim.is_owner {
         claim.wait().await?;
+
+        // The wait looks only at older claims. This one's lease may have expired meanwhile, and
+        // then a later claim already holds the lock.
         let key = claim.key.clone();
         let own_key = pb::RangeRequest { key, ..pb::RangeRequest::default() };
         let found;
@@ -31,6 +34,7 @@ pub(super) async fn lock(
             return Err(EXPIRED);
         }
     }
+
     let key = claim.key.clone();
     claim.keep();
     Ok(lockpb::LockResponse { header: Some(server.header(revision)), key })

@@ -83,6 +83,7 @@ async fn view_for(
     query: &RangeQuery,
     serializable: bool,
 ) -> Result<Arc<View>, Status> {
+    // The view comes first, so that the permissions are at least as new as its data.
     let view = server.read_view(serializable).await?;
     authorize::may_read(server, context, &query.range)?;
     server.metrics.store.operations.ranges.fetch_add(1, Relaxed);

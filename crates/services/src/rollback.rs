@@ -1,4 +1,8 @@
 //! The Timeline service, which takes a running store back to an earlier state from its archive.
+//!
+//! A call rebuilds the earlier state, sends a preview of the differences and, if it is asked to,
+//! has [`timeline::roll_back`] begin a new timeline with that state. Everything before that last
+//! step leaves the store as it is.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -51,10 +55,15 @@ pub(super) async fn rollback(
              use `meridian restore`",
         ));
     };
+
     let turn = Arc::clone(&rollbacks.turn).try_acquire_owned();
     let turn =
         turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
     server.engine.check_rollback().map_err(status_of)?;
+
+    // The read is linearizable, because a member that lags would wait for too old a revision.
+    // Writes that were acknowledged before this call could then be missing from the archive, and so
+    // be lost for good.
     let archived = server.engine.linearizable_view().await?.revision();
     wait_for_archive(&archiver, archived).await?;
 
@@ -67,6 +76,9 @@ pub(super) async fn rollback(
         runtime: Handle::current(),
         steps,
     };
+
+    // The thread owns the turn. If the call held it, a client that left and called again could
+    // start a second job while the first still has its keys in memory.
     let work = move || job.run(selection, request.carry_out, turn);
     let started = std::thread::Builder::new().name("rollback".to_owned()).spawn(work);
     started.map_err(|error| refused(format!("cannot start a thread: {error}")))?;
@@ -128,11 +140,14 @@ impl Job {
             if !carry_out {
                 return Ok(preview);
             }
+
+            // Sending fails only if the client has left, which `carry_out` notices.
             drop(self.steps.try_send(Ok(preview)));
             self.carry_out(&restored)
         });
 
-        // The client may send its next request as soon as it has this.
+        // The turn is given back first. The client may send its next request as soon as it has the
+        // last step, and that request must not find the turn taken.
         drop(turn);
         drop(self.steps.try_send(last));
     }
@@ -178,6 +193,8 @@ impl Job {
     }
 
     fn carry_out(&self, earlier: &Restored) -> Result<Step, Status> {
+        // This is asked once the earlier state is stored, which can take long. An operator who
+        // interrupts the command until then has changed nothing.
         let is_wanted = || !self.steps.is_closed();
         let done = self.engine.roll_back(&self.bases, &earlier.state, is_wanted);
         let done = done.map_err(status_of)?;

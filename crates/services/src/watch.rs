@@ -1,5 +1,15 @@
 //! The Watch service: connects a gRPC stream to a stream of the engine's watch hub. It survives the
 //! client's half-close, and ends when the client cancels or the engine stops.
+//!
+//! The engine decides which responses there are, and in which order. This module must keep two
+//! things true:
+//!
+//! * **The order stays.** A large response is encoded piece by piece, and nothing else is taken
+//!   from the engine until it is complete. A progress notification that overtook events would tell
+//!   the client that it has seen them.
+//! * **No event is sent from after a permission was revoked.** Apply publishes permissions before
+//!   the view that has the events. So whoever holds events, and only then looks for a change of
+//!   permissions, sees every change that came before them.
 
 use std::sync::Arc;
 
@@ -118,10 +128,13 @@ impl WatchCall {
                 return Ok(response::without_events(header, response));
             };
 
+            // Permissions are looked at after the events were taken. The other way round, a
+            // revocation and a write after it could both be published between the two steps.
             let watch_id = response.watch_id;
             if self.was_revoked(watch_id) {
                 continue;
             }
+
             let allowance = &self.server.engine.readers().allowance;
             if let Some(message) =
                 response::with_shared_events(&header, watch_id, &events, allowance)
@@ -142,6 +155,9 @@ impl WatchCall {
     /// possible only between two messages.
     async fn next_piece(&mut self, sending: Sending) -> Result<Option<Bytes>, Status> {
         let Sending { watch_id, mut reader, messages, remainder } = sending;
+
+        // A message's prefix has announced its length. Once it is begun, the client would take
+        // whatever comes next for its rest, so it is either finished or the whole stream fails.
         let is_between_messages = remainder == Remainder::Messages;
         if is_between_messages && self.was_revoked(watch_id) {
             return Ok(None);
@@ -177,6 +193,8 @@ impl WatchCall {
     /// Takes a response without registering for requests and permission changes, which takes locks
     /// that all streams share.
     fn queued_response(&mut self) -> Option<Response> {
+        // Without this limit, a stream that always has events would never read a request, not even
+        // the one that cancels its busiest watcher.
         if self.burst == MAX_BURST || !self.stream.has_queued() {
             return None;
         }
@@ -188,6 +206,9 @@ impl WatchCall {
     async fn wait_for_response(&mut self) -> Result<Response, Status> {
         self.burst = 0;
         loop {
+            // Each request can queue a response. A client that sends without reading is therefore
+            // not read from, and flow control stops it. The branches that lose are dropped, which
+            // loses nothing, because all three are cancel-safe.
             let has_room = self.stream.has_room();
             tokio::select! {
                 // A watcher without events must also learn that it was revoked.
@@ -196,7 +217,9 @@ impl WatchCall {
                     self.reauthorize();
                 }
                 response = self.stream.next() => return response.ok_or(status::STOPPED),
-                request = next_request(&mut self.requests), if has_room => self.handle_request(request)?,
+                request = next_request(&mut self.requests), if has_room => {
+                    self.handle_request(request)?;
+                }
             }
         }
     }
@@ -218,11 +241,14 @@ impl WatchCall {
 
     fn create(&mut self, create: pb::WatchCreateRequest) {
         let range = KeyRange { key: create.key.clone(), range_end: create.range_end.clone() };
+
+        // A negative revision is left to the engine, which refuses it whoever asks.
         if create.start_revision >= 0
             && let Err(refusal) = self.may_watch(range)
         {
             return self.stream.refuse(reason(refusal));
         }
+
         let filtered = |filter: FilterType| create.filters.contains(&(filter as i32));
         self.stream.create(Create {
             no_put: filtered(FilterType::Noput),
@@ -245,6 +271,7 @@ impl WatchCall {
         if range.key.is_empty() {
             range.key = Bytes::from_static(b"\0");
         }
+
         let caller =
             authorize::stream_identity(&self.server, &auth, &self.permissions.credentials)?;
         auth.may_read(caller.as_ref(), &range)?;
@@ -260,6 +287,9 @@ impl WatchCall {
         if now == std::mem::replace(&mut self.permissions.checked, now) || !auth.is_enabled() {
             return Vec::new();
         }
+
+        // The user is taken at the present auth revision, not from the token. The token may have
+        // expired or predate this change, and neither ends a watcher.
         let caller = match &self.permissions.user {
             Some(name) => {
                 let (name, auth_revision) = (name.clone(), auth.revision());
@@ -267,6 +297,7 @@ impl WatchCall {
             }
             None => authorize::stream_identity(&self.server, &auth, &self.permissions.credentials),
         };
+
         let mut revoked = Vec::new();
         for (id, range) in self.stream.ranges() {
             let checked = caller.as_ref().map_err(|refusal| *refusal);
