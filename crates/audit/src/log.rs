@@ -292,7 +292,8 @@ impl Shared {
     fn next_batch(&self) -> Option<(u64, Vec<u8>)> {
         let mut queue = self.queue.lock();
         self.has_work.wait_while(&mut queue, |queue| queue.lines.is_empty() && !queue.closed);
-        let (mut lines, mut batch) = (1, queue.lines.pop_front()?);
+        let mut lines = 1;
+        let mut batch = queue.lines.pop_front()?;
         while batch.len() < BATCH_BYTES
             && let Some(line) = queue.lines.pop_front()
         {

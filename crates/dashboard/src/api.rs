@@ -98,7 +98,9 @@ impl Dashboard {
     async fn overview(&self, caller: &Caller<'_>, since: u64) -> Result<Value, Status> {
         caller.require_user().await?;
         let engine = &self.services.engine;
-        let (status, view, watches) = (engine.status(), engine.view(), engine.hub().counts());
+        let status = engine.status();
+        let view = engine.view();
+        let watches = engine.hub().counts();
         Ok(json!({
             "keys": view.len(),
             "revision": view.revision().0,

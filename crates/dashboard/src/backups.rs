@@ -21,7 +21,8 @@ pub(super) struct Backups(Mutex<Option<(Instant, Value)>>);
 impl Backups {
     pub(super) async fn describe(&self, caller: &Caller<'_>) -> Result<Value, Status> {
         caller.require_root().await?;
-        let (status, metrics) = (caller.services.engine.status(), &caller.services.metrics);
+        let status = caller.services.engine.status();
+        let metrics = &caller.services.metrics;
         let mut archive = Value::Null;
         if let Some(archiver) = metrics.archive.archiver() {
             archive = self.listing(&archiver).await;
@@ -67,9 +68,11 @@ fn describe_catalog(catalog: &Catalog) -> Value {
     let timelines = catalog.timelines().rev().map(|timeline| {
         let [start, end] = [timeline.start(), timeline.end()]
             .map(|point| json!({ "at": point.time.0, "revision": point.revision.0 }));
-        let (id, checkpoints) = (timeline.id().to_string(), timeline.checkpoints().len());
+        let id = timeline.id().to_string();
+        let checkpoints = timeline.checkpoints().len();
         json!({ "id": id, "start": start, "end": end, "checkpoints": checkpoints })
     });
     let proved = catalog.proof(SystemClock::new().wall()).map(|proof| proof.time.0);
-    json!({ "bytes": catalog.bytes(), "provedAt": proved, "timelines": timelines.collect::<Value>() })
+    let timelines: Value = timelines.collect();
+    json!({ "bytes": catalog.bytes(), "provedAt": proved, "timelines": timelines })
 }

@@ -94,7 +94,8 @@ async fn accept(listener: TcpListener, progress: Arc<Progress>) {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (progress, never) = (Arc::clone(&progress), std::future::pending());
+        let progress = Arc::clone(&progress);
+        let never = std::future::pending();
         connections.spawn(async move {
             serve_connection(&*progress, stream, Peer::default(), false, never).await;
         });

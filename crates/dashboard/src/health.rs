@@ -121,7 +121,8 @@ fn proof(services: &Services, status: &Status) -> Option<Value> {
         return None;
     }
 
-    let (interval, stats) = (archiver.options().proof_interval?, archiver.stats());
+    let interval = archiver.options().proof_interval?;
+    let stats = archiver.stats();
     let age = |time: state::Timestamp| SystemClock::new().wall().0.saturating_sub(time.0);
     let is_overdue =
         stats.proof.is_none_or(|it| Duration::from_millis(age(it.time)) > interval * 2);

@@ -49,7 +49,8 @@ impl EngineJobs {
         written: Option<u64>,
     ) {
         self.follow_checkpoint(metrics, status, written);
-        let (jobs, to_rewrite) = (&metrics.jobs, metrics.encryption.bytes_to_rewrite());
+        let jobs = &metrics.jobs;
+        let to_rewrite = metrics.encryption.bytes_to_rewrite();
         self.compaction.follow(jobs, "compacting", Unit::Revisions, status.compaction_left);
         self.conversion.follow(jobs, "moving values to disk", Unit::Bytes, status.values.to_move);
         self.rotation.follow(jobs, "rewriting data for a new key", Unit::Bytes, to_rewrite);

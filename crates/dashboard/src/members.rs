@@ -71,6 +71,7 @@ async fn ask(dialer: &Dialer, caller: progress::Caller, id: u64, member: &state:
         progress => progress.map_err(|error| error.to_string()),
     };
     let name = if member.name.is_empty() { id.clone() } else { member.name.clone() };
-    let (urls, learner) = (member.client_urls.clone(), member.learner);
+    let urls = member.client_urls.clone();
+    let learner = member.learner;
     Member { id, name, urls, learner, local: false, progress, lag: None }
 }

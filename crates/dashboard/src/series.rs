@@ -51,7 +51,8 @@ impl Series {
         let before = std::mem::replace(&mut self.last, Counters::read(services));
         let now = &self.last;
         let seconds = (now.at - before.at).as_secs_f64();
-        let (reads, writes) = (now.reads.since(&before.reads), now.writes.since(&before.writes));
+        let reads = now.reads.since(&before.reads);
+        let writes = now.writes.since(&before.writes);
         let at = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let sample = json!({
             "at": at,
@@ -65,7 +66,8 @@ impl Series {
             "writeP99": writes.p99(),
             "bytes": status.in_use_bytes,
             "memory": process::memory().map(|(_, resident)| resident),
-            "cpu": now.cpu_seconds.zip(before.cpu_seconds).map(|(now, then)| (now - then) / seconds),
+            "cpu": now.cpu_seconds.zip(before.cpu_seconds)
+                .map(|(now, then)| (now - then) / seconds),
         });
         // The clock may have been set back.
         self.samples.truncate(self.samples.partition_point(|(time, _)| *time < at));

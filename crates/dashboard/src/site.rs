@@ -72,7 +72,8 @@ pub async fn serve_connection(
 }
 
 async fn route(api: &dyn Api, request: Request<Incoming>, peer: &Peer) -> Response<Bytes> {
-    let (path, method) = (request.uri().path(), request.method());
+    let path = request.uri().path();
+    let method = request.method();
     let Some(name) = path.strip_prefix("/api/").map(str::to_owned) else {
         let is_read = matches!(*method, Method::GET | Method::HEAD);
         return match assets::find(path) {

@@ -53,7 +53,8 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
         if self.depth > MAX_DEPTH {
             return Err(Error::custom(format!("messages are nested more than {MAX_DEPTH} deep")));
         }
-        let (mut seen_fields, mut seen_oneofs) = (BTreeSet::new(), BTreeSet::new());
+        let mut seen_fields = BTreeSet::new();
+        let mut seen_oneofs = BTreeSet::new();
         while let Some(key) = map.next_key::<String>()? {
             let matches = |field: &&Field| field.json_name == key || field.name == key;
             let Some(field) = self.message.fields.iter().find(matches) else {
@@ -69,7 +70,8 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
                 && let Some(oneof) = field.oneof
                 && !seen_oneofs.insert(oneof)
             {
-                let (name, oneof) = (&field.name, &self.message.oneofs[oneof]);
+                let name = &field.name;
+                let oneof = &self.message.oneofs[oneof];
                 return Err(Error::custom(format!("{name}: oneof {oneof} is already set")));
             }
         }

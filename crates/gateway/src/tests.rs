@@ -96,7 +96,10 @@ fn responses_omit_default_values() {
         more: true,
         count: 2,
     };
-    let json = r#"{"header":{"cluster_id":"18446744073709551615","revision":"-1"},"kvs":[{"key":"Zm9v"}],"more":true,"count":"2"}"#;
+    let json = concat!(
+        r#"{"header":{"cluster_id":"18446744073709551615","revision":"-1"},"#,
+        r#""kvs":[{"key":"Zm9v"}],"more":true,"count":"2"}"#
+    );
     assert_eq!(written("RangeResponse", &reply), json);
     let alarms = pb::AlarmResponse {
         header: None,
@@ -184,12 +187,20 @@ fn json() -> impl Strategy<Value = String> {
 proptest! {
     /// Any input gives a result whose size is proportional to the input's.
     #[test]
-    fn no_body_makes_it_panic(text in json(), size in 1_usize..9, index in 0..SCHEMA.messages.len()) {
+    fn no_body_makes_it_panic(
+        text in json(),
+        size in 1_usize..9,
+        index in 0..SCHEMA.messages.len(),
+    ) {
         check(text.as_bytes(), size, index);
     }
 
     #[test]
-    fn no_bytes_make_it_panic(text: Vec<u8>, size in 1_usize..9, index in 0..SCHEMA.messages.len()) {
+    fn no_bytes_make_it_panic(
+        text: Vec<u8>,
+        size in 1_usize..9,
+        index in 0..SCHEMA.messages.len(),
+    ) {
         check(&text, size, index);
         let mut json = String::new();
         if encode::encode(&SCHEMA, index, &text, &mut json).is_ok() {

@@ -79,7 +79,8 @@ pub(super) fn accept(
         headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("Bearer"));
     }
     let upgrade = hyper::upgrade::on(&mut request);
-    let (gateway, path) = (gateway.clone(), path.to_owned());
+    let gateway = gateway.clone();
+    let path = path.to_owned();
     let headers = forwarded_headers(request.headers());
     let other = async move {
         match upgrade.await {

@@ -21,7 +21,8 @@ impl EncryptionStatus {
             tracing::warn!(error, "encryption keys need attention");
         }
         if (&status.write_key, &status.phase) != (&before.write_key, &before.phase) {
-            let (write_key, rotation) = (&status.write_key, phase(&status.phase));
+            let write_key = &status.write_key;
+            let rotation = phase(&status.phase);
             tracing::info!(write_key, rotation, "encryption status");
         }
         status != before

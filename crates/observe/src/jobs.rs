@@ -98,7 +98,8 @@ impl Jobs {
     /// Adds a running job. The caller limits their number.
     #[must_use]
     pub fn start(&self, name: &'static str, unit: Unit) -> Job {
-        let (estimate, started) = (Estimate::default(), Instant::now());
+        let estimate = Estimate::default();
+        let started = Instant::now();
         let status = JobStatus { name, unit, estimate, started, ended: None, finished: false };
         let status = Arc::new(Mutex::new(status));
         let has_ended = |job: &Arc<Mutex<JobStatus>>| job.lock().ended.is_some();

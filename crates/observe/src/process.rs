@@ -73,7 +73,8 @@ pub fn descriptor_limit() -> Option<u64> {
 fn network() -> Option<(u64, u64)> {
     let counts = fs::read_to_string("/proc/self/net/netstat").ok()?;
     let mut lines = counts.lines().filter_map(|line| line.strip_prefix("IpExt:"));
-    let (names, values) = (lines.next()?, lines.next()?);
+    let names = lines.next()?;
+    let values = lines.next()?;
     let value = |wanted: &str| {
         let index = names.split_whitespace().position(|name| name == wanted)?;
         values.split_whitespace().nth(index)?.parse().ok()

@@ -26,7 +26,8 @@ use observe::peers::{ActiveConnection, Peer, PeerMetrics};
 /// wrong.
 const NOT_A_MEMBER: Status = Status::fixed(
     Code::FailedPrecondition,
-    "the caller is not a member of this cluster: check the peer URLs, --initial-cluster-token and --journal of both",
+    "the caller is not a member of this cluster: check the peer URLs, --initial-cluster-token and \
+     --journal of both",
 );
 /// Refused callers retry many times a second.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -170,7 +171,9 @@ impl PeerService {
         drop(logged);
 
         let reason = if cluster == self.cluster {
-            "the caller is not a member, or was removed, or belongs to another store with this token".to_owned()
+            "the caller is not a member, or was removed, or belongs to another store with this \
+             token"
+                .to_owned()
         } else {
             format!(
                 "this is a member of cluster {:x}, and the caller belongs to cluster {cluster:x}: \
@@ -178,7 +181,11 @@ impl PeerService {
                 self.cluster
             )
         };
-        tracing::warn!(reason, caller = %format_args!("{:x}", member.0), "refused a peer connection");
+        tracing::warn!(
+            reason,
+            caller = %format_args!("{:x}", member.0),
+            "refused a peer connection"
+        );
     }
 }
 

@@ -90,7 +90,9 @@ impl Credentials {
         let own = sources::client_identity(&self.tls)?;
         let loaded = self.loaded.lock();
         let identity = own.as_ref().unwrap_or(&loaded.identity);
-        let (tls, sources, provider) = (&self.tls, &self.sources, &self.provider);
+        let tls = &self.tls;
+        let sources = &self.sources;
+        let provider = &self.provider;
         let builder = configuration::ConfigBuilder { tls, sources, provider, identity };
         if tls.trusted_ca_file.is_some() || tls.self_signed.is_some() {
             return Ok(builder.client_config(&loaded.authorities)?);
@@ -128,7 +130,9 @@ impl Credentials {
         }
         loaded.read = read;
         if changed {
-            let (tls, sources, provider) = (&self.tls, &self.sources, &self.provider);
+            let tls = &self.tls;
+            let sources = &self.sources;
+            let provider = &self.provider;
             let builder =
                 configuration::ConfigBuilder { tls, sources, provider, identity: &loaded.identity };
             match builder.server_config(&loaded.authorities, &loaded.revoked) {

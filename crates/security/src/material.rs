@@ -24,7 +24,8 @@ pub(super) struct Identity {
 impl Identity {
     /// Logs the certificate, and warns if clients are likely to reject it.
     pub(super) fn log(&self, source: &Source, what: &str) {
-        let (from, to) = (format_time(self.not_before), format_time(self.not_after));
+        let from = format_time(self.not_before);
+        let to = format_time(self.not_after);
         tracing::info!(file = %source, subject = self.subject, not_after = to, "{what}");
         let now = self::now();
         if now > self.not_after {
@@ -35,8 +36,12 @@ impl Identity {
                  not valid yet: clients will refuse it");
         }
         if let Some(weakness) = &self.weakness {
-            tracing::warn!(file = %source, key = weakness, "the server's key is of a legacy type that some clients \
-                 refuse: renew it with RSA of 2048 bits or more, or P-256");
+            tracing::warn!(
+                file = %source,
+                key = weakness,
+                "the server's key is of a legacy type that some clients refuse: renew it with RSA \
+                 of 2048 bits or more, or P-256"
+            );
         }
     }
 }

@@ -64,8 +64,10 @@ pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, String> {
         Side::Clients => ("--client-cert-file", "--client-key-file"),
         Side::Peers { .. } => ("--peer-client-cert-file", "--peer-client-key-file"),
     };
-    let (cert, key) = (Source::new(cert_flag, cert), Source::new(key_flag, key));
-    let (cert_pem, key_pem) = (cert.read()?, key.read()?);
+    let cert = Source::new(cert_flag, cert);
+    let key = Source::new(key_flag, key);
+    let cert_pem = cert.read()?;
+    let key_pem = key.read()?;
     material::identity((&cert, &cert_pem), (&key, &key_pem)).map(Some)
 }
 
@@ -98,7 +100,8 @@ impl Sources {
                         "--trusted-ca-file",
                     ),
                     Side::Peers { .. } => (
-                        "--peer-client-cert-auth without --peer-trusted-ca-file, the system's CAs in",
+                        "--peer-client-cert-auth without --peer-trusted-ca-file, the system's CAs \
+                         in",
                         "--peer-trusted-ca-file",
                     ),
                 };

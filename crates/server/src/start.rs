@@ -149,7 +149,8 @@ async fn load_keys<'a>(
     }
     lobby.waits_for(WaitsFor::Keys);
     let path = config.flags.encryption_config.clone();
-    let loaded = unblock(move || keys::load(path.as_deref())).await;
+    let loaded =
+        unblock(move || keys::load(path.as_deref()).map_err(|error| error.to_string())).await;
     Ok(keys.insert(loaded.map_err(|error| error.to_string()).flatten().map_err(StartError)?))
 }
 

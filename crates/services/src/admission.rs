@@ -27,8 +27,8 @@ const ALWAYS_ADMITTED: u64 = 4 << 20;
 
 const TOO_MANY_DELETIONS: Status = Status::fixed(
     Code::ResourceExhausted,
-    "meridian: deleting so many keys at once needs more memory than --memory-limit leaves; delete a \
-     part of the range and compact, or raise the limit",
+    "meridian: deleting so many keys at once needs more memory than --memory-limit leaves; delete \
+     a part of the range and compact, or raise the limit",
 );
 
 /// Checks that an encoded `TxnRequest` fits into memory once it is decoded. An operation may take
@@ -41,7 +41,8 @@ pub(super) fn check_operations(server: &ServerState, request: &[u8]) -> Result<(
         return Ok(());
     }
     let text = format!(
-        "meridian: --memory-limit allows {most} operations and conditions in one transaction; split it, or raise the limit"
+        "meridian: --memory-limit allows {most} operations and conditions in one transaction; \
+         split it, or raise the limit"
     );
     Err(Status::new(Code::ResourceExhausted, text))
 }

@@ -186,7 +186,8 @@ async fn check_password(
     if user.has_no_password() {
         return Err(Refusal::NoPasswordUser.into());
     }
-    let (passwords, hash) = (&server.authentication.passwords, user.password().0.clone());
+    let passwords = &server.authentication.passwords;
+    let hash = user.password().0.clone();
     let caller = context.peer.address.map(|address| address.ip());
     if passwords.check(caller, password.clone(), hash).await? {
         return Ok(());

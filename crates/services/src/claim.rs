@@ -77,7 +77,8 @@ impl Session {
 
     /// A session for requests that create no claim.
     pub(super) fn without_lease(server: &Arc<ServerState>, context: Context) -> Self {
-        let (server, context) = (Arc::clone(server), Arc::new(context));
+        let server = Arc::clone(server);
+        let context = Arc::new(context);
         Self { server, context, lease: LeaseId::NONE }
     }
 
@@ -255,7 +256,8 @@ impl Claim {
     pub(super) async fn withdraw(mut self) {
         // Set first, so that the drop takes over if this future is canceled.
         self.withdraw_on_drop = true;
-        let (session, key) = (self.session.clone(), self.key.clone());
+        let session = self.session.clone();
+        let key = self.key.clone();
         withdraw(session, key, self.create_revision).await;
         self.withdraw_on_drop = false;
     }
@@ -265,7 +267,8 @@ impl Drop for Claim {
     fn drop(&mut self) {
         let runtime = tokio::runtime::Handle::try_current();
         if let (true, Ok(runtime)) = (self.withdraw_on_drop, runtime) {
-            let (session, key) = (self.session.clone(), std::mem::take(&mut self.key));
+            let session = self.session.clone();
+            let key = std::mem::take(&mut self.key);
             runtime.spawn(withdraw(session, key, self.create_revision));
         }
     }

@@ -68,7 +68,9 @@ fn parse_semver(text: &str) -> Option<ClusterVersion> {
     let (text, build) = text.split_once('+').unwrap_or((text, ""));
     let (text, pre) = text.split_once('-').unwrap_or((text, ""));
     let mut server = text.splitn(3, '.').map(number);
-    let (major, minor, _) = (server.next()??, server.next()??, server.next()??);
+    let major = server.next()??;
+    let minor = server.next()??;
+    let _ = server.next()??;
     let is_valid_suffix = |names: &str| {
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-';
         names.is_empty() || names.split('.').all(|name| !name.is_empty() && name.chars().all(plain))

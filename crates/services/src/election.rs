@@ -34,7 +34,8 @@ pub(super) async fn campaign(
     let mut claim =
         session.claim(prefix(&request.name), request.value.clone(), OwnerLookup::Skip).await?;
     if claim.existing_value.as_ref().is_some_and(|found| *found != request.value) {
-        let (key, create_revision) = (claim.key.clone(), claim.create_revision);
+        let key = claim.key.clone();
+        let create_revision = claim.create_revision;
         if let Err(status) =
             update_value(claim.session(), key, create_revision, request.value).await
         {
@@ -44,7 +45,9 @@ pub(super) async fn campaign(
     }
     claim.wait().await?;
     let header = Some(server.header(claim.revision));
-    let (name, key, rev) = (request.name, claim.key.clone(), claim.create_revision.0);
+    let name = request.name;
+    let key = claim.key.clone();
+    let rev = claim.create_revision.0;
     claim.keep();
     let leader = Some(electionpb::LeaderKey { name, key, rev, lease: lease.0 });
     Ok(electionpb::CampaignResponse { header, leader })
@@ -212,7 +215,8 @@ impl Observer {
         for event in response.events {
             match (event.kind, target) {
                 (EventKind::Put, WatchTarget::Claims) => {
-                    let (key, revision) = (event.kv.key.clone(), event.kv.mod_revision);
+                    let key = event.kv.key.clone();
+                    let revision = event.kv.mod_revision;
                     self.ready.push_back(leader_response(&self.server, revision, event.kv));
                     self.watch_leader(key, revision);
                     return Ok(());

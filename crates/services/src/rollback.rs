@@ -51,8 +51,8 @@ pub(super) async fn rollback(
     let selection = selection(&request)?;
     let (Some(rollbacks), Some(archiver)) = (rollbacks, server.metrics.archive.archiver()) else {
         return Err(refused(
-            "this member has no --archive, which is where earlier states are kept; with a snapshot, \
-             use `meridian restore`",
+            "this member has no --archive, which is where earlier states are kept; with a \
+             snapshot, use `meridian restore`",
         ));
     };
 
@@ -117,8 +117,9 @@ async fn wait_for_archive(archiver: &Archiver, revision: Revision) -> Result<(),
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(refused(format!("the archive cannot be read: {error}"))),
         Err(_) => Err(refused(format!(
-            "the archive does not have the present revision {revision} yet, so a rollback could not be \
-             undone; look at the leader's log, and try again when its meridian_archive_lag_seconds is 0"
+            "the archive does not have the present revision {revision} yet, so a rollback could \
+             not be undone; look at the leader's log, and try again when its \
+             meridian_archive_lag_seconds is 0"
         ))),
     }
 }

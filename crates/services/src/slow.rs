@@ -59,7 +59,8 @@ pub(super) fn log_slow_request(
 
 /// Returns `None` for other methods and for invalid requests.
 fn request_stats(method: Method, message: &Bytes, response: &Bytes) -> Option<RequestStats> {
-    let (message, size) = (message.clone(), message.len() as i64);
+    let size = message.len() as i64;
+    let message = message.clone();
     let stats = |count, content| Some(RequestStats { count, size, content });
     match method {
         Method::Range => {

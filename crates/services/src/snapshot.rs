@@ -43,8 +43,8 @@ const SLOW_AFTER: Duration = Duration::from_secs(30);
 
 const TOO_SLOW: Status = Status::fixed(
     Code::ResourceExhausted,
-    "meridian: the snapshot was read too slowly, and kept old data from being freed; read it faster, \
-     or raise --memory-limit",
+    "meridian: the snapshot was read too slowly, and kept old data from being freed; read it \
+     faster, or raise --memory-limit",
 );
 
 /// Limits the number of concurrent snapshots.
@@ -68,7 +68,8 @@ pub(super) async fn snapshot(
     let (messages, receiver) = mpsc::channel(QUEUED_MESSAGES);
     let stream = unless_too_slow(server, &checkpoint, receiver);
     let member = exported_member(cluster::local_member(server));
-    let (metrics, runtime) = (Arc::clone(&server.metrics), Handle::current());
+    let metrics = Arc::clone(&server.metrics);
+    let runtime = Handle::current();
     let job = Job { checkpoint, member, messages, metrics, runtime, started, _permit: permit };
     let spawned = thread::Builder::new().name("snapshot".to_owned()).spawn(|| job.run());
     spawned.map_err(|error| failed(&error))?;
@@ -167,7 +168,8 @@ fn send(
     metrics: &Arc<Metrics>,
     started: Instant,
 ) -> io::Result<()> {
-    let (total, size) = (export.bytes(), human_size(export.bytes()));
+    let total = export.bytes();
+    let size = human_size(export.bytes());
     let version = export.version().to_string();
     tracing::info!(
         "total-bytes" = total,
@@ -231,7 +233,8 @@ struct BlobWriter {
 
 impl BlobWriter {
     fn new(total: u64, version: String, messages: Sender, metrics: &Arc<Metrics>) -> Self {
-        let (checksum, message) = (Context::new(&SHA256), BytesMut::new());
+        let checksum = Context::new(&SHA256);
+        let message = BytesMut::new();
         let mut blobs = Self {
             messages,
             throttle: Throttle::new(Arc::clone(metrics)),

@@ -292,7 +292,8 @@ impl WatchCall {
         // expired or predate this change, and neither ends a watcher.
         let caller = match &self.permissions.user {
             Some(name) => {
-                let (name, auth_revision) = (name.clone(), auth.revision());
+                let name = name.clone();
+                let auth_revision = auth.revision();
                 Ok(Some(Identity::User { name, auth_revision }))
             }
             None => authorize::stream_identity(&self.server, &auth, &self.permissions.credentials),

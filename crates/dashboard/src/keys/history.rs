@@ -14,7 +14,8 @@ const WINDOW: i64 = 5000;
 /// The versions of `key` up to `revision`; none if the key does not exist there.
 pub(super) fn of_key(view: &View, key: &[u8], revision: Revision) -> Result<Value, Refusal> {
     let compacted = view.compact_revision();
-    let (mut changes, mut newer) = (Vec::new(), None);
+    let mut changes = Vec::new();
+    let mut newer = None;
     let mut older = view.get_at(key, revision)?;
     // The next page must begin at a revision where the key exists.
     while let Some(kv) =
@@ -40,11 +41,13 @@ pub(super) fn of_range(
     range: &KeyRange,
     revision: Revision,
 ) -> Result<Value, Refusal> {
-    let (last, compacted) = (view.resolve(revision)?, view.compact_revision());
+    let last = view.resolve(revision)?;
+    let compacted = view.compact_revision();
     let oldest = compacted.max(Revision::FIRST);
     let first = Revision(last.0 - WINDOW).max(oldest);
     let events = view.events(first)?.take_while(|kv| kv.mod_revision <= last);
-    let (mut page, mut next) = (VecDeque::new(), first.0 - 1);
+    let mut page = VecDeque::new();
+    let mut next = first.0 - 1;
     for kv in events.filter(|kv| range.contains(kv.key)) {
         page.push_front(kv);
         if page.len() > PAGE

@@ -52,7 +52,8 @@ impl<'a> Listing<'a> {
         revision: Revision,
         start: Bytes,
     ) -> Result<Self, Refusal> {
-        let (revision, next) = (view.resolve(revision)?, start.max(range.key.clone()));
+        let revision = view.resolve(revision)?;
+        let next = start.max(range.key.clone());
         Ok(Self { view, range, revision, next, entries: Vec::new(), began: Instant::now() })
     }
 
@@ -124,7 +125,8 @@ impl<'a> Listing<'a> {
     fn read(&self, limit: usize) -> Result<Option<RangePage>, Refusal> {
         let Some(range) = self.rest() else { return Ok(None) };
         let limit = if self.revision < self.view.revision() { PAST_BATCH } else { limit };
-        let (revision, limit) = (self.revision, limit as i64);
+        let revision = self.revision;
+        let limit = limit as i64;
         let query = RangeQuery { range, revision, limit, ..RangeQuery::default() };
         Ok(Some(self.view.range(&query)?).filter(|page| !page.is_empty()))
     }

@@ -81,7 +81,8 @@ impl KeyBrowser {
     ) -> Result<Value, Status> {
         let range = KeyRange::point(call.key("key"));
         let view = caller.view(&range).await?;
-        let (key, revision) = (range.key.clone(), view.resolve(call.revision())?);
+        let key = range.key.clone();
+        let revision = view.resolve(call.revision())?;
         let read = move || {
             let value = view.get_at(&key, revision)?.ok_or(Refusal::KeyNotFound)?.value;
             let value =

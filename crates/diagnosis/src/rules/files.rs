@@ -57,7 +57,8 @@ pub fn check_certificate(file: &Certificate, owner: &str, now: i64, out: &mut Fi
         let problem = format!("{path} is not valid before {}.", tls::format_time(not_before));
         return out.add(Critical, "certificate", problem, "Check the clock with `timedatectl`.");
     }
-    let (left, lifetime) = (not_after - now, not_after - not_before);
+    let left = not_after - now;
+    let lifetime = not_after - not_before;
     if left < (30 * DAY).min(lifetime / 5) {
         let span = period(left.unsigned_abs());
         let when =

@@ -58,7 +58,9 @@ impl Growth {
     }
 
     fn describe(&self, noun: &str, show: fn(u64) -> String) -> String {
-        let (from, to, span) = (show(self.from), show(self.to), period(self.seconds));
+        let from = show(self.from);
+        let to = show(self.to);
+        let span = period(self.seconds);
         format!("Its {noun} grew steadily from {from} to {to} in {span}.")
     }
 }

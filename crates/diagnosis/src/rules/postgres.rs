@@ -78,12 +78,14 @@ fn check_durability(found: &Inspection, out: &mut Findings) {
 }
 
 fn check_standbys(catalog: &Catalog, requires_standby: bool, out: &mut Findings) {
-    let (names, role) = (catalog.standby_names.trim(), &catalog.role);
+    let names = catalog.standby_names.trim();
+    let role = &catalog.role;
     if names.is_empty() {
         return;
     }
     let connected = catalog.synchronous_standbys.unwrap_or(catalog.standbys);
-    let (required, waiting) = (required_standbys(names), catalog.waiting_commits);
+    let required = required_standbys(names);
+    let waiting = catalog.waiting_commits;
     if connected < required || waiting > 0 {
         out.add(
             Critical,
@@ -114,7 +116,8 @@ fn required_standbys(names: &str) -> i64 {
 }
 
 fn check_role(catalog: &Catalog, out: &mut Findings) {
-    let (role, free) = (&catalog.role, catalog.free_connections.max(0));
+    let role = &catalog.role;
+    let free = catalog.free_connections.max(0);
     let run = |statements: Vec<String>| format!("Run `{}`.", statements.join("; "));
     if !catalog.missing_grants.is_empty() {
         let grants = catalog.missing_grants.iter().map(|grant| format!("GRANT {grant} TO {role}"));
@@ -143,7 +146,8 @@ fn check_role(catalog: &Catalog, out: &mut Findings) {
 }
 
 fn check_vacuum(catalog: &Catalog, out: &mut Findings) {
-    let (age, dead) = (catalog.transaction_age, catalog.dead_rows);
+    let age = catalog.transaction_age;
+    let dead = catalog.dead_rows;
     if age > OLD_TRANSACTION_AGE {
         let left = ((1 << 31) - age) / 1_000_000;
         out.add(

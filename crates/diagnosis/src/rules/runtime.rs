@@ -28,7 +28,8 @@ pub(super) fn check_member(runtime: &Runtime, journal: &Journal, out: &mut Findi
             out.add(Critical, "writes", problem, refused.remedy());
         }
     }
-    let (open, max) = (gauges.open_files, gauges.max_files);
+    let open = gauges.open_files;
+    let max = gauges.max_files;
     if max > 0.0 && open > 0.8 * max {
         let remedy = "Find the client with `ss -tn`, or raise LimitNOFILE in the systemd unit.";
         out.add(
@@ -91,7 +92,8 @@ fn check_appends(gauges: &Gauges, journal: &Journal, out: &mut Findings) {
 }
 
 fn check_archive(gauges: &Gauges, out: &mut Findings) {
-    let (lag, failures) = (gauges.archive_lag_seconds, gauges.archive_failures);
+    let lag = gauges.archive_lag_seconds;
+    let failures = gauges.archive_failures;
     if lag > if failures > 0.0 { 10.0 } else { 60.0 } {
         out.add(
             if lag > 3600.0 { Critical } else { Warning },

@@ -54,7 +54,8 @@ impl CallTotals {
     /// The upper bound of the bucket with the 99th percentile. As in Prometheus, it is at most the
     /// highest finite bound.
     pub fn p99(&self) -> Option<f64> {
-        let (mut missing, mut found) = ((self.calls() * 99).div_ceil(100), None);
+        let mut missing = (self.calls() * 99).div_ceil(100);
+        let mut found = None;
         for (bound, calls) in &self.buckets {
             if missing > 0 && bound.is_finite() {
                 (missing, found) = (missing.saturating_sub(*calls), Some(*bound));

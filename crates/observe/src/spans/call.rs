@@ -73,7 +73,8 @@ impl Finished {
 impl CallSpan {
     pub(super) fn begin(spans: Arc<Spans>, name: MethodName, origin: Origin) -> Self {
         let stages = Mutex::new(Stages { done: Vec::with_capacity(8), last: Duration::ZERO });
-        let (began, clock) = (SystemTime::now(), Instant::now());
+        let began = SystemTime::now();
+        let clock = Instant::now();
         Self { spans, name, origin, began, clock, stages }
     }
 
@@ -85,7 +86,8 @@ impl CallSpan {
 
     /// Ends the stage `before` at `began`, and the stage `name` now.
     pub fn steps_around(&self, before: &'static str, began: Instant, name: &'static str) {
-        let (then, now) = (began.saturating_duration_since(self.clock), self.clock.elapsed());
+        let then = began.saturating_duration_since(self.clock);
+        let now = self.clock.elapsed();
         let mut stages = self.stages.lock();
         stages.step(before, then);
         stages.step(name, now);
@@ -121,7 +123,8 @@ impl CallSpan {
 
 impl Stages {
     fn step(&mut self, name: &'static str, to: Duration) {
-        let (from, to) = (self.last, to.max(self.last));
+        let from = self.last;
+        let to = to.max(self.last);
         self.last = to;
         if self.done.len() < MAX_STAGES {
             self.done.push(Stage { name, from, to });

@@ -19,7 +19,8 @@ impl TraceParent {
     fn parse(text: &str) -> Option<Self> {
         let mut parts = text.trim().split('-');
         let [version] = bytes(parts.next()?)?;
-        let (trace, span) = (bytes(parts.next()?)?, bytes(parts.next()?)?);
+        let trace = bytes(parts.next()?)?;
+        let span = bytes(parts.next()?)?;
         let [flags] = bytes(parts.next()?)?;
         // Only later versions may have more fields. Version 255 is invalid.
         let too_much = version == 0 && parts.next().is_some();

@@ -49,7 +49,8 @@ impl Usage {
         if cache.expires.is_some_and(|expires| Instant::now() < expires) {
             return previous;
         }
-        let (engine, clients) = (engine.clone(), Arc::clone(&self.clients));
+        let engine = engine.clone();
+        let clients = Arc::clone(&self.clients);
         // A separate task fills the cache even if the caller disconnects.
         let refresh = tokio::spawn(async move {
             cache.refresh(&engine, &clients).await;
@@ -70,7 +71,9 @@ impl Usage {
 impl Cache {
     async fn refresh(&mut self, engine: &Engine, clients: &Arc<Clients>) {
         let lease_time = forget_ended_leases(engine, clients).await;
-        let (view, clients, previous) = (engine.view(), clients.clone(), self.report.clone());
+        let view = engine.view();
+        let clients = clients.clone();
+        let previous = self.report.clone();
         let scan = tokio::task::spawn_blocking(move || {
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
             timed(|| previous.next(now, prefixes::largest(&view), clients.collect()))

@@ -49,7 +49,9 @@ pub fn breakdown(view: &View, prefix: &[u8]) -> Breakdown {
     let all = ranks(view, prefix);
     let mut result = Breakdown::default();
     let mut gaps = Vec::new();
-    let (mut next, mut covered, mut steps) = (all.start, all.start, 0);
+    let mut next = all.start;
+    let mut covered = all.start;
+    let mut steps = 0;
     while next < all.end
         && let Some(record) = view.nth(next)
     {

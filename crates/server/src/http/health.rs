@@ -122,7 +122,8 @@ pub(super) async fn run(services: &Services, checks: Checks, query: &Query<'_>) 
 
 /// Describes the cluster's feature level and the member that limits it.
 fn level(services: &Services, status: &engine::Status) -> String {
-    let (now, own) = (status.cluster.level(), services.engine.cluster().level());
+    let now = status.cluster.level();
+    let own = services.engine.cluster().level();
     let held = engine::replication::held_back(&status.cluster, state::Level::NEWEST);
     let held = held.map_or_else(String::new, |by| format!(", held back by {by}"));
     format!("{now}; this member supports up to {own}{held}")

@@ -31,8 +31,8 @@ pub(crate) use starting::{StartingPages, WaitsFor};
 /// The gateway's OpenAPI document, which etcd does not serve.
 const OPENAPI: &str = "/v3/openapi.json";
 /// etcd's error for a gateway request whose client certificate would authenticate it on gRPC.
-const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored \
-                           and not used as expected";
+const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be \
+                                   ignored and not used as expected";
 const JSON: &str = "application/json";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
@@ -159,8 +159,11 @@ impl Pages {
         let limit = process::descriptor_limit().unwrap_or_default();
         let leads = status.leader == status.member;
         let state = if leads { "StateLeader" } else { "StateFollower" };
-        let (member, leader) = (status.member.0, status.leader.0);
-        let (term, durable, applied) = (status.epoch.0, status.durable.0, status.applied.0);
+        let member = status.member.0;
+        let leader = status.leader.0;
+        let term = status.epoch.0;
+        let durable = status.durable.0;
+        let applied = status.applied.0;
         // Only a leader reports progress, and only its own.
         let progress = format!(
             ",\"progress\":{{\"{member:x}\":{{\"match\":{durable},\"next\":{},\

@@ -118,7 +118,8 @@ impl Kms for Plugin {
     fn decrypt(&self, key_id: &str, wrapped: &[u8]) -> Result<Vec<u8>, KmsError> {
         let EncryptResponse { ciphertext, annotations, .. } = EncryptResponse::decode(wrapped)
             .map_err(|error| KmsError(format!("the stored data key is damaged: {error}")))?;
-        let (key_id, uid) = (key_id.to_owned(), request_id());
+        let key_id = key_id.to_owned();
+        let uid = request_id();
         let request = DecryptRequest { ciphertext, uid, key_id, annotations };
         self.call("Decrypt", &request, IfAbsent::Wait)
             .map(|DecryptResponse { plaintext }| plaintext)

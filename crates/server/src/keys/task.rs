@@ -39,7 +39,8 @@ impl RotationTask {
 
     /// Runs until it is dropped.
     pub async fn run(mut self) {
-        let (mut next_step, mut changed_at) = (Instant::now(), Instant::now());
+        let mut next_step = Instant::now();
+        let mut changed_at = Instant::now();
         loop {
             if self.reload().await || Instant::now() >= next_step {
                 let mut status = self.rotation.step().await;

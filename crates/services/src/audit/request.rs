@@ -181,7 +181,8 @@ fn admin_details(method: M, message: &Bytes) -> Option<Value> {
         }
         M::Alarm => {
             let request: pb::AlarmRequest = parse(message)?;
-            let (action, alarm) = (request.action().as_str_name(), request.alarm().as_str_name());
+            let action = request.action().as_str_name();
+            let alarm = request.alarm().as_str_name();
             json!({ "action": action, "alarm": alarm, "member": hex(request.member_id) })
         }
         M::Downgrade => {

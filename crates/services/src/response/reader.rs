@@ -78,7 +78,8 @@ impl From<Failure> for Status {
             // etcd's clients resume a watch after this code.
             Failure::ViewLost => Self::fixed(
                 Code::Unavailable,
-                "meridian: the response was read too slowly, and its revision has been compacted meanwhile",
+                "meridian: the response was read too slowly, and its revision has been compacted \
+                 meanwhile",
             ),
             Failure::Interrupted => {
                 Self::fixed(Code::Internal, "meridian: internal error: the read task failed")

@@ -171,7 +171,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn transactions(lengths in lengths(), limit in 0..40i64, memory in allowance(), work in 1..3000usize) {
+    fn transactions(
+        lengths in lengths(),
+        limit in 0..40i64,
+        memory in allowance(),
+        work in 1..3000usize,
+    ) {
         let mut state = state_of(&lengths);
         let some = KeyRange { key: "0002".into(), range_end: "0020".into() };
         let inner = vec![
@@ -186,12 +191,14 @@ proptest! {
             Op::Put(put(9999, 0)),
             Op::Range(RangeQuery { count_only: true, ..everything(0) }),
         ];
-        let Reply::Txn(reply) = apply(&mut state, Command::Txn(Txn { success, ..Txn::default() })) else {
+        let txn = Txn { success, ..Txn::default() };
+        let Reply::Txn(reply) = apply(&mut state, Command::Txn(txn)) else {
             panic!("a transaction has such a reply");
         };
 
         let view = state.view();
-        let Response::ResponseTxn(expected) = by_prost(HEADER, OpReply::Txn(reply.clone()), &view) else {
+        let expected = by_prost(HEADER, OpReply::Txn(reply.clone()), &view);
+        let Response::ResponseTxn(expected) = expected else {
             panic!("a transaction has such a response");
         };
         let left = memory.left();
@@ -208,24 +215,37 @@ proptest! {
     }
 
     #[test]
-    fn range_streams(lengths in lengths(), limit in 0..40i64, memory in allowance(), work in 1..3000usize) {
+    fn range_streams(
+        lengths in lengths(),
+        limit in 0..40i64,
+        memory in allowance(),
+        work in 1..3000usize,
+    ) {
         let view = state_of(&lengths).view();
         let selection = Selection::range(everything(limit), view.revision());
         let chunks = RangeChunks::new(HEADER, selection.clone(), 1000, &memory);
         let chunks: Vec<pb::RangeStreamResponse> = decoded(&messages_of(chunks, &view, work).0);
 
-        let mut chunks: Vec<_> = chunks.into_iter().map(|chunk| chunk.range_response.unwrap()).collect();
+        let mut chunks: Vec<_> =
+            chunks.into_iter().map(|chunk| chunk.range_response.unwrap()).collect();
         let kvs = chunks.iter_mut().flat_map(|chunk| std::mem::take(&mut chunk.kvs)).collect();
         let merged = pb::RangeResponse { kvs, ..chunks.pop().unwrap() };
-        prop_assert_eq!(merged, pb::RangeResponse { header: Some(HEADER), ..range_by_prost(selection, &view) });
+        let whole = range_by_prost(selection, &view);
+        prop_assert_eq!(merged, pb::RangeResponse { header: Some(HEADER), ..whole });
         prop_assert!(chunks.iter().all(|earlier| *earlier == pb::RangeResponse::default()));
     }
 
     #[test]
-    fn watch_responses(lengths in lengths(), prev_kv in any::<bool>(), memory in allowance(), work in 1..3000usize) {
+    fn watch_responses(
+        lengths in lengths(),
+        prev_kv in any::<bool>(),
+        memory in allowance(),
+        work in 1..3000usize,
+    ) {
         let mut state = state_of(&lengths);
         apply(&mut state, Command::Put(put(0, 50_000)));
-        apply(&mut state, Command::DeleteRange(DeleteRange { range: KeyRange::everything(), prev_kv: false }));
+        let delete = DeleteRange { range: KeyRange::everything(), prev_kv: false };
+        apply(&mut state, Command::DeleteRange(delete));
         let events = events_of(&state, Create { prev_kv, ..Create::default() }, usize::MAX);
 
         let wire_event = |event: engine::watch::Event| mvccpb::Event {
