@@ -274,3 +274,59 @@ impl Responses {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::future::ready;
+
+    use hyper::service::service_fn;
+
+    use super::*;
+    use crate::grpc::frame;
+
+    /// Calls a server that answers with this HTTP status, body and trailers.
+    async fn call(http: u16, body: Bytes, status: Option<Status>) -> Result<String, Error> {
+        let respond = service_fn(move |_| {
+            let trailers = status.as_ref().map(|status| Ok(status.trailers()));
+            let body = Full::new(body.clone()).with_trailers(ready(trailers));
+            ready(Ok::<_, Infallible>(http::Response::builder().status(http).body(body).unwrap()))
+        });
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+        tokio::spawn(server.serve_connection(TokioIo::new(far), respond));
+
+        let mut channel = Channel::open(Box::new(near), "http://localhost".to_owned()).await?;
+        channel.call("/a.B/C", &[], Full::new(frame(&())), 100).await?.single().await
+    }
+
+    fn message(length: usize) -> Bytes {
+        frame(&"a".repeat(length))
+    }
+
+    #[tokio::test]
+    async fn the_status_after_a_message_decides() {
+        assert_eq!(call(200, message(2), Some(Status::OK)).await.unwrap(), "aa");
+
+        let failed = call(200, message(2), Some(Status::fixed(Code::Aborted, "50%"))).await;
+        assert_eq!(failed.unwrap_err().to_string(), "50% (gRPC code 10)");
+    }
+
+    #[tokio::test]
+    async fn an_incomplete_or_foreign_response_is_no_success() {
+        for (http, body, status) in [
+            (200, message(2), None),
+            (200, message(2).slice(..6), Some(Status::OK)),
+            (404, Bytes::from("not found"), None),
+        ] {
+            let result = call(http, body, status).await;
+            assert!(matches!(result, Err(Error::NotGrpc(code)) if code == http), "{result:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_message_above_the_limit_is_refused() {
+        let result = call(200, message(100), Some(Status::OK)).await;
+        assert!(matches!(result, Err(Error::Framing { .. })), "{result:?}");
+    }
+}
