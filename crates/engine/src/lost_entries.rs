@@ -34,9 +34,15 @@
 //!
 //! # Followers and a new leader
 //!
-//! Each member compares its own history with the journal, never with another member's. Unlike in
-//! Raft, a new leader does not ask what its followers have applied. So the members that knew a lost
-//! entry stop, each by itself, and those that did not know it go on.
+//! Unlike in Raft, a new leader does not ask what its followers have applied. Each member compares
+//! its own history with the journal, so those that knew a lost entry stop, each by itself, and
+//! those that did not know it go on.
+//!
+//! A follower that knew the entry may therefore meet a leader that did not, even in the same epoch.
+//! If it applied that leader's next entry, its client would from then on compare an entry that the
+//! database does have, and the loss would be covered up. So a follower applies what the leader
+//! sends only if the nonces show that it follows the follower's own last entry. In any doubt it
+//! reads the journal instead, which compares (`replication/protocol/catch_up.rs`).
 //!
 //! # When a loss is found
 //!
@@ -63,10 +69,7 @@
 //! * A member that is killed forgets the entries since its last record. One that starts with an
 //!   empty data directory remembers none.
 //! * An entry that was trimmed can no longer be compared.
-//! * A follower applies what its leader sends without waiting for a comparison, and the client
-//!   knows only the newest entries. If the follower cannot reach the journal while a leader of the
-//!   other history sends it later entries, these take the place of the lost one, and only the
-//!   comparison of digests is left to find the difference.
+//! * A leader of an earlier version that sends entries without nonces is taken on trust.
 //! * Some events leave no trace in the incarnation. A bucket or container that is put back under
 //!   its name looks unchanged, and PostgreSQL's files from a snapshot look like a restart. If the
 //!   leader remembers no lost entry either, and there is no archive, only the operator can know.
@@ -98,11 +101,11 @@ pub(crate) async fn check_after_restart(
     // counts, because the record may be older, damaged or missing.
     let applied = folder.and_then(checkpoint::read_applied);
     let checkpoint = EntryId { slot: checkpoint, nonce: None };
-    let mut marks: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
+    let mut known: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
 
     // The older goes first, because the client ignores an entry below the newest that it knows.
-    marks.sort_by_key(|mark| mark.slot);
-    for EntryId { slot, nonce } in marks.into_iter().filter(|mark| mark.slot > Slot(0)) {
+    known.sort_by_key(|entry| entry.slot);
+    for EntryId { slot, nonce } in known.into_iter().filter(|entry| entry.slot > Slot(0)) {
         // The request for the tail makes the client compare. Its answer is not needed.
         journal.remember(slot, nonce);
         tail(journal).await?;

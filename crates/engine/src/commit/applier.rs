@@ -42,7 +42,7 @@ pub(crate) struct Applier {
     compacting_since: Option<Duration>,
     /// The newest entry applied since the start. It is recorded in the data directory, so that the
     /// next start notices if the journal has lost it (`lost_entries.rs`).
-    last: EntryId,
+    pub(super) last: EntryId,
 }
 
 /// When an entry passed the stages before apply.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::Journal;
 use journal::file::Reserve;
+use journal::{Journal, Nonce};
 use state::{Command, Entry, Epoch, Outcome, State};
 
 use super::applier::{Applier, EntryTimes};
@@ -74,6 +74,11 @@ impl Node {
 
     pub(crate) fn state(&self) -> &State {
         &self.applier.state
+    }
+
+    /// The nonce of the last entry that was applied since the start, if it is known.
+    pub(crate) fn last_nonce(&self) -> Option<Nonce> {
+        self.applier.last.nonce
     }
 
     /// Moves the inbox to the backlog. True if the inbox is closed.

@@ -104,6 +104,7 @@ impl Driver {
         let now = node.shared.clock.monotonic();
         let local = Local {
             state: node.state(),
+            last_nonce: node.last_nonce(),
             has_backlog: !node.backlog.is_empty(),
             appending: !node.pipeline.is_empty(),
             append_bytes: node.pipeline.bytes(),
@@ -151,6 +152,11 @@ impl Driver {
             // One step may ask for several entries, and an earlier one may have stopped the member.
             Action::Apply { .. } if node.stopped => {}
             Action::Apply { slot, nonce, body } => {
+                // An entry from the leader bypasses the journal's client, which would therefore not
+                // notice if the database lost it. The client is told before anybody sees the entry,
+                // but only now that it is known to continue this member's history: it takes the
+                // place of the older entry that the client compares (`lost_entries.rs`).
+                self.handle.journal.remember(slot, nonce);
                 self.decode_and_apply(node, Stored { slot, nonce, body: &body })
             }
             Action::ReadJournal(from) => self.read_journal(from),
@@ -418,15 +424,7 @@ impl Coordinator for Driver {
                 Event::ConnectFailed
             }
             Input::Received { message: None, .. } => Event::Disconnected,
-            Input::Received { message: Some(message), .. } => {
-                // This entry bypasses the journal's client, which would therefore not notice if the
-                // database lost it. The client is told before the entry is applied and anybody sees
-                // it (`lost_entries.rs`).
-                if let LeaderMessage::Entry { slot, nonce, .. } = message {
-                    self.handle.journal.remember(slot, nonce);
-                }
-                Event::Received(message)
-            }
+            Input::Received { message: Some(message), .. } => Event::Received(message),
             Input::Lease(request, reply) => {
                 self.last_lease_request += 1;
                 let now = node.shared.clock.monotonic();

@@ -63,10 +63,9 @@
 //! * A loss is noticed by the next request that reaches the database after it, not at the moment
 //!   when it happens. Until then the member still serves serializable reads and watches.
 //! * An entry that is remembered is taken on trust to continue the member's history, and step 3
-//!   holds only if it does. Entries from a leader that went on after a loss would displace the lost
-//!   one before it is compared. And a read that is under way when an entry is remembered may not
-//!   cover it: that entry is compared by the next request, if it is still the newest then. What
-//!   slips through here is left to the members' comparison of their digests (invariant 16).
+//!   holds only if it does. The engine sees to that: it checks by their nonces that the leader's
+//!   entries follow the member's own, and that a read which was under way meanwhile agrees with
+//!   them (`replication/protocol/catch_up.rs`).
 //! * An entry that has been trimmed cannot be compared. If the next slot is trimmed too, the member
 //!   cannot read on ([`JournalError::Trimmed`]) and starts again from a shared checkpoint.
 //!   Otherwise it reads on unchecked.

@@ -1,9 +1,17 @@
 //! Decides when a member reads the journal, and which entries of other members it applies.
 //!
 //! Entries reach a member in two ways: the leader sends them, which is fast, or the member reads
-//! them, which always works. Both deliver only committed entries, and a slot never changes. So they
-//! may overlap, repeat and skip freely: the member applies whichever copy of the next slot comes
-//! first, and ignores the rest.
+//! them, which always works. Both deliver only committed entries, so they may overlap, repeat and
+//! skip freely: the member applies whichever copy of the next slot comes first, and ignores the
+//! rest.
+//!
+//! That would be all if a slot never changed. But after the database has lost entries
+//! (`lost_entries.rs`), the leader and a follower can be in different histories, and the leader's
+//! entry n+1 does not continue the follower's entry n. The journal's client checks that for what it
+//! reads. For what the leader sends, the follower checks it here: it applies entry n+1 only if the
+//! message before it, on the same connection, was the very entry that it has applied last.
+//! Otherwise it reads the journal, which either brings the entry or reveals the loss. In
+//! particular, the first entry on each connection is always read.
 //!
 //! Even a leader, and a follower that misses nothing, reads once a second. That is how an idle
 //! member notices a newer epoch, an outage, or a database that has lost entries.
@@ -12,6 +20,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use journal::remote::EntryId;
 use journal::{JournalError, Nonce, Slot};
 
 use super::event::{Action, Step};
@@ -46,10 +55,40 @@ pub(super) struct CatchUp {
     /// Entries that the leader delivered after a gap. Without them a follower would hardly gain on
     /// a busy leader if reads take as long as appends.
     early: BTreeMap<Slot, EarlyEntry>,
+    /// The last entry that the leader has sent on the present connection.
+    last_received: Option<EntryId>,
+    /// The newest entry on that connection that could not be applied when it came.
+    deferred: Slot,
+    /// An entry was deferred during the read in flight, which may have begun too early to find it.
+    must_read_again: bool,
+}
+
+/// What is known about the entry that a delivered one follows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Predecessor {
+    /// There is nothing to check: the journal's client has done that, or the leader is of an
+    /// earlier version and sends no nonces.
+    Trusted,
+    /// It has this nonce.
+    Known(Nonce),
+    /// The leader has not sent it on this connection.
+    Unknown,
+}
+
+impl Predecessor {
+    /// True if the delivered entry may be applied after an entry with this nonce.
+    fn matches(self, nonce: Option<Nonce>) -> bool {
+        match self {
+            Self::Trusted => true,
+            Self::Known(known) => nonce == Some(known),
+            Self::Unknown => false,
+        }
+    }
 }
 
 /// A committed entry that waits for those before it.
 struct EarlyEntry {
+    predecessor: Predecessor,
     nonce: Option<Nonce>,
     body: Bytes,
 }
@@ -73,6 +112,9 @@ impl CatchUp {
             reachable_since: None,
             wanted: Slot::default(),
             early: BTreeMap::new(),
+            last_received: None,
+            deferred: Slot::default(),
+            must_read_again: false,
         }
     }
 
@@ -82,6 +124,7 @@ impl CatchUp {
         if !self.reading && !step.local.appending {
             self.reading = true;
             self.read_began = step.now;
+            self.must_read_again = false;
             step.push(Action::ReadJournal(step.applied().next()));
         }
     }
@@ -106,33 +149,91 @@ impl CatchUp {
         }
     }
 
-    /// Applies a committed entry if it is the next one. A gap before it is read from the journal.
-    pub(super) fn entry(&mut self, step: &mut Step<'_>, stored: Stored<'_>) {
+    /// A connection to a leader has opened. Its entries have nothing to do with those of the last.
+    pub(super) fn connection_opened(&mut self) {
+        self.last_received = None;
+        self.deferred = Slot::default();
+    }
+
+    /// True if the leader has sent an entry that this member cannot apply without the journal.
+    pub(super) fn needs_journal(&self, step: &Step<'_>) -> bool {
+        self.deferred > step.applied()
+    }
+
+    /// Takes an entry that the leader has sent.
+    pub(super) fn entry_received(&mut self, step: &mut Step<'_>, stored: Stored<'_>) {
+        // The leader sends its own history in order, but skips entries if the follower lags.
+        let before = self.last_received.replace(EntryId { slot: stored.slot, nonce: stored.nonce });
+        let predecessor = match before {
+            _ if stored.nonce.is_none() => Predecessor::Trusted,
+            Some(EntryId { slot, nonce: Some(nonce) }) if slot.next() == stored.slot => {
+                Predecessor::Known(nonce)
+            }
+            _ => Predecessor::Unknown,
+        };
+        self.apply_if_next(step, stored, predecessor);
+    }
+
+    /// Takes an entry that a read of the journal has found.
+    pub(super) fn entry_read(&mut self, step: &mut Step<'_>, stored: Stored<'_>) {
+        // The client has compared this read with what the member had when it began. If the leader
+        // has delivered the same slot since, the two must agree, or the rest of the read would
+        // continue an entry of another history.
+        if stored.slot == step.applied()
+            && let Some(applied) = step.local.last_nonce
+            && stored.nonce.is_some_and(|read| read != applied)
+        {
+            let why = format!(
+                "slot {} holds another entry than the one that the leader has sent",
+                stored.slot
+            );
+            return step.push(Action::Stop(StopReason::Diverged, why));
+        }
+        self.apply_if_next(step, stored, Predecessor::Trusted);
+    }
+
+    /// Applies a committed entry if it continues the applied ones. If there is a gap or a doubt,
+    /// the journal is read instead.
+    fn apply_if_next(&mut self, step: &mut Step<'_>, stored: Stored<'_>, predecessor: Predecessor) {
         let Stored { slot, nonce, body } = stored;
         let next = step.applied().next();
-        if slot > next {
-            self.keep_early(stored);
+        if slot < next {
+            return;
+        }
+        if slot > next || !predecessor.matches(step.local.last_nonce) {
+            if predecessor != Predecessor::Trusted {
+                self.deferred = slot;
+                self.must_read_again = true;
+            }
+            self.keep_early(stored, predecessor);
             self.read(step);
             return;
         }
 
         // While an append is in flight, the next slot belongs to the pipeline: the append's
         // outcome applies whatever that slot holds. Here the entry would be applied a second time.
-        if slot < next || step.local.appending {
+        if step.local.appending {
             return;
         }
         step.push(Action::Apply { slot, nonce, body: body.clone() });
 
         // This entry may have closed a gap.
         self.early.retain(|early, _| *early > slot);
+        let mut last_nonce = nonce;
         for slot in (slot.0 + 1..).map(Slot) {
-            let Some(EarlyEntry { nonce, body }) = self.early.remove(&slot) else { break };
+            let Some(EarlyEntry { predecessor, nonce, body }) = self.early.remove(&slot) else {
+                break;
+            };
+            if !predecessor.matches(last_nonce) {
+                break;
+            }
             step.push(Action::Apply { slot, nonce, body });
+            last_nonce = nonce;
         }
     }
 
-    fn keep_early(&mut self, stored: Stored<'_>) {
-        let entry = EarlyEntry { nonce: stored.nonce, body: stored.body.clone() };
+    fn keep_early(&mut self, stored: Stored<'_>, predecessor: Predecessor) {
+        let entry = EarlyEntry { predecessor, nonce: stored.nonce, body: stored.body.clone() };
         self.early.insert(stored.slot, entry);
 
         let mut bytes: usize = self.early.values().map(|entry| entry.body.len()).sum();
@@ -158,6 +259,7 @@ impl CatchUp {
         match result {
             // A read is limited in size, so only one that brings nothing shows the end.
             Ok(true) => return self.read(step),
+            Ok(false) if self.must_read_again && self.needs_journal(step) => self.read(step),
             Ok(false) => {}
             // The entries that this member lacks are gone, and only a start loads a checkpoint.
             Err(JournalError::Trimmed { first }) => {
@@ -203,5 +305,77 @@ impl CatchUp {
             return Duration::ZERO;
         }
         self.reachable_since.map_or(Duration::ZERO, |since| step.since(since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use state::{Entry, Epoch, MemberId, State, Timestamp};
+
+    use super::*;
+    use crate::replication::protocol::event::Local;
+    use crate::replication::protocol::tests::config;
+
+    /// The actions of a member at slot 1, whose entry there has the nonce 1.
+    fn actions(work: impl FnOnce(&mut CatchUp, &mut Step<'_>)) -> Vec<Action> {
+        let mut state = State::new();
+        let entry = Entry {
+            epoch: Epoch(0),
+            clock: Timestamp::default(),
+            commands: Vec::new(),
+            origins: Vec::new(),
+        };
+        state.apply(Slot(1), &entry);
+
+        let local = Local {
+            state: &state,
+            last_nonce: Some(Nonce(1)),
+            has_backlog: false,
+            appending: false,
+            append_bytes: 0,
+            at_tail: true,
+        };
+        let now = Duration::ZERO;
+        let mut step = Step { now, config: config(MemberId(1)), local, actions: Vec::new() };
+        work(&mut CatchUp::new(now), &mut step);
+        step.actions
+    }
+
+    fn stored(slot: u64, nonce: u128) -> Stored<'static> {
+        static BODY: Bytes = Bytes::new();
+        Stored { slot: Slot(slot), nonce: Some(Nonce(nonce)), body: &BODY }
+    }
+
+    #[test]
+    fn a_read_that_contradicts_the_applied_entry_stops_the_member() {
+        assert!(actions(|catch_up, step| catch_up.entry_read(step, stored(1, 1))).is_empty());
+
+        let found = actions(|catch_up, step| catch_up.entry_read(step, stored(1, 9)));
+        assert!(matches!(found[..], [Action::Stop(StopReason::Diverged, _)]), "{found:?}");
+    }
+
+    #[test]
+    fn an_early_entry_is_applied_only_after_its_own_predecessor() {
+        for (nonce_in_journal, expected) in [(2, 2), (9, 1)] {
+            let found = actions(|catch_up, step| {
+                catch_up.entry_received(step, stored(2, 2));
+                catch_up.entry_received(step, stored(3, 3));
+                catch_up.entry_read(step, stored(2, nonce_in_journal));
+            });
+            let applied = found.iter().filter(|action| matches!(action, Action::Apply { .. }));
+            assert_eq!(applied.count(), expected, "{found:?}");
+        }
+    }
+
+    #[test]
+    fn an_entry_that_is_deferred_during_a_read_gets_one_more_read() {
+        let found = actions(|catch_up, step| {
+            catch_up.read(step);
+            catch_up.entry_received(step, stored(2, 2));
+            for _ in 0..2 {
+                catch_up.read_finished(step, &Ok(false));
+            }
+        });
+        assert!(matches!(found[..], [Action::ReadJournal(_), Action::ReadJournal(_)]), "{found:?}");
     }
 }

@@ -118,6 +118,7 @@ mod tests {
         let (state, now) = (State::new(), Duration::ZERO);
         let local = Local {
             state: &state,
+            last_nonce: None,
             has_backlog: false,
             appending: false,
             append_bytes: 0,

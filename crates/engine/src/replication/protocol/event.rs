@@ -35,6 +35,9 @@ pub(crate) struct Config {
 #[derive(Clone, Copy)]
 pub(crate) struct Local<'a> {
     pub(crate) state: &'a State,
+    /// The nonce of the last applied entry. `None` until one is applied after the start, and if it
+    /// came without a nonce.
+    pub(crate) last_nonce: Option<Nonce>,
     /// Commands wait to be appended or forwarded.
     pub(crate) has_backlog: bool,
     /// An append is in flight.

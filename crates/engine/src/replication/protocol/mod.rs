@@ -221,8 +221,10 @@ impl Protocol {
             }
             RoleState::Follower(follower) => {
                 follower.follow_contact(step, &self.contact);
-                // A follower that hears its leader gets all entries, even without the journal.
-                is_cut_off = self.contact.is_cut_off() && !follower.is_connected();
+                // A follower can do without the journal for as long as it can apply what its leader
+                // sends.
+                let is_supplied = follower.is_connected() && !self.catch_up.needs_journal(step);
+                is_cut_off = self.contact.is_cut_off() && !is_supplied;
                 is_missing = follower.has_lost_leader(&step.config, step.now);
             }
         }
@@ -252,9 +254,10 @@ impl Protocol {
                 }
                 self.log_level(step.local.state);
             }
-            Event::Entry(stored) => self.catch_up.entry(step, *stored),
+            Event::Connected => self.catch_up.connection_opened(),
+            Event::Entry(stored) => self.catch_up.entry_read(step, *stored),
             Event::Received(LeaderMessage::Entry { slot, nonce, body }) => {
-                self.catch_up.entry(step, Stored { slot: *slot, nonce: *nonce, body });
+                self.catch_up.entry_received(step, Stored { slot: *slot, nonce: *nonce, body });
             }
             Event::JournalRead(result) => self.catch_up.read_finished(step, result),
             Event::LeaseRequest { id, request } => self.leases.add(step, *id, *request, route),

@@ -34,6 +34,11 @@ impl JournalLink {
         Arc::new(Self { journal: journal.clone(), ..Self::default() })
     }
 
+    /// Another client of the journal behind this link, which the link does not affect.
+    pub(super) fn other_client(&self) -> MemoryJournal {
+        self.journal.clone()
+    }
+
     pub(super) fn set_cut(&self, cut: bool) {
         self.cut.store(cut, Ordering::Relaxed);
     }

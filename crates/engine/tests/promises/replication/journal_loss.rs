@@ -1,11 +1,14 @@
 //! The journal's database loses acknowledged entries, as after a failover to a lagging standby or a
 //! restore from backup.
 
+use std::time::Duration;
+
 use engine::{EngineError, OpenError, StopReason};
 use futures::future::join_all;
-use journal::{JournalError, MemoryJournal, Slot};
+use journal::{Journal, JournalError, MemoryJournal, Nonce, Slot};
 
-use super::cluster::{Cluster, TestMember};
+use super::cluster::{Cluster, TestMember, assert_agree};
+use super::journal_link;
 use crate::support::put;
 
 /// Three members, each with its own client of the journal, that have applied the same entries.
@@ -34,7 +37,7 @@ async fn assert_stopped(one: &TestMember) {
         if one.engine.status().stop_reason.is_some() {
             break;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let engine = &one.engine;
     assert_eq!(engine.status().stop_reason, Some(StopReason::Diverged));
@@ -83,12 +86,12 @@ async fn another_history_of_the_same_length_is_noticed() {
     let all = three(&cluster, &journal).await;
     let end = tail(&all[0]);
     let kept = Slot(end.0 - 4);
-    let lost = futures::executor::block_on(journal::Journal::read(&journal.clone(), kept, 1 << 20));
+    let lost = futures::executor::block_on(Journal::read(&journal.clone(), kept, 1 << 20));
     journal.forget(kept);
     let other = journal.clone();
     for record in lost.expect("read") {
-        let nonce = journal::Nonce(record.nonce.0 ^ 1);
-        journal::Journal::append(&other, record.slot, nonce, record.body).await;
+        let nonce = Nonce(record.nonce.0 ^ 1);
+        Journal::append(&other, record.slot, nonce, record.body).await;
     }
     for one in &all {
         assert_stopped(one).await;
@@ -124,4 +127,93 @@ async fn lost_entries_are_detected_after_a_member_restarts() {
     let refused = cluster.try_start_on(std::sync::Arc::new(journal.clone()), 2).await.err();
     assert!(matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_)))), "{refused:?}");
     assert!(one.engine.linearizable_view().await.is_ok());
+}
+
+/// Has the leader commit `count` entries, and gives its followers time to receive them.
+async fn commit_entries(leader: &TestMember, count: usize) {
+    for n in 0..count {
+        leader.engine.commit(put(&format!("key{n}"), "")).await.expect("committed");
+    }
+    tokio::time::sleep(Duration::from_millis(10)).await;
+}
+
+/// The follower learns of the other history only from its leader. Depending on the number of lost
+/// entries, the first that it gets is before, at or behind its own next slot.
+#[tokio::test(start_paused = true)]
+async fn a_follower_does_not_continue_with_the_history_of_a_restarted_leader() {
+    for lost in 1..=5 {
+        let (cluster, links, [first, second, third]) = journal_link::three().await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        commit_entries(&first, 5).await;
+        let end = tail(&third);
+
+        links[2].set_cut(true);
+        first.kill().await;
+        second.kill().await;
+        let journal = links[0].other_client();
+        journal.forget(Slot(end.0 - lost));
+        let first = cluster.try_start_on(std::sync::Arc::new(journal), 1).await.expect("starts");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        commit_entries(&first, 10).await;
+
+        let reached = tail(&third);
+        links[2].set_cut(false);
+        assert_stopped(&third).await;
+        assert_eq!(reached, end, "with {lost} lost entries");
+    }
+}
+
+/// The leader never knew the lost entry, so it goes on in the same epoch and on the same
+/// connection.
+#[tokio::test(start_paused = true)]
+async fn a_follower_does_not_continue_an_entry_that_its_leader_never_had() {
+    let (_cluster, links, [first, _second, third]) = journal_link::three().await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    commit_entries(&first, 1).await;
+    let end = tail(&third);
+
+    // An entry as a detached member would append it, which only the follower reads.
+    links[0].set_cut(true);
+    let journal = links[0].other_client();
+    let last = journal.read(Slot(end.0 - 1), 1).await.expect("read").remove(0);
+    journal.append(end, Nonce(1), last.body).await;
+    third.engine.linearizable_view().await.expect("a view");
+
+    links[2].set_cut(true);
+    journal.forget(end);
+    links[0].set_cut(false);
+    commit_entries(&first, 5).await;
+
+    let reached = tail(&third);
+    links[2].set_cut(false);
+    assert_stopped(&third).await;
+    assert_eq!(reached, end.next());
+}
+
+/// Nothing is lost here, but the follower cannot know that. Its clients must not wait in vain.
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_cannot_check_a_new_connection_reports_no_leader() {
+    let (cluster, links, [first, second, third]) = journal_link::three().await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    commit_entries(&first, 1).await;
+
+    // On the connection that it has, the follower needs no journal.
+    links[2].set_cut(true);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    commit_entries(&first, 3).await;
+    assert_eq!(tail(&third), tail(&first));
+    assert!(third.engine.cluster().has_leader());
+
+    for is_cut in [true, false] {
+        cluster.network.cut(first.member, third.member, is_cut);
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    commit_entries(&first, 3).await;
+    assert!(!third.engine.cluster().has_leader());
+
+    links[2].set_cut(false);
+    assert_agree(&[&first, &second, &third]).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(third.engine.cluster().has_leader());
 }

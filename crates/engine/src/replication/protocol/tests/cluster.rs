@@ -211,6 +211,7 @@ impl Cluster {
         let (before, leadership_before) = (protocol.role(), protocol.leadership());
         let local = Local {
             state,
+            last_nonce: None,
             has_backlog: !backlog.is_empty(),
             appending: *appending,
             append_bytes: 0,

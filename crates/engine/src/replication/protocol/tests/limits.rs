@@ -19,6 +19,7 @@ fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
     let mut step = move |seconds, event: Event<'_>| {
         let local = Local {
             state: &state,
+            last_nonce: None,
             has_backlog: false,
             appending: false,
             append_bytes: 0,
