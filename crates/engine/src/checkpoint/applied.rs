@@ -27,21 +27,21 @@ impl AppliedFile {
         Self { folder, written: Mutex::default() }
     }
 
-    /// True if a write of `mark` would change the file, and no other write is under way.
-    pub(crate) fn lacks(&self, mark: EntryId) -> bool {
-        self.written.try_lock().is_some_and(|written| *written < mark.slot)
+    /// True if a write of `entry` would change the file, and no other write is under way.
+    pub(crate) fn lacks(&self, entry: EntryId) -> bool {
+        self.written.try_lock().is_some_and(|written| *written < entry.slot)
     }
 
-    /// Records `mark` durably, unless a later entry is already recorded.
-    pub(crate) fn write(&self, mark: EntryId) {
+    /// Records `entry` durably, unless a later entry is already recorded.
+    pub(crate) fn write(&self, entry: EntryId) {
         let mut written = self.written.lock();
         // Each write has a thread of its own, so an older one can get the lock after a newer one.
-        if mark.slot <= *written {
+        if entry.slot <= *written {
             return;
         }
 
-        match write(&self.folder, mark) {
-            Ok(()) => *written = mark.slot,
+        match write(&self.folder, entry) {
+            Ok(()) => *written = entry.slot,
             Err(error) => {
                 let folder = self.folder.display();
                 tracing::warn!(%folder, %error, "cannot record the last applied entry");
@@ -51,16 +51,16 @@ impl AppliedFile {
 }
 
 /// Replaces the file, or on a full disk overwrites it in place.
-fn write(folder: &Path, mark: EntryId) -> io::Result<()> {
-    match replace(folder, mark) {
-        Err(error) if is_full(&error) => overwrite(folder, mark).map_err(|_| error),
+fn write(folder: &Path, entry: EntryId) -> io::Result<()> {
+    match replace(folder, entry) {
+        Err(error) if is_full(&error) => overwrite(folder, entry).map_err(|_| error),
         result => result,
     }
 }
 
 /// Needs no new block. The text lies in one sector, and its checksum shows if it was torn.
-fn overwrite(folder: &Path, mark: EntryId) -> io::Result<()> {
-    let text = text(mark);
+fn overwrite(folder: &Path, entry: EntryId) -> io::Result<()> {
+    let text = text(entry);
     let mut file = File::options().write(true).open(folder.join(NAME))?;
     file.write_all(text.as_bytes())?;
     file.set_len(text.len() as u64)?;
@@ -68,11 +68,11 @@ fn overwrite(folder: &Path, mark: EntryId) -> io::Result<()> {
 }
 
 /// Syncs before the rename, so that a crash leaves either the old record or the new one.
-fn replace(folder: &Path, mark: EntryId) -> io::Result<()> {
+fn replace(folder: &Path, entry: EntryId) -> io::Result<()> {
     RealDisk.create_dir(folder)?;
     let (path, new) = (folder.join(NAME), folder.join("applied.new"));
     let mut file = File::create(&new)?;
-    file.write_all(text(mark).as_bytes())?;
+    file.write_all(text(entry).as_bytes())?;
     file.sync_all()?;
     fs::rename(&new, &path)?;
     File::open(folder)?.sync_all()
@@ -100,19 +100,19 @@ pub fn read(folder: &Path) -> Option<EntryId> {
     found
 }
 
-fn text(mark: EntryId) -> String {
+fn text(entry: EntryId) -> String {
     let nonce =
-        mark.nonce.map_or_else(|| "unknown".to_owned(), |Nonce(nonce)| format!("{nonce:032x}"));
-    let lines = format!("slot {}\nnonce {nonce}\n", mark.slot);
+        entry.nonce.map_or_else(|| "unknown".to_owned(), |Nonce(nonce)| format!("{nonce:032x}"));
+    let lines = format!("slot {}\nnonce {nonce}\n", entry.slot);
     format!("{lines}checksum {:08x}\n", crc32c::crc32c(lines.as_bytes()))
 }
 
 fn parse(text: &str) -> Option<EntryId> {
     let line = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let nonce = u128::from_str_radix(line("nonce ")?, 16).ok().map(Nonce);
-    let mark = EntryId { slot: Slot(line("slot ")?.parse().ok()?), nonce };
+    let entry = EntryId { slot: Slot(line("slot ")?.parse().ok()?), nonce };
     // Writing the text again tests its checksum and its exact form at once.
-    (self::text(mark) == text).then_some(mark)
+    (self::text(entry) == text).then_some(entry)
 }
 
 #[cfg(test)]
@@ -125,14 +125,14 @@ mod tests {
         let folder = dir.path().join("checkpoints");
         assert_eq!(read(&folder), None);
         let file = AppliedFile::new(folder.clone());
-        let mark =
+        let entry =
             |slot, nonce: Option<u128>| EntryId { slot: Slot(slot), nonce: nonce.map(Nonce) };
-        for kept in [mark(7, Some(u128::MAX)), mark(8, None), mark(9, Some(0))] {
+        for kept in [entry(7, Some(u128::MAX)), entry(8, None), entry(9, Some(0))] {
             file.write(kept);
-            file.write(mark(6, Some(1)));
+            file.write(entry(6, Some(1)));
             assert_eq!(read(&folder), Some(kept));
         }
-        fs::write(folder.join(NAME), text(mark(9, None)).replace('9', "1")).expect("written");
+        fs::write(folder.join(NAME), text(entry(9, None)).replace('9', "1")).expect("written");
         assert_eq!(read(&folder), None, "damaged");
     }
 }
