@@ -124,6 +124,9 @@ pub trait Journal: Send + Sync + 'static {
     /// The client then treats the entry as if it had read or appended it: the other methods fail
     /// with [`JournalError::Diverged`] once they find that the journal has lost it, and an append
     /// only ever follows an entry that the client knows.
+    ///
+    /// Entries from before a restart, at most two, must be remembered before any other entry is
+    /// read, appended or remembered. A backend that loses nothing while it runs checks only those.
     fn remember(&self, slot: Slot, nonce: Option<Nonce>);
 
     /// Returns the first free slot. Linearizable: every append acknowledged before the call has a

@@ -32,7 +32,7 @@ pub(super) struct Log {
 /// When a response is compared with the known entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
-    /// If the backend can lose entries, or the member's first entry has not been compared yet.
+    /// If the backend can lose entries, or an entry from the member's disk is still to be compared.
     IfNeeded,
     /// Whatever the backend promises.
     Always,
@@ -98,9 +98,12 @@ impl Log {
 
     /// Notes an entry that the member has learnt of elsewhere.
     pub(super) fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
-        // An entry that is known before this client has seen any comes from the member's disk. The
-        // database may have been restored while the member was down, whatever its backend promises.
-        if self.known.last().slot == Slot(0) {
+        // The database may have been restored while the member was down, whatever its backend
+        // promises. A member therefore begins with up to two entries from its disk, that of its
+        // checkpoint and the last applied one, and each must be compared. Later ones come from the
+        // leader, and comparing those would cost a follower reads that such a backend does not
+        // need.
+        if self.known.last_two().older.slot == Slot(0) {
             self.unchecked.store(true, Ordering::SeqCst);
         }
         self.known.note(slot, nonce);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt;
+use futures::executor::block_on;
 use futures::future::BoxFuture;
 use journal::remote::items::{
     Item, ItemBackend, ItemKind, ItemOptions, ItemSizes, Items, Name, Purpose, Range,
@@ -19,7 +20,7 @@ use rand::{Rng, SeedableRng};
 use tokio::runtime::Runtime;
 
 use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};
-use crate::suite::{Log, contract};
+use crate::suite::{Log, assert_diverged, contract, fill};
 
 contract!(object_store, Stored::new(0));
 contract!(object_store_with_faults, Stored::new(200));
@@ -32,6 +33,21 @@ fn objects_in_an_object_store() {
         an_object_is_whole_or_not_there(&*one, &*other);
         one_of_two_that_put_the_same_name_wins(&*one, &*other);
     }
+}
+
+/// A member remembers the slot of its checkpoint, and then its last applied entry.
+#[test]
+fn a_restore_to_after_the_checkpoint_is_noticed_on_a_store_that_loses_nothing() {
+    let mut log = Stored::new(0);
+    log.bucket.lock().may_lose = false;
+    let nonces = fill(&*log.open(), 9);
+    log.forget(Slot(7));
+
+    let restarted = log.open();
+    restarted.remember(Slot(4), None);
+    assert_eq!(block_on(restarted.tail()), Ok(Slot(7)));
+    restarted.remember(Slot(9), Some(nonces[8]));
+    assert_diverged(&*restarted, Slot(7));
 }
 
 /// A write's condition on the existing object.
@@ -57,6 +73,8 @@ struct Bucket {
     faults: u32,
     /// Writes that arrive after so many more requests.
     late: Vec<(u32, Put)>,
+    /// What the store says of itself. It can be put back from a backup all the same.
+    may_lose: bool,
 }
 
 impl Bucket {
@@ -201,7 +219,7 @@ impl Items for Store {
     }
 
     fn may_lose(&self) -> bool {
-        true
+        self.0.lock().may_lose
     }
 }
 
@@ -223,7 +241,7 @@ impl Stored {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let (objects, random) = (BTreeMap::new(), StdRng::seed_from_u64(u64::from(faults)));
-        let bucket = Bucket { objects, tags: 0, random, faults, late: Vec::new() };
+        let bucket = Bucket { objects, tags: 0, random, faults, late: Vec::new(), may_lose: true };
         Self { runtime: runtime.expect("a runtime"), bucket: Arc::new(Mutex::new(bucket)) }
     }
 

@@ -115,7 +115,7 @@ fn retry<'a, T>(
 }
 
 /// Appends `count` records from the tail on and returns their nonces.
-fn fill(journal: &dyn Journal, count: u64) -> Vec<Nonce> {
+pub(crate) fn fill(journal: &dyn Journal, count: u64) -> Vec<Nonce> {
     let start = tail(journal).0;
     (start..start + count)
         .map(|slot| {
@@ -373,7 +373,7 @@ pub(crate) fn acknowledged_entries_survive_a_restart(log: &mut impl Log) {
 }
 
 /// Asserts that append, tail and read all report lost entries.
-fn assert_diverged(journal: &dyn Journal, next: Slot) {
+pub(crate) fn assert_diverged(journal: &dyn Journal, next: Slot) {
     let lost = |error: &JournalError| matches!(error, JournalError::Diverged(_));
     let appended = block_on(append_until_final(journal, next, nonce(), &body("too late")));
     assert!(matches!(&appended, Append::Unknown(error) if lost(error)), "{appended:?}");
