@@ -66,6 +66,9 @@
 //!   holds only if it does. The engine sees to that: it checks by their nonces that the leader's
 //!   entries follow the member's own, and that a read which was under way meanwhile agrees with
 //!   them (`replication/protocol/catch_up.rs`).
+//! * A request does not cover an entry that is remembered after its comparison; the next one does.
+//!   So if the leader's message with a lost entry arrives just then, a linearizable read that
+//!   already has its tail can still show that entry.
 //! * An entry that has been trimmed cannot be compared. If the next slot is trimmed too, the member
 //!   cannot read on ([`JournalError::Trimmed`]) and starts again from a shared checkpoint.
 //!   Otherwise it reads on unchecked.
