@@ -223,7 +223,7 @@ pub fn peer(data: &[u8]) {
     let order = message::decode_follower_message(data.clone()).map(drop);
     let news = message::decode_leader_message(data).map(drop);
     for error in [hello, order, news].into_iter().filter_map(Result::err) {
-        assert_message(&error.to_string());
+        assert_message(&error);
     }
 }
 
