@@ -22,8 +22,8 @@ Exit code: 0 if the status is 200, else 1.
 ";
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit on the response size.
-const MAX_RESPONSE_BYTES: u64 = 64 << 10;
+/// Limit on the response size. The largest page, `/metrics`, has some hundred kB.
+const MAX_RESPONSE_BYTES: u64 = 16_000_000;
 
 /// Fetches `url` and returns the response body.
 ///
@@ -68,10 +68,16 @@ fn fetch(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<St
     let request = format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes())?;
     let mut response = Vec::new();
-    match stream.take(MAX_RESPONSE_BYTES).read_to_end(&mut response) {
+    match stream.take(MAX_RESPONSE_BYTES + 1).read_to_end(&mut response) {
         // Tolerate a missing TLS close_notify.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && !response.is_empty() => {}
         read => drop(read?),
+    }
+
+    // A page that was cut off would look like one that lacks some lines.
+    if response.len() as u64 > MAX_RESPONSE_BYTES {
+        let limit = basics::human_size(MAX_RESPONSE_BYTES);
+        return Err(io::Error::other(format!("the response exceeds {limit}; is this a member?")));
     }
     Ok(String::from_utf8_lossy(&response).into_owned())
 }
@@ -98,4 +104,38 @@ fn connect(host: &str) -> io::Result<TcpStream> {
         }
     }
     Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A connection that takes any request and answers with the given bytes.
+    struct Answer<R>(R);
+
+    impl<R: Read> Read for Answer<R> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            self.0.read(buffer)
+        }
+    }
+
+    impl<R> Write for Answer<R> {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_response_is_whole_or_an_error() {
+        let large = Answer(io::repeat(b'x').take(1_000_000));
+        assert_eq!(fetch(large, "host", "/metrics").unwrap().len(), 1_000_000);
+
+        let endless = Answer(io::repeat(b'x'));
+        let error = fetch(endless, "host", "/metrics").unwrap_err();
+        assert_eq!(error.to_string(), "the response exceeds 16 MB; is this a member?");
+    }
 }
