@@ -1,8 +1,9 @@
 //! The quota: raises and clears the NOSPACE alarm.
 //!
 //! etcd's alarm stays until the operator compacts, defragments and disarms. Here it is cleared as
-//! soon as there is room. A delete frees nothing while history keeps the value, so under this alarm
-//! a compaction follows it.
+//! soon as there is room. A delete frees nothing while history keeps the value, so a compaction
+//! follows it if the store is still at its quota. A store that is below its quota, because the
+//! write that would have passed it was refused, is not compacted: its alarm just ends.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
