@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use sim::world::{Counts, Kind, Plan, Report, run};
+use sim::world::{Counts, Deployment, Plan, Report, run};
 
 fn main() -> ExitCode {
     let args = match Args::parse(std::env::args().skip(1)) {
@@ -40,7 +40,7 @@ struct Args {
     first: bool,
     calm: bool,
     trace: bool,
-    kind: Option<Kind>,
+    kind: Option<Deployment>,
 }
 
 impl Args {
@@ -64,13 +64,13 @@ impl Args {
                 "--first" => args.first = true,
                 "--calm" => args.calm = true,
                 "--trace" => args.trace = true,
-                "--cluster" => args.kind = Some(Kind::Cluster),
-                "--levels" => args.kind = Some(Kind::Mixed),
-                "--disk" => args.kind = Some(Kind::Disk),
-                "--lies" => args.kind = Some(Kind::Lies),
-                "--full-disk" => args.kind = Some(Kind::FullDisk),
-                "--memory-cap" => args.kind = Some(Kind::MemoryCap),
-                "--timelines" => args.kind = Some(Kind::Timelines),
+                "--cluster" => args.kind = Some(Deployment::Cluster),
+                "--levels" => args.kind = Some(Deployment::Mixed),
+                "--disk" => args.kind = Some(Deployment::Disk),
+                "--lies" => args.kind = Some(Deployment::Lies),
+                "--full-disk" => args.kind = Some(Deployment::FullDisk),
+                "--memory-cap" => args.kind = Some(Deployment::MemoryCap),
+                "--timelines" => args.kind = Some(Deployment::Timelines),
                 seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
             }
         }
@@ -86,13 +86,13 @@ impl Args {
         let calm = if self.calm { " --calm" } else { "" };
         let kind = match self.kind {
             None => "",
-            Some(Kind::Cluster) => " --cluster",
-            Some(Kind::Mixed) => " --levels",
-            Some(Kind::Disk) => " --disk",
-            Some(Kind::Lies) => " --lies",
-            Some(Kind::FullDisk) => " --full-disk",
-            Some(Kind::MemoryCap) => " --memory-cap",
-            Some(Kind::Timelines) => " --timelines",
+            Some(Deployment::Cluster) => " --cluster",
+            Some(Deployment::Mixed) => " --levels",
+            Some(Deployment::Disk) => " --disk",
+            Some(Deployment::Lies) => " --lies",
+            Some(Deployment::FullDisk) => " --full-disk",
+            Some(Deployment::MemoryCap) => " --memory-cap",
+            Some(Deployment::Timelines) => " --timelines",
         };
         let seconds = self.seconds;
         format!("just sim --only {seed} --seconds {seconds}{calm}{kind} --trace")

@@ -4,7 +4,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use sim::world::{Counts, Kind, Plan, Report, run};
+use sim::world::{Counts, Deployment, Plan, Report, run};
 
 fn plan(seed: u64) -> Plan {
     Plan { length: Duration::from_secs(15), ..Plan::of(seed) }
@@ -29,17 +29,17 @@ fn the_same_seed_is_the_same_run() {
 /// Runs with a disk add a journal thread, and runs with levels add and replace members.
 #[test]
 fn every_kind_of_run_is_deterministic() {
-    for kind in [Kind::Cluster, Kind::Mixed, Kind::Disk, Kind::Lies] {
+    for kind in [Deployment::Cluster, Deployment::Mixed, Deployment::Disk, Deployment::Lies] {
         for seed in 7..=9 {
             let one = run_twice(kind, seed);
             assert!(one.calls.1 > 0, "{kind:?}, seed {seed}: nothing happened");
-            let disk = matches!(kind, Kind::Disk | Kind::Lies);
+            let disk = matches!(kind, Deployment::Disk | Deployment::Lies);
             assert_eq!(one.counts.opens > 0, disk, "{kind:?}, seed {seed}");
         }
     }
 }
 
-fn run_twice(kind: Kind, seed: u64) -> Report {
+fn run_twice(kind: Deployment, seed: u64) -> Report {
     let plan = Plan { kind: Some(kind), ..plan(seed) };
     let one = run(plan);
     assert!(one.findings.is_empty(), "{kind:?}, seed {seed}: {:?}", one.findings);
@@ -54,20 +54,20 @@ fn run_twice(kind: Kind, seed: u64) -> Report {
 fn a_run_with_timelines_is_deterministic_and_begins_some() {
     let mut counts = Counts::default();
     for seed in 1..=4 {
-        counts.add(&run_twice(Kind::Timelines, seed).counts);
+        counts.add(&run_twice(Deployment::Timelines, seed).counts);
     }
     assert!(counts.failovers > 0 && counts.relists > 0, "{counts:?}");
 }
 
 #[test]
 fn a_simulated_disk_fills_up_and_is_freed() {
-    let counts = run_twice(Kind::FullDisk, 1).counts;
+    let counts = run_twice(Deployment::FullDisk, 1).counts;
     assert!(counts.disks_filled > 0 && counts.disks_freed == counts.disks_filled, "{counts:?}");
 }
 
 #[test]
 fn a_simulated_server_stays_under_its_memory_cap() {
-    let counts = run_twice(Kind::MemoryCap, 1).counts;
+    let counts = run_twice(Deployment::MemoryCap, 1).counts;
     assert!(counts.memories_filled > 0 && counts.responses_unread > 0, "{counts:?}");
 }
 

@@ -188,6 +188,8 @@ fn file_of_url(rest: &str) -> Option<Cow<'_, str>> {
         Some(rest) => rest.strip_prefix("localhost").unwrap_or(rest),
         None => rest,
     };
-    let is_whole = path.starts_with('/') && !path.contains(['?', '#']);
-    percent_decode_str(path).decode_utf8().ok().filter(|_| is_whole)
+    if !path.starts_with('/') || path.contains(['?', '#']) {
+        return None;
+    }
+    percent_decode_str(path).decode_utf8().ok()
 }

@@ -25,12 +25,15 @@ impl Tracing {
             return Ok(None);
         }
         let rate = flags.int("distributed-tracing-sampling-rate");
-        let Some(sampled_per_million) = u32::try_from(rate).ok().filter(|_| rate <= MAX_RATE)
-        else {
-            return Err(format!(
-                "--distributed-tracing-sampling-rate must be from 0 to {MAX_RATE}"
-            ));
+        let sampled_per_million = match u32::try_from(rate) {
+            Ok(sampled) if rate <= MAX_RATE => sampled,
+            _ => {
+                return Err(format!(
+                    "--distributed-tracing-sampling-rate must be from 0 to {MAX_RATE}"
+                ));
+            }
         };
+
         let address = flags.text("distributed-tracing-address");
         let port = address.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         if !matches!(port, Some(Ok(_))) {

@@ -211,6 +211,7 @@ impl Member {
             if engine.status().stop_reason != Some(StopReason::Overtaken) {
                 on_stopping();
             }
+            // Only a member that is in good order can still append a transfer.
             if requested.is_some() {
                 transfer_leadership(engine).await;
             }
@@ -236,6 +237,8 @@ impl Member {
 
         let outcome = outcome::of(engine, requested);
         drop(running);
+
+        // The lock goes last: until now, something of this member could still write to its files.
         if let Some(lock) = extras.lock {
             lock.release().await;
         }

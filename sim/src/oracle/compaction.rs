@@ -23,7 +23,7 @@ impl Compactions {
         let mut found = Self::default();
         for call in &history.calls {
             let Op::Compact { revision } = call.op else { continue };
-            let known = call.end.filter(|_| call.outcome.is_some());
+            let known = if call.outcome.is_some() { call.end } else { None };
             found.tried.push((call.begin, known.unwrap_or(Time(u64::MAX))));
             if matches!(call.outcome, Some(Outcome::Refused(_))) {
                 continue;

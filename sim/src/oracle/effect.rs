@@ -197,7 +197,7 @@ impl Execution<'_> {
         };
         self.changed.insert(put.key.clone(), Some(kv.clone()));
         self.effect.events.push(Event { kind: EventKind::Put, kv, prev: None });
-        Reply::Put { prev: prev.filter(|_| put.prev_kv) }
+        Reply::Put { prev: if put.prev_kv { prev } else { None } }
     }
 
     fn delete(&mut self, range: &KeyRange, prev_kv: bool) -> Reply {

@@ -58,7 +58,10 @@ impl<'a> WatchChecker<'a> {
         for response in &self.watch.responses {
             self.response(response).map_err(|violation| format!("{response}; {violation}"))?;
         }
-        let Some(settled) = self.watch.settled.filter(|_| !self.is_canceled) else { return Ok(()) };
+        if self.is_canceled {
+            return Ok(());
+        }
+        let Some(settled) = self.watch.settled else { return Ok(()) };
         match self.next() {
             _ if !self.created => Err("it was never created".to_owned()),
             Some(next) if next.kv.mod_revision <= settled => {
@@ -146,7 +149,8 @@ impl<'a> WatchChecker<'a> {
 
     fn prev(&self, event: &Event, time: Time) -> Result<(), String> {
         let before = Revision(event.kv.mod_revision.0 - 1);
-        let prev = self.context.timeline.at(&event.kv.key, before).filter(|_| self.watch.prev_kv);
+        let prev =
+            if self.watch.prev_kv { self.context.timeline.at(&event.kv.key, before) } else { None };
         let compacted = event.prev.is_none() && before < self.context.compactions.possible_by(time);
         if event.prev.as_ref() == prev || compacted {
             return Ok(());

@@ -130,7 +130,7 @@ fn unclaimed(
         let requested =
             |index: &usize| matches!(context.history.calls[*index].op, Op::Revoke { .. });
         let revoked = authors.iter().any(requested);
-        let expired = lease.filter(|_| !revoked);
+        let expired = if revoked { None } else { lease };
         let early = expired.and_then(|lease| leases.early(context, lease, revision));
         if let Some(lease) = lease
             && authors.iter().all(requested)

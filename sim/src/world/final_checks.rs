@@ -12,8 +12,8 @@ use super::client::Client;
 use super::stream::NodeNetwork;
 use super::truth::{Replayed, differing, pack_digest, replay};
 use super::{
-    CLIENTS, Kind, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal, journal_loss,
-    levels, memory_cap, nemesis,
+    CLIENTS, Deployment, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal,
+    journal_loss, levels, memory_cap, nemesis,
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, LeaseTolerance, Revision};
@@ -54,8 +54,12 @@ pub(super) fn run(world: &mut World) {
 
     // The comparison comes first, because the other checks damage the store.
     let checks: &[fn(&mut World)] = match world.kind {
-        Kind::Cluster | Kind::Mixed => &[compare, bit_flips::check_healing, journal_loss::check],
-        Kind::Disk if world.flips_bits => &[compare, bit_flips::check_background, check_restart],
+        Deployment::Cluster | Deployment::Mixed => {
+            &[compare, bit_flips::check_healing, journal_loss::check]
+        }
+        Deployment::Disk if world.flips_bits => {
+            &[compare, bit_flips::check_background, check_restart]
+        }
         _ => &[compare],
     };
     for check in checks {
@@ -169,7 +173,7 @@ fn compare(world: &mut World) {
         world.findings.push(format!("all leases have ended, but there are keys on them: {keys}"));
     }
     let hashes = collect_hashes(world, &replayed);
-    if world.kind == Kind::Lies {
+    if world.kind == Deployment::Lies {
         // A lying disk may lose acknowledged writes, so the history cannot be checked.
         return;
     }
@@ -249,7 +253,7 @@ fn collect_hashes(world: &mut World, replayed: &Replayed) -> Vec<HashAt> {
 }
 
 fn check_history(world: &mut World, replayed: Replayed, hashes: Vec<HashAt>) {
-    if world.kind == Kind::MemoryCap {
+    if world.kind == Deployment::MemoryCap {
         memory_cap::allow_own_compactions(&world.workload, &replayed.log);
     }
 

@@ -120,7 +120,7 @@ fn promote_learners(world: &World) {
 /// calls.
 pub(super) fn promote_all(world: &mut World) {
     let now = world.now();
-    if world.kind == super::Kind::Mixed && now >= world.levels.promote_at {
+    if world.kind == super::Deployment::Mixed && now >= world.levels.promote_at {
         world.levels.promote_at = now + PROMOTE_INTERVAL;
         promote_learners(world);
     }

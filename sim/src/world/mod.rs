@@ -128,12 +128,12 @@ pub struct Plan {
     /// Inject faults.
     pub faults: bool,
     /// The kind of deployment; `None` derives it from the seed.
-    pub kind: Option<Kind>,
+    pub kind: Option<Deployment>,
 }
 
 /// The kinds of simulated deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum Deployment {
     /// Members of one version on a shared journal.
     Cluster,
     /// Members that are upgraded and rolled back between levels.
@@ -151,7 +151,7 @@ pub enum Kind {
     Timelines,
 }
 
-impl Kind {
+impl Deployment {
     fn of(plan: &Plan) -> Self {
         // Not at random, so that any 25 seeds in a row have every kind. The factor mixes their
         // order.
@@ -218,8 +218,8 @@ pub fn run(plan: Plan) -> Report {
     let running = thread.spawn(move || {
         entropy::enter(plan.seed);
         let trace = Trace::new(plan.readable);
-        let report = capture::with_trace(&trace, || match Kind::of(&plan) {
-            Kind::Timelines => timelines::run(plan, &trace),
+        let report = capture::with_trace(&trace, || match Deployment::of(&plan) {
+            Deployment::Timelines => timelines::run(plan, &trace),
             _ => World::new(plan, trace.clone()).run(),
         });
         entropy::on_sync(None);
@@ -259,7 +259,7 @@ struct World {
     /// Contains the data directories of all members.
     folder: TempDir,
     server_config: server::ServerConfig,
-    kind: Kind,
+    kind: Deployment,
     /// The number of clients that only hold leases.
     lease_holders: u8,
     levels: Levels,
@@ -273,13 +273,13 @@ struct World {
 impl World {
     fn new(plan: Plan, trace: Trace) -> Self {
         let mut rng = Rng::new(plan.seed, 1);
-        let kind = Kind::of(&plan);
+        let kind = Deployment::of(&plan);
         let mut scenario = Scenario::of(&mut Rng::new(plan.seed, 4));
         if kind.is_filled() {
             scenario = scenario.with_few_calls();
         }
         if kind.is_single() {
-            scenario.flips_bits = kind == Kind::Disk && rng.chance(500);
+            scenario.flips_bits = kind == Deployment::Disk && rng.chance(500);
         }
 
         let folder = temporary_folder();
@@ -299,13 +299,13 @@ impl World {
         for member in &mut members {
             member.spec.initial_members.clone_from(&initial_members);
         }
-        let mixed = kind == Kind::Mixed;
+        let mixed = kind == Deployment::Mixed;
         let mut levels = Levels::new(Rng::new(plan.seed, 6), mixed && plan.faults);
         if mixed {
             members.iter_mut().for_each(|member| member.spec.level = levels.draw());
         }
         if kind.is_single() {
-            let disk = (Rng::new(plan.seed, 5), kind == Kind::Lies);
+            let disk = (Rng::new(plan.seed, 5), kind == Deployment::Lies);
             let spec = &mut members[0].spec;
             let mut single = SingleServer::new(spec.node, &net, &database, &spec.folder, disk);
             if kind.is_filled() {
@@ -413,7 +413,7 @@ impl World {
 
         let (Some(stage), Some(volume)) = (&self.filler, self.volume()) else { return };
         let filler = Filler::new(Worker::new(&self.workload, FILLER, boot(FILLER)), stage);
-        if self.kind == Kind::FullDisk {
+        if self.kind == Deployment::FullDisk {
             self.clients.spawn(full_disk::run(filler, volume.clone()));
         } else {
             self.clients.spawn(memory_cap::run(filler));

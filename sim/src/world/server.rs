@@ -28,7 +28,7 @@ use super::scenario::{Scenario, ServerLimits};
 use super::single::SingleServer;
 use super::spawner::SimSpawner;
 use super::stream::{NodeNetwork, Port};
-use super::{Kind, MILLISECOND, Nanos, Node, entropy, memory_cap};
+use super::{Deployment, MILLISECOND, Nanos, Node, entropy, memory_cap};
 
 /// The id of every simulated cluster.
 pub(crate) const CLUSTER: u64 = 0xc1;
@@ -69,17 +69,17 @@ pub(crate) struct ServerConfig {
 }
 
 impl ServerConfig {
-    pub(crate) fn of(rng: &mut Rng, kind: Kind, scenario: &Scenario) -> Self {
+    pub(crate) fn of(rng: &mut Rng, kind: Deployment, scenario: &Scenario) -> Self {
         let recent_bytes: &[Option<u64>] = match kind {
             // This store has megabytes, which would make hundreds of small files.
-            Kind::FullDisk => &[None, Some(1 << 20), Some(4 << 20)],
+            Deployment::FullDisk => &[None, Some(1 << 20), Some(4 << 20)],
             // The limit decides.
-            Kind::MemoryCap => &[None],
+            Deployment::MemoryCap => &[None],
             _ if scenario.flips_bits => &[Some(512), Some(2 << 10)],
             _ => &[None, Some(512), Some(2 << 10), Some(16 << 10)],
         };
         // With the default, only the need for space leads to a checkpoint.
-        let is_default = kind == Kind::FullDisk && rng.chance(500);
+        let is_default = kind == Deployment::FullDisk && rng.chance(500);
         let often = rng.between(2, 64) << 10;
 
         Self {
@@ -89,7 +89,7 @@ impl ServerConfig {
             recent_bytes: *rng.pick(recent_bytes),
             progress_every: Duration::from_millis(rng.between(500, 5_000)),
             limits: scenario.limits,
-            memory_limit: (kind == Kind::MemoryCap).then_some(memory_cap::LIMIT),
+            memory_limit: (kind == Deployment::MemoryCap).then_some(memory_cap::LIMIT),
         }
     }
 }

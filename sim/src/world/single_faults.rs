@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{Kind, MILLISECOND, Nanos, SECOND, World, bit_flips, nemesis};
+use super::{Deployment, MILLISECOND, Nanos, SECOND, World, bit_flips, nemesis};
 
 pub(super) fn inject(world: &mut World, now: Nanos) {
     if world.flips_bits && world.nemesis.rng.chance(400) {
@@ -16,7 +16,7 @@ pub(super) fn inject(world: &mut World, now: Nanos) {
         54..60 => nemesis::jump_clock(world, 0),
         60..66 => nemesis::terminate(world, 0),
         66..68 => nemesis::panic(world, 0),
-        _ if world.kind == Kind::Lies => crash(world, now),
+        _ if world.kind == Deployment::Lies => crash(world, now),
         // These servers have real files, which fail in no other way.
         _ if world.kind.is_filled() => {}
         _ => inject_disk_fault(world),

@@ -52,10 +52,10 @@ impl Options {
         }
         let (mut address, mut throughput, mut dry_run) = (None, None, false);
         while let Some(argument) = rest.next() {
-            let (flag, value) = argument
-                .split_once('=')
-                .filter(|_| argument.starts_with("--"))
-                .map_or((argument, None), |(flag, value)| (flag, Some(value)));
+            let (flag, value) = match argument.split_once('=') {
+                Some((flag, value)) if flag.starts_with("--") => (flag, Some(value)),
+                _ => (argument, None),
+            };
             let asked = match flag {
                 "--help" | "-h" => return Ok(None),
                 "--dry-run" if value.is_none() => {

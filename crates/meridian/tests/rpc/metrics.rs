@@ -24,9 +24,10 @@ fn families(text: &str) -> Families {
             let (name, kind) = head.split_once(' ').expect("a name and a type");
             kinds.insert(name, kind);
         }
-        let Some((series, _)) = line.rsplit_once(' ').filter(|_| !line.starts_with('#')) else {
+        if line.starts_with('#') {
             continue;
-        };
+        }
+        let Some((series, _)) = line.rsplit_once(' ') else { continue };
         let (name, labels) = series.split_once('{').unwrap_or((series, ""));
         let parts = ["_bucket", "_sum", "_count"].iter().filter_map(|part| name.strip_suffix(part));
         let family = std::iter::once(name).chain(parts).find(|name| kinds.contains_key(name));

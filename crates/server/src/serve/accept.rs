@@ -117,8 +117,10 @@ impl Acceptor {
         // Without TLS, HTTP endpoints need HTTP/1: etcd tells them from gRPC by the HTTP version.
         settings.http2 = settings.grpc || secure;
         // On a TLS port shared with HTTP, etcd uses Go's HTTP/2 server, which does not limit pings.
-        settings.min_ping_interval =
-            settings.min_ping_interval.filter(|_| !secure || !settings.http1);
+        if secure && settings.http1 {
+            settings.min_ping_interval = None;
+        }
+
         let address = peer.address;
         let ended = serve_connection(stream, peer, services, pages, settings, shutdown).await;
         ended.or_else(|error| self.connection_failed(address, &error))

@@ -190,7 +190,9 @@ async fn negotiate(
             let (raw, session) = stream.get_ref();
             let chain = session.peer_certificates();
             let certificate = ClientCertificate::from_chain(chain);
-            if let Some(from) = raw.inner().peer().filter(|_| credentials.compares_addresses()) {
+            if credentials.compares_addresses()
+                && let Some(from) = raw.inner().peer()
+            {
                 let compared = check_address(chain, from).await;
                 compared.map_err(|why| (address_mismatch(why.to_string()), None))?;
             }

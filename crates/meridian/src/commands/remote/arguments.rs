@@ -85,7 +85,9 @@ impl<'a> Given<'a> {
                 None if switches().any(|switch| *switch == name) => "true".to_owned(),
                 None => words.next().ok_or_else(|| format!("{flag} needs a value"))?.into_owned(),
             };
-            if let Some(earlier) = flags.get(name).filter(|_| name == "endpoints") {
+            if name == "endpoints"
+                && let Some(earlier) = flags.get(name)
+            {
                 value = format!("{earlier},{value}");
             }
             flags.insert(name, value);

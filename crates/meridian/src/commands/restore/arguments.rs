@@ -141,7 +141,7 @@ impl Options {
             skip_hash_check: raw.skip_hash_check,
             jump,
             replace: raw.replace,
-            identity: Some(identity).filter(|_| !raw.identity.is_empty()),
+            identity: (!raw.identity.is_empty()).then_some(identity),
             default_identity,
             source,
             journal,

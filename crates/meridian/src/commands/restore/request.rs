@@ -65,7 +65,7 @@ fn with_sender(command: Command, sender: Option<Identity>) -> Command {
 fn sender(header: &Header) -> Option<Identity> {
     let auth_revision = AuthRevision(header.auth_revision);
     let name = Arc::from(header.username.as_str());
-    Some(Identity::User { name, auth_revision }).filter(|_| !header.username.is_empty())
+    (!header.username.is_empty()).then_some(Identity::User { name, auth_revision })
 }
 
 /// True for reads and for requests about members, versions and tokens.
