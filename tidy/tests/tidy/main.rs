@@ -7,6 +7,7 @@ mod flags;
 mod limits;
 mod logs;
 mod pages;
+mod width;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,9 +16,14 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the workspace")
 }
 
+/// The Rust files of all crates, tests included.
 fn sources() -> Vec<PathBuf> {
+    rust_files(&root().join("crates"))
+}
+
+fn rust_files(top: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut folders = vec![root().join("crates")];
+    let mut folders = vec![top.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).expect("a readable folder") {
             let path = entry.expect("an entry").path();

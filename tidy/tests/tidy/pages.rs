@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{root, sources};
+use crate::{root, rust_files, sources};
 
 #[test]
 fn the_architecture_names_every_crate() {
@@ -53,8 +53,9 @@ fn every_pitfall_has_its_test() {
 #[test]
 fn every_invariant_has_its_test() {
     let table = fs::read_to_string(root().join("docs/invariants.md")).expect("the table");
+    let files = [sources(), rust_files(&root().join("tidy"))].concat();
     let all: String =
-        sources().iter().map(|path| fs::read_to_string(path).expect("a source")).collect();
+        files.iter().map(|path| fs::read_to_string(path).expect("a source")).collect();
     let mut rows = 0;
     for row in table.lines().filter(|line| line.starts_with("| ")).skip(1) {
         let tests = row.split('|').nth(4).unwrap_or_default();
