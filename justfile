@@ -40,6 +40,11 @@ planted:
 postgres:
     .ci/postgres
 
+# The commands and links of the manual: `just manual docs/tutorial.md`
+manual *pages:
+    cargo build
+    conformance/manual/run --meridian target/debug/meridian {{pages}}
+
 # The web page in Chromium: `just dashboard`, `just dashboard browse`
 dashboard *tests:
     dashboard/run lint
