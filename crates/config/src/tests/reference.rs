@@ -11,17 +11,27 @@ use super::super::table::{self, Effect, Flag, SECTIONS};
 const HEAD: &str = "\
 # Flags
 
-The flags are etcd 3.7.1's, plus Meridian's own in the first table.
+Meridian takes the flags of etcd 3.7.1, so an existing command line keeps working. Its own flags are
+in the first table. A flag that is marked **shared** concerns a cluster, and has no effect with a
+file journal.
 
-* Write `--name=x` or `--name x`, with one dash or two; a boolean takes only `=`. Lists are comma-separated.
-* Every flag but `--version` has an environment variable: `--data-dir` is `ETCD_DATA_DIR`. Meridian's own flags use another prefix: `MERIDIAN_JOURNAL`. Setting both forms is an error.
-* `--config-file` (`ETCD_CONFIG_FILE`) names a YAML or JSON file. As in etcd, other flags and variables are then ignored, except Meridian's own that the file does not set. \
-Durations are in nanoseconds, lists are YAML lists, URLs are one comma-separated string. An unknown key is logged with its line. Text files may be UTF-8 or UTF-16.
-* An unknown flag or invalid value exits with 2, conflicting flags with 1.
-* **shared** flags have no effect with a file journal.
-* The names of etcd 3.5 and 3.6 (`--experimental-…`) are accepted with a warning.
+There are three ways to give a setting:
 
-This page is generated from `crates/config/src/table.rs`: `UPDATE=1 cargo test -p config flags_md`.
+* **On the command line**, write `--name=x` or `--name x`, with one dash or two. A boolean takes its
+  value only after `=`, and a list is separated by commas.
+* **In the environment**, etcd's flags begin with `ETCD_` and Meridian's own with `MERIDIAN_`: for
+  example, `--data-dir` is `ETCD_DATA_DIR` and `--journal` is `MERIDIAN_JOURNAL`. Only `--version`
+  has no variable. It is an error to set both a flag and its variable.
+* **In a YAML or JSON file**, which `--config-file` or `ETCD_CONFIG_FILE` names. As in etcd, other
+  flags and variables are then ignored, except Meridian's own that the file does not set. In the
+  file, durations are in nanoseconds, lists are YAML lists, and URLs are one string with commas. An
+  unknown key is logged with its line. Text files may be UTF-8 or UTF-16.
+
+The server exits with 2 for an unknown flag or an invalid value, and with 1 for flags that conflict.
+It accepts the `--experimental-…` names of etcd 3.5 and 3.6, with a warning.
+
+This page is generated from `crates/config/src/table.rs` by
+`UPDATE=1 cargo test -p config flags_md`.
 ";
 
 fn page() -> String {
