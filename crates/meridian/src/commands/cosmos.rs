@@ -119,7 +119,7 @@ pub fn init(options: &Options, out: &mut dyn Write) -> Result<(), String> {
             return Ok(());
         }
         plan.apply().await.map_err(|why| why.to_string())?;
-        say(&format!("ready: meridian --journal '{}' and the address's words", options.address));
+        say(&format!("ready: meridian --journal '{}', with the same parameters", options.address));
         Ok(())
     })
 }
