@@ -46,8 +46,11 @@ struct Args {
 impl Args {
     fn parse(arguments: impl Iterator<Item = String>) -> Result<Self, String> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let (first, calm, trace) = (false, false, false);
-        let (only, kind) = (None, None);
+        let first = false;
+        let calm = false;
+        let trace = false;
+        let only = None;
+        let kind = None;
         let mut args =
             Self { seeds: 100, from: 1, jobs: cores, only, seconds: 60, first, calm, trace, kind };
         let mut arguments = arguments;

@@ -19,7 +19,8 @@ fn run_clean(seed: u64) -> Report {
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 1..=4 {
-        let (one, other) = (run_clean(seed), run_clean(seed));
+        let one = run_clean(seed);
+        let other = run_clean(seed);
         assert_eq!((one.digest, one.counts), (other.digest, other.counts), "seed {seed}");
         assert_eq!(one.calls, other.calls);
         assert!(one.calls.1 > 0 && one.digest.1 > 1000, "seed {seed}: nothing happened");
@@ -90,7 +91,8 @@ fn another_process_runs_the_same() {
 
 #[test]
 fn keeping_the_trace_does_not_change_the_run() {
-    let (silent, readable) = (run_clean(6), run(Plan { readable: true, ..plan(6) }));
+    let silent = run_clean(6);
+    let readable = run(Plan { readable: true, ..plan(6) });
     assert_eq!(silent.digest, readable.digest);
     assert!(readable.trace.len() > 100);
 }

@@ -27,7 +27,8 @@ fn plain_file(folder: &Path) -> Result {
     const BLOCK: usize = VALUE.len() + 4;
     let file = File::create_new(folder.join("values"))?;
     let write = |batch: Range<u64>| {
-        let (offset, mut blocks) = (batch.start * BLOCK as u64, Vec::new());
+        let offset = batch.start * BLOCK as u64;
+        let mut blocks = Vec::new();
         for _ in batch {
             blocks.extend(VALUE);
             blocks.extend(crc32c::crc32c(&VALUE).to_le_bytes());

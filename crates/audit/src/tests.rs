@@ -24,7 +24,8 @@ fn policy(text: &str) -> Result<Policy, String> {
 }
 
 fn put(user: &str, key: &str, size: usize) -> Record {
-    let (kind, range) = (RequestKind::Write, KeyRange::point(key.to_owned().into()));
+    let kind = RequestKind::Write;
+    let range = KeyRange::point(key.to_owned().into());
     let value = Some(vec![b'v'; size].into());
     let keys = vec![KeyAccess { op: "put", kind, range, value, skipped: false }];
     Record {
@@ -115,7 +116,8 @@ fn prefix_matching_agrees_with_enumerating_keys() {
             longer.chain([vec![]]).collect()
         })
     };
-    let (bounds, keys) = (strings(&[0, 1, 255], 2), strings(&[0, 1, 2, 255], 3));
+    let bounds = strings(&[0, 1, 255], 2);
+    let keys = strings(&[0, 1, 2, 255], 3);
     for (key, end) in bounds.iter().flat_map(|key| bounds.iter().map(move |end| (key, end))) {
         let range = KeyRange { key: key.clone().into(), range_end: end.clone().into() };
         let inside: Vec<_> = keys.iter().filter(|key| range.contains(key)).collect();

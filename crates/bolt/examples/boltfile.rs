@@ -70,7 +70,8 @@ fn read(file: &str) -> Result<(), Box<dyn Error>> {
     while let Some(entry) = buckets.next()? {
         let name = entry.key.to_vec();
         let Some(bucket) = reader.bucket(&name)? else { continue };
-        let (mut keys, mut bytes) = (0u64, 0u64);
+        let mut keys = 0u64;
+        let mut bytes = 0u64;
         let mut sum = DefaultHasher::new();
         let mut cursor = bucket.cursor();
         while let Some(entry) = cursor.next()? {
@@ -78,7 +79,8 @@ fn read(file: &str) -> Result<(), Box<dyn Error>> {
             bytes += (entry.key.len() + entry.value.len()) as u64;
             (entry.key, entry.value).hash(&mut sum);
         }
-        let (name, sum) = (String::from_utf8_lossy(&name), sum.finish());
+        let name = String::from_utf8_lossy(&name);
+        let sum = sum.finish();
         writeln!(io::stdout(), "bucket {name}: {keys} keys, {bytes} bytes, sum {sum:016x}")?;
     }
     let rate = reader.bytes() as f64 / 1e6 / began.elapsed().as_secs_f64();

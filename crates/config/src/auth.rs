@@ -102,7 +102,8 @@ pub(super) fn bcrypt_cost(flags: &Flags, notices: &mut Vec<Notice>) -> u32 {
     if let (true, Ok(cost)) = (COSTS.contains(&given), u32::try_from(given)) {
         return cost;
     }
-    let (min, max) = (COSTS.start(), COSTS.end());
+    let min = COSTS.start();
+    let max = COSTS.end();
     notices.push(Notice::warning(
         "bcrypt-cost",
         &format!(

@@ -34,7 +34,8 @@ impl std::fmt::Display for SignedDuration {
         if all < 1_000_000_000 {
             return write!(f, "{sign}{}ms", trim(all / 1_000_000, all % 1_000_000, 6));
         }
-        let (seconds, rest) = (all / 1_000_000_000, all % 1_000_000_000);
+        let seconds = all / 1_000_000_000;
+        let rest = all % 1_000_000_000;
         f.write_str(sign)?;
         if seconds >= 3_600 {
             write!(f, "{}h", seconds / 3_600)?;

@@ -121,7 +121,8 @@ fn add_provider(item: Field<'_>, providers: &mut Vec<ProviderConfig>) -> Result<
 fn key(kind: &str, item: Field<'_>) -> Result<ProviderConfig, String> {
     const REMEDY: &str = "make one with `head -c 32 /dev/urandom | base64`";
     item.allow(&["name", "secret"])?;
-    let (name, field) = (item.require("name")?.text()?, item.require("secret")?);
+    let name = item.require("name")?.text()?;
+    let field = item.require("secret")?;
     // Go's decoder skips line breaks.
     let secret = BASE64_STANDARD
         .decode(field.text()?.replace(['\r', '\n'], ""))
@@ -143,7 +144,8 @@ fn kms(provider: Field<'_>) -> Result<Option<KmsConfig>, String> {
         "v2" => {}
         _ => return Err(version.error("must be v2")),
     }
-    let (name, endpoint) = (provider.require("name")?, provider.require("endpoint")?);
+    let name = provider.require("name")?;
+    let endpoint = provider.require("endpoint")?;
     if name.text()?.contains(':') {
         return Err(name.error("must not contain a colon"));
     }

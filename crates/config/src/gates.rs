@@ -39,7 +39,8 @@ pub(crate) fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
     let mut set = BTreeMap::new();
     for item in text.split(',').filter(|item| !item.is_empty()) {
         let (name, value) = item.split_once('=').unwrap_or((item, ""));
-        let (name, value) = (name.trim(), value.trim());
+        let name = name.trim();
+        let value = value.trim();
         if !item.contains('=') {
             return Err(format!("missing bool value for {name}"));
         }

@@ -68,7 +68,8 @@ fn merge_own_flag(
     command_line: &mut Flags,
     env: &[(OsString, OsString)],
 ) -> Result<(), String> {
-    let (name, variable) = (flag.name, environment::variable(flag.name));
+    let name = flag.name;
+    let variable = environment::variable(flag.name);
     if file.is_set(name) && name != "journal" {
         return Ok(());
     }

@@ -225,7 +225,8 @@ fn shared_journal_members(
             let absent = from.iter().filter(|url| !of.contains(url));
             absent.map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
         };
-        let (missing, surplus) = (absent(own, &advertised), absent(&advertised, own));
+        let missing = absent(own, &advertised);
+        let surplus = absent(&advertised, own);
         if !missing.is_empty() {
             return Err(format!(
                 "--initial-cluster has {missing} but missing from --initial-advertise-peer-urls={}",

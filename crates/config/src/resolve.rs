@@ -153,7 +153,8 @@ fn data_dir(flags: &Flags) -> PathBuf {
 /// Validates the heartbeat interval and election timeout, and derives the minimum lease TTL in
 /// seconds.
 fn min_lease_ttl(flags: &Flags) -> Result<i64, String> {
-    let (tick, election) = (flags.uint("heartbeat-interval"), flags.uint("election-timeout"));
+    let tick = flags.uint("heartbeat-interval");
+    let election = flags.uint("election-timeout");
     if tick == 0 {
         return Err("--heartbeat-interval must be >0 (set to 0ms)".to_owned());
     }
@@ -252,7 +253,8 @@ fn digest_every(flags: &Flags) -> Duration {
 
 /// Returns the newest supported feature level, capped by `--hold-level`.
 fn level(flags: &Flags) -> Result<Level, String> {
-    let (held, newest) = (flags.uint("hold-level"), Level::NEWEST);
+    let held = flags.uint("hold-level");
+    let newest = Level::NEWEST;
     match u32::try_from(held).map(Level) {
         Ok(Level(0)) => Ok(newest),
         Ok(level) if level <= newest => Ok(level),

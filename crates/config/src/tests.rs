@@ -88,7 +88,8 @@ fn defaults_match_etcd() {
     assert_eq!(config.min_lease_ttl_seconds, 2);
     assert_eq!((config.log.level, config.log.format), (LogLevel::Info, LogFormat::Json));
     assert_eq!(config.log.outputs, [LogOutput::Stderr]);
-    let (interval, timeout) = (Duration::from_secs(7200), Duration::from_secs(20));
+    let interval = Duration::from_secs(7200);
+    let timeout = Duration::from_secs(20);
     assert_eq!(config.grpc_keepalive, Some(KeepAlive { interval, timeout }));
     assert!(!config.flags.socket_reuse_port);
     assert_eq!(config.auth_token, AuthToken::Simple { ttl: Duration::from_secs(300) });

@@ -114,8 +114,9 @@ impl Container {
     }
 
     pub(crate) fn client(&self, stats: &Arc<Stats>) -> Arc<Fake> {
-        let (container, stats, pace) =
-            (self.clone(), Arc::clone(stats), Pace::new(Arc::clone(stats)));
+        let container = self.clone();
+        let pace = Pace::new(Arc::clone(stats));
+        let stats = Arc::clone(stats);
         Arc::new(Fake { container, stats, pace, is_behind: AtomicBool::new(true) })
     }
 

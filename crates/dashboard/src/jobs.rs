@@ -104,7 +104,8 @@ mod tests {
     #[test]
     fn a_conversion_counts_down_from_its_first_sample() {
         let metrics = Metrics::new(std::iter::empty(), Settings::default());
-        let (mut jobs, mut status) = (EngineJobs::default(), engine::Status::default());
+        let mut jobs = EngineJobs::default();
+        let mut status = engine::Status::default();
         let [idle, _, running, ended] = [0, 100, 70, 0].map(|left| {
             status.values.to_move = left;
             jobs.follow(&metrics, &status, None);

@@ -40,7 +40,8 @@ impl Cipher {
         let start = out.len();
         out.reserve_exact(clear.len() + TAG_LEN);
         out.extend_from_slice(clear);
-        let (iv, context) = (Nonce::assume_unique_for_key(iv), Aad::from(context));
+        let iv = Nonce::assume_unique_for_key(iv);
+        let context = Aad::from(context);
         let tag = self.0.seal_in_place_separate_tag(iv, context, &mut out[start..]);
         out.extend_from_slice(tag.expect("no block reaches GCM's limit of 64 GiB").as_ref());
     }

@@ -97,7 +97,8 @@ fn every_changed_or_missing_byte_of_an_entry_is_detected() {
 #[test]
 fn moved_and_replaced_entries_are_named() {
     let writer = with(&[key(1)]);
-    let (ours, other) = (stored(&writer), stored(&writer.for_other_store()));
+    let ours = stored(&writer);
+    let other = stored(&writer.for_other_store());
     let other_nonce = Record { nonce: Nonce(7), ..ours[1].clone() };
     let clear = Record { body: VALUE, ..ours[1].clone() };
     for (records, expected) in [
@@ -149,7 +150,8 @@ fn checkpoint_blocks_are_bound_to_their_file_and_order() {
 #[test]
 fn a_checkpoint_is_bound_to_its_journal() {
     let writer = with(&[key(1)]);
-    let (ours, other) = (stored(&writer), stored(&with(&[key(1)])));
+    let ours = stored(&writer);
+    let other = stored(&with(&[key(1)]));
     for (records, matches) in [(ours, true), (other, false)] {
         let reader = with(&[key(1)]);
         assert!(reader.open_checkpoint(writer.seal_checkpoint(Slot(2)).header()).is_ok());
@@ -159,7 +161,8 @@ fn a_checkpoint_is_bound_to_its_journal() {
 
 #[test]
 fn an_object_is_bound_to_its_context() {
-    let (sealed, reader) = (with(&[key(1)]).write_key().seal(b"a", VALUE), with(&[key(1)]));
+    let sealed = with(&[key(1)]).write_key().seal(b"a", VALUE);
+    let reader = with(&[key(1)]);
     assert_eq!(reader.open(b"a", sealed.clone()), Ok(VALUE));
     assert!(matches!(reader.open(b"b", sealed), Err(Error::Damaged(_))));
     assert!(matches!(reader.open(b"a", VALUE), Err(Error::Key(_))));
@@ -167,8 +170,10 @@ fn an_object_is_bound_to_its_context() {
 
 #[test]
 fn a_retry_sends_the_same_bytes_after_the_key_has_changed() {
-    let (encryption, inner) = (with(&[key(1)]), Arc::new(Scripted::default()));
-    let (journal, keyring) = (encryption.journal(inner.clone()), &encryption.keys.keyring);
+    let encryption = with(&[key(1)]);
+    let inner = Arc::new(Scripted::default());
+    let journal = encryption.journal(inner.clone());
+    let keyring = &encryption.keys.keyring;
     for keys_in_use in [2, 2, 1] {
         block_on(journal.append(Slot(1), Nonce(1), VALUE));
         keyring.set_write_key(None);
@@ -186,7 +191,8 @@ type Response<'a, T> = BoxFuture<'a, Result<T, JournalError>>;
 
 impl Journal for Scripted {
     fn append(&self, _: Slot, _: Nonce, body: Bytes) -> BoxFuture<'_, Append> {
-        let (mut sent, error) = (self.0.lock(), JournalError::Unavailable(String::new()));
+        let mut sent = self.0.lock();
+        let error = JournalError::Unavailable(String::new());
         sent.push(body);
         let outcome = match sent.len() {
             1 => Append::Unknown(error),

@@ -52,8 +52,11 @@ fn measure(dir: &Path, callers: u64, duration: Duration, in_memory: bool) {
     let commit_thread = std::thread::Builder::new().name("writer".to_owned());
     let commit_thread =
         commit_thread.spawn(|| current_thread().block_on(tasks.commit_loop)).expect("a thread");
-    let (cpu, started, puts) = (cpu_seconds(), Instant::now(), load(&engine, callers, duration));
-    let (took, cpu) = (started.elapsed().as_secs_f64(), cpu_seconds() - cpu);
+    let cpu = cpu_seconds();
+    let started = Instant::now();
+    let puts = load(&engine, callers, duration);
+    let took = started.elapsed().as_secs_f64();
+    let cpu = cpu_seconds() - cpu;
     let status = engine.status();
     engine.stop();
     commit_thread.join().expect("the commit loop does not panic");
@@ -66,11 +69,13 @@ fn measure(dir: &Path, callers: u64, duration: Duration, in_memory: bool) {
 }
 
 fn load(engine: &Engine, callers: u64, duration: Duration) -> u64 {
-    let (stop, puts) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let puts = Arc::new(AtomicU64::new(0));
     current_thread().block_on(async {
         let callers: Vec<_> = (0..callers)
             .map(|caller| {
-                let (engine, stop) = (engine.clone(), Arc::clone(&stop));
+                let engine = engine.clone();
+                let stop = Arc::clone(&stop);
                 let puts = Arc::clone(&puts);
                 tokio::spawn(async move {
                     let mut n = caller;

@@ -201,7 +201,8 @@ fn publish_all(mvcc: &mut Mvcc, plan: &Plan, stats: &Stats, sender: &watch::Send
 }
 
 fn report(plan: &Plan, stats: &Stats, latencies: &[u64]) {
-    let (events, deliveries) = (plan.total_events() as f64, plan.deliveries());
+    let events = plan.total_events() as f64;
+    let deliveries = plan.deliveries();
     let hub = stats.hub_cpu.load(Ordering::Relaxed) as f64;
     let readers = stats.reader_cpu.load(Ordering::Relaxed) as f64;
     println!("{}", plan.name);

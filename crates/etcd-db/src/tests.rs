@@ -27,7 +27,8 @@ fn apply(state: &mut State, commands: Vec<Command>) {
 }
 
 fn put(key: &str, value: &str, lease: i64) -> Command {
-    let (key, value) = (Bytes::from(key.to_owned()), Bytes::from(value.to_owned()));
+    let key = Bytes::from(key.to_owned());
+    let value = Bytes::from(value.to_owned());
     Command::Put(Put { key, value, lease: LeaseId(lease), ..Put::default() })
 }
 
@@ -84,7 +85,8 @@ fn varied_state() -> State {
     }
     let both = Txn { success: vec![], failure: vec![], compare: vec![] };
     apply(&mut state, vec![Command::Txn(both), Command::Compact { revision: Revision(1500) }]);
-    let (action, alarm) = (AlarmAction::Activate, AlarmType::Corrupt);
+    let action = AlarmAction::Activate;
+    let alarm = AlarmType::Corrupt;
     for member in [300, 2, u64::MAX] {
         let member = MemberId(member);
         apply(&mut state, vec![Command::Alarm { action, member, alarm }]);
@@ -148,7 +150,8 @@ fn an_empty_store_is_a_database() {
 }
 
 fn entries_of_root(reader: &Reader) -> Vec<String> {
-    let (mut cursor, mut names) = (reader.root().cursor(), Vec::new());
+    let mut cursor = reader.root().cursor();
+    let mut names = Vec::new();
     while let Some(entry) = cursor.next().expect("valid") {
         assert!(entry.is_bucket);
         names.push(String::from_utf8_lossy(entry.key).into_owned());
@@ -224,7 +227,8 @@ fn user_and_role_encoding_matches_etcd() {
     let password = PasswordHash(Bytes::from_static(b"$2a$10$hash"));
     let name = "u1".into();
     apply(&mut state, change(AuthChange::UserAdd { name, password, no_password: false }));
-    let (user, role) = ("u1".into(), "r1".into());
+    let user = "u1".into();
+    let role = "r1".into();
     apply(&mut state, change(AuthChange::UserGrantRole { user, role }));
     let name = "by-certificate".into();
     let password = PasswordHash::default();
@@ -363,7 +367,8 @@ fn malformed_entries_are_rejected() {
     assert_eq!(alarm::decode(b"\x08\x01"), Ok(None), "no type that is known");
     auth::decode_user(b"u", b"\x0a\x01v").expect_err("another user");
     auth::decode_role(b"\xff", b"").expect_err("no UTF-8");
-    let (mut imported, mut meta) = (ImportedAuth::default(), Meta::default());
+    let mut imported = ImportedAuth::default();
+    let mut meta = Meta::default();
     auth::decode(auth::REVISION, b"1", &mut imported).expect_err("no number");
     meta.decode(TERM, b"1").expect_err("no number");
     meta.decode(FINISHED_COMPACTION, &name).expect_err("a deletion");
@@ -373,7 +378,8 @@ proptest! {
     #[test]
     fn decoders_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
         let at = ModRevision { main: Revision(7), sub: 1 };
-        let (mut imported, mut meta) = (ImportedAuth::default(), Meta::default());
+        let mut imported = ImportedAuth::default();
+        let mut meta = Meta::default();
         key::decode(at, false, &bytes).ok();
         key::decode(at, true, &bytes).ok();
         key::decode_revision(&bytes).ok();

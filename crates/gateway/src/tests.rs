@@ -141,7 +141,8 @@ fn routes_refer_to_existing_messages() {
 #[test]
 fn nesting_is_limited() {
     let deep = |depth: usize| {
-        let (open, close) = (r#"{"success":[{"request_txn":"#.repeat(depth), "}]}".repeat(depth));
+        let open = r#"{"success":[{"request_txn":"#.repeat(depth);
+        let close = "}]}".repeat(depth);
         format!("{open}{{}}{close}")
     };
     assert!(read::<pb::TxnRequest>("TxnRequest", &deep(255)).is_ok());

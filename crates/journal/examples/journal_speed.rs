@@ -40,7 +40,8 @@ fn run(dir: &Path, in_flight: u64) {
     let mut times = Vec::new();
     let submit = |next: &mut u64| {
         *next += 1;
-        let (slot, since) = (Slot(*next), Instant::now());
+        let slot = Slot(*next);
+        let since = Instant::now();
         let append = journal.append(slot, Nonce(u128::from(slot.0) << 1 | 1), body.clone());
         async move { (append.await, since) }
     };
@@ -63,7 +64,9 @@ fn run(dir: &Path, in_flight: u64) {
     times.sort_unstable();
     let at = |share: f64| times[(times.len() as f64 * share) as usize].as_micros();
     let rate = times.len() as f64 / took.as_secs_f64();
-    let (count, p50, p99) = (times.len(), at(0.5), at(0.99));
+    let count = times.len();
+    let p50 = at(0.5);
+    let p99 = at(0.99);
     println!("{in_flight:9} {count:10} {rate:12.0} {p50:10} {p99:10} {cpu:10.2} {written:10}");
 }
 

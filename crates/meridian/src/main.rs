@@ -64,11 +64,13 @@ fn main() -> ExitCode {
             report(done.map(|()| String::new()), "Error: ")
         }
         Invocation::Rollback(arguments) => {
-            let (out, err) = (&mut std::io::stdout(), &mut std::io::stderr());
+            let out = &mut std::io::stdout();
+            let err = &mut std::io::stderr();
             report(rollback::rollback(&arguments, out, err).map(|()| String::new()), "Error: ")
         }
         Invocation::Check(arguments) => {
-            let (out, err) = (&mut std::io::stdout(), &mut std::io::stderr());
+            let out = &mut std::io::stdout();
+            let err = &mut std::io::stderr();
             ExitCode::from(check::check(&arguments, out, err))
         }
         Invocation::Salvage(arguments) => {

@@ -152,7 +152,8 @@ mod tests {
 
     #[test]
     fn the_time_left_follows_the_recent_rate() {
-        let (start, mut estimate) = (Instant::now(), Estimate::default());
+        let start = Instant::now();
+        let mut estimate = Estimate::default();
         let at = |seconds| start + Duration::from_secs(seconds);
         estimate.update(at(0), 0, 1000);
         assert_eq!(estimate.left(at(5)), None, "no work is done yet");

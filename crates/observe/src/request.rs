@@ -297,7 +297,8 @@ mod tests {
     use state::{CompareResult, LeaseId, Revision};
 
     fn put(key: &str, value: &'static str) -> Put {
-        let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), value.into());
+        let key = Bytes::copy_from_slice(key.as_bytes());
+        let value = value.into();
         Put { key, value, lease: LeaseId(7), ..Put::default() }
     }
 

@@ -172,7 +172,8 @@ async fn flat(url: &str, entries: u64) -> Result<(), Failed> {
             at(990),
             size as f64 / 1e6
         );
-        let (journal, before) = (Arc::clone(&journal), Slot(next.saturating_sub(KEPT)));
+        let journal = Arc::clone(&journal);
+        let before = Slot(next.saturating_sub(KEPT));
         trimming = Some(tokio::spawn(async move {
             let began = Instant::now();
             if let Err(error) = journal.trim(before).await {

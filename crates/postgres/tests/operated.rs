@@ -27,7 +27,8 @@ fn alone() -> Option<MutexGuard<'static, ()>> {
 }
 
 fn options() -> Options {
-    let (open_timeout, deadline) = (Duration::ZERO, Duration::from_secs(3));
+    let open_timeout = Duration::ZERO;
+    let deadline = Duration::from_secs(3);
     Options { log: name(), open_timeout, deadline, ..Options::default() }
 }
 
@@ -226,8 +227,10 @@ fn transactions() -> i64 {
 
 /// Reads beside a writer until a stretch of them has taken no transaction id of its own.
 fn reads_beside_a_writer_are_free(url: &str) {
-    let (writer, reader) = (open_at(url, options()), open_at(url, options()));
-    let (writer, reader) = (writer.expect("open"), reader.expect("open"));
+    let writer = open_at(url, options());
+    let reader = open_at(url, options());
+    let writer = writer.expect("open");
+    let reader = reader.expect("open");
     let done = std::sync::atomic::AtomicBool::new(false);
     let written = std::sync::atomic::AtomicI64::new(0);
     std::thread::scope(|scope| {
@@ -288,7 +291,8 @@ fn idle_members_take_next_to_no_transaction_ids() {
     let options = options();
     let members: Vec<_> = (0..3).map(|_| open(options.clone()).expect("open")).collect();
     settle(&members[0], 1);
-    let (before, began) = (transactions(), Instant::now());
+    let before = transactions();
+    let began = Instant::now();
     for _ in 0..200 {
         for member in &members {
             assert_eq!(block_on(member.read(Slot(2), 1 << 20)), Ok(Vec::new()));
@@ -478,7 +482,8 @@ fn values_do_not_appear_in_the_log_of_the_server() {
             assert!(messages().contains(advice), "{}", messages());
             run(advice);
         }
-        let (journal, value) = (open_at(&plain, options()).expect("open"), name());
+        let journal = open_at(&plain, options()).expect("open");
+        let value = name();
         assert!(matches!(append(&journal, 1, value.as_bytes()), Append::Committed));
         assert_eq!(logged(&value), !hidden);
     }

@@ -57,7 +57,8 @@ fn settle(journal: &PostgresJournal, slot: u64, nonce: u128) -> bool {
 fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
     let Some(_alone) = alone() else { return };
     let options = options();
-    let (journal, reader) = (open(options.clone()).expect("open"), open(options.clone()));
+    let journal = open(options.clone()).expect("open");
+    let reader = open(options.clone());
     let reader = reader.expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
     set("SET synchronous_standby_names = 'nobody'");

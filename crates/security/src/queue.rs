@@ -158,7 +158,8 @@ mod tests {
         let order = Arc::new(Mutex::new(Vec::new()));
         let mut tasks = Vec::new();
         for (client, at) in ["10.0.0.1"; 10].iter().chain(["10.0.0.2"; 2].iter()).zip(0..) {
-            let (queue, order) = (Arc::clone(&queue), Arc::clone(&order));
+            let queue = Arc::clone(&queue);
+            let order = Arc::clone(&order);
             tasks.push(tokio::spawn(async move {
                 // All tasks queue in this order before the first finishes.
                 tokio::time::sleep(Duration::from_millis(at)).await;
@@ -183,7 +184,8 @@ mod tests {
         let running = Arc::new(Mutex::new((0, 0)));
         let tasks: Vec<_> = (0..9)
             .map(|_| {
-                let (queue, running) = (Arc::clone(&queue), Arc::clone(&running));
+                let queue = Arc::clone(&queue);
+                let running = Arc::clone(&running);
                 tokio::spawn(async move {
                     let permit = queue.take(None).await.unwrap();
                     {

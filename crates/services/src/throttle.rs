@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn a_follower_without_a_file_journal_notices_writes() {
         let metrics = Arc::new(Metrics::new([].into_iter(), Settings::default()));
-        let (mut writes, now) = (RecentWrites::new(Arc::clone(&metrics)), Instant::now());
+        let mut writes = RecentWrites::new(Arc::clone(&metrics));
+        let now = Instant::now();
         assert!(!writes.any(now));
         metrics.store.applied(&Applied {
             commands: &[Command::DigestDue],

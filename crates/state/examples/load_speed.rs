@@ -100,7 +100,8 @@ fn write(file: &std::path::Path, names: &[usize], kept: Option<usize>) {
     let mut state = State::new();
     let value = bytes::Bytes::from_static(&[7; 512]);
     for name in names {
-        let (key, value) = (kube_key(*name).into(), value.clone());
+        let key = kube_key(*name).into();
+        let value = value.clone();
         apply(&mut state, Command::Put(Put { key, value, lease: LeaseId::NONE, ..Put::default() }));
     }
     if let Some(kept) = kept {

@@ -203,7 +203,8 @@ fn past(mvcc: &Mvcc) {
 fn compaction(mvcc: &mut Mvcc, keys: usize) {
     mvcc.compact(mvcc.revision()).expect("it is newer");
     let records = keys + keys / 5 * 4;
-    let (start, mut steps) = (on_cpu(), Vec::new());
+    let start = on_cpu();
+    let mut steps = Vec::new();
     loop {
         let step = Instant::now();
         let more = mvcc.maintain(1_000);
@@ -215,7 +216,9 @@ fn compaction(mvcc: &mut Mvcc, keys: usize) {
     steps.sort_unstable();
     report("compaction, a record", records, on_cpu() - start);
     let of_100 = |nth: usize| steps[(steps.len() - 1) * nth / 100].as_micros();
-    let (half, most, longest) = (of_100(50), of_100(99), of_100(100));
+    let half = of_100(50);
+    let most = of_100(99);
+    let longest = of_100(100);
     println!(
         "compaction: {} steps, p50 {half} us, p99 {most} us, longest {longest} us",
         steps.len()

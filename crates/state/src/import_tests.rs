@@ -23,7 +23,8 @@ fn apply(state: &mut State, command: Command) {
 }
 
 fn put(state: &mut State, key: &'static str, lease: i64) {
-    let (key, value) = (Bytes::from_static(key.as_bytes()), Bytes::from_static(b"v"));
+    let key = Bytes::from_static(key.as_bytes());
+    let value = Bytes::from_static(b"v");
     apply(state, Command::Put(Put { key, value, lease: LeaseId(lease), ..Put::default() }));
 }
 

@@ -101,7 +101,8 @@ fn a_checkpoint_is_pinned() {
 #[test]
 fn another_thread_encodes_a_checkpoint() {
     let mut state = large();
-    let (digest, image) = (state.digest(), state.checkpoint());
+    let digest = state.digest();
+    let image = state.checkpoint();
     let reader = std::thread::spawn(move || image.chunks().flatten().collect::<Vec<u8>>());
     for number in 0..500 {
         apply(&mut state, vec![put(format!("key/{number}"), vec![1; 100], 0)]);

@@ -6,7 +6,8 @@ use state::{
 };
 
 fn order(state: &mut State, command: Command) -> Result<Reply, Refusal> {
-    let (epoch, clock) = (state.epoch(), state.clock());
+    let epoch = state.epoch();
+    let clock = state.clock();
     let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
     let entry = Entry::decode(&entry.encode()).expect("an entry just written");
     state.apply(state.slot().next(), &entry).remove(0).result
@@ -17,8 +18,10 @@ fn add(member: u64, peer_urls: Vec<String>, learner: bool) -> Command {
 }
 
 fn publish(member: u64, name: &str, client_urls: Vec<String>, minor: u64) -> Command {
-    let (name, version) = (name.to_owned(), ClusterVersion { major: 3, minor });
-    let (member, level) = (MemberId(member), Level::FIRST);
+    let name = name.to_owned();
+    let version = ClusterVersion { major: 3, minor };
+    let member = MemberId(member);
+    let level = Level::FIRST;
     Command::MemberPublish { member, name, client_urls, version, level }
 }
 
@@ -127,7 +130,8 @@ fn members_and_their_attributes_are_limited() {
 
     let mut state = cluster();
     let update = |peer_urls| Command::MemberUpdate { member: MemberId(2), peer_urls };
-    let (most, longest) = (Member::MAX_URLS, Member::MAX_TEXT);
+    let most = Member::MAX_URLS;
+    let longest = Member::MAX_TEXT;
     for (count, bytes) in [(most + 1, 3), (1, longest + 1)] {
         let urls = || urls(count, bytes);
         let before = state.digest().rest;

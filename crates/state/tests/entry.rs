@@ -34,7 +34,8 @@ fn origin() -> impl Strategy<Value = Option<Origin>> {
 
 /// The origins that do not overlap.
 fn runs(origins: Vec<Option<Origin>>) -> Vec<Origin> {
-    let (mut runs, mut free) = (Vec::new(), 0);
+    let mut runs = Vec::new();
+    let mut free = 0;
     let end = origins.len();
     for (at, origin) in origins.into_iter().enumerate() {
         let Some(origin) = origin.filter(|_| at >= free) else { continue };
@@ -142,7 +143,8 @@ fn raising_the_level_requires_the_second_level() {
     assert_eq!(raise.encode(), &b"\xe5\x01\x01\x02\x29\x02\x00\x01"[..]);
     assert_eq!(Entry::decode(&raise.encode()), Ok(raise.clone()));
     assert_eq!(raise.level(), Level(2));
-    let (put, claim) = (Put::default(), Command::Claim { epoch: Epoch(1), member: MemberId(1) });
+    let put = Put::default();
+    let claim = Command::Claim { epoch: Epoch(1), member: MemberId(1) };
     assert_eq!(entry(vec![Command::Put(put), claim]).level(), Level::FIRST);
     assert_eq!(entry(Vec::new()).level(), Level::FIRST);
 
@@ -289,7 +291,8 @@ fn impossible_origins_are_damage() {
 #[should_panic(expected = "origins are in the order")]
 fn an_origin_without_a_command_is_a_bug() {
     let run = |at| Origin { at, count: 1, member: MemberId(1), session: 1, first: 1 };
-    let (commands, origins) = (vec![revoke(1), revoke(2)], vec![run(1), run(0)]);
+    let commands = vec![revoke(1), revoke(2)];
+    let origins = vec![run(1), run(0)];
     drop(Entry { epoch: Epoch(1), clock: Timestamp(2), commands, origins }.encode());
 }
 

@@ -164,7 +164,8 @@ proptest! {
 
     #[test]
     fn the_state_machine_behaves_like_its_model(steps in steps()) {
-        let (mut state, mut naive) = (State::new(), Naive::default());
+        let mut state = State::new();
+        let mut naive = Naive::default();
         let mut files = Files::default();
         let mut waiting = None;
         for step in &steps {
@@ -249,7 +250,8 @@ proptest! {
             let before = state.cluster().version();
             let alone = std::slice::from_ref(command);
             state.apply(next(&state), &entry(state.epoch(), (alone, 0, false)));
-            let (cluster, after) = (state.cluster(), state.cluster().version());
+            let cluster = state.cluster();
+            let after = state.cluster().version();
             let begun = matches!(command, Command::Downgrade { to: Some(_) });
             prop_assert!(after >= before || (begun && after == cluster.downgrade()));
             let started = |member: &&Member| member.version.is_some();
@@ -278,7 +280,8 @@ proptest! {
     /// compaction, and whether they were restored from a checkpoint or not.
     #[test]
     fn same_bytes_same_digest(steps in steps(), others in steps()) {
-        let (mut one, mut two) = (State::new(), State::new());
+        let mut one = State::new();
+        let mut two = State::new();
         let mut idle = others.into_iter();
         for step in &steps {
             if let Step::Apply { commands, clock, stale } = step {
@@ -303,7 +306,8 @@ proptest! {
     fn another_history_has_another_digest(steps in steps(), key in "[a-z]{1,8}") {
         let lease = |ttl| Command::LeaseGrant { id: LeaseId(50), ttl };
         let put = |value: &'static str| {
-            let (key, value) = (key.clone().into(), value.into());
+            let key = key.clone().into();
+            let value = value.into();
             Command::Put(state::Put { key, value, ..Default::default() })
         };
         for (one, other) in [(lease(1), lease(2)), (put("1"), put("2"))] {
@@ -335,15 +339,16 @@ fn skipping_an_entry_is_a_bug() {
 /// `count` keys of `length` bytes, written by transactions of `together` puts.
 fn filled(count: usize, length: usize, together: usize) -> State {
     let put = |number: usize| {
-        let (key, value) = (format!("{number:0length$}").into(), vec![number as u8; 576].into());
+        let key = format!("{number:0length$}").into();
+        let value = vec![number as u8; 576].into();
         state::Op::Put(state::Put { key, value, ..Default::default() })
     };
     let transaction = |first| {
         let success = (first..first + together).map(put).collect();
         Command::Txn(state::Txn { success, ..Default::default() })
     };
-    let (mut state, commands) =
-        (State::new(), (0..count).step_by(together).map(transaction).collect());
+    let mut state = State::new();
+    let commands = (0..count).step_by(together).map(transaction).collect();
     state.apply(
         Slot(1),
         &Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() },
@@ -354,7 +359,8 @@ fn filled(count: usize, length: usize, together: usize) -> State {
 
 /// Moves all values to one file. Returns the memory of a key, apart from its own bytes.
 fn overhead_on_disk(count: usize, length: usize, together: usize) -> usize {
-    let (mut state, mut files) = (filled(count, length, together), Files::default());
+    let mut state = filled(count, length, together);
+    let mut files = Files::default();
     let digest = state.digest();
     (0..2).for_each(|_| files.step(&mut state, 0, usize::MAX));
     assert_eq!((files.reload(&state).digest(), state.sizes().movable), (digest, 0));

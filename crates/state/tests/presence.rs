@@ -10,7 +10,8 @@ const FIRST: Start = Start { number: 1, process: 70 };
 const SECOND: Start = Start { number: 2, process: 30 };
 
 fn order(state: &mut State, command: Command) -> Result<Reply, Refusal> {
-    let (epoch, clock) = (state.epoch(), state.clock());
+    let epoch = state.epoch();
+    let clock = state.clock();
     let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
     state.apply(state.slot().next(), &entry).remove(0).result
 }

@@ -70,7 +70,8 @@ fn scripts_give_the_recorded_responses() {
 }
 
 fn difference(name: &str, written: &str, said: &str) -> String {
-    let (mut written_lines, mut said_lines) = (written.lines(), said.lines());
+    let mut written_lines = written.lines();
+    let mut said_lines = said.lines();
     for line in 1.. {
         let pair = (written_lines.next(), said_lines.next());
         if pair.0 != pair.1 {

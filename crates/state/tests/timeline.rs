@@ -80,14 +80,16 @@ fn a_base_replaces_keys_and_leases_and_voids_the_entries_in_flight() {
         apply(&mut base, put("kept", "base"));
 
         let mut state = State::new();
-        let (member, peer_urls) = (MemberId(7), vec!["http://a:2380".to_owned()]);
+        let member = MemberId(7);
+        let peer_urls = vec!["http://a:2380".to_owned()];
         apply(&mut state, Command::MemberAdd { member, peer_urls, learner: false });
         apply(&mut state, Command::LeaseGrant { id: LeaseId(2), ttl: 5 });
         apply(&mut state, put("later", ""));
         apply(&mut state, Command::Auth(AuthChange::RoleAdd { name: "reader".into() }));
         let alarm = AlarmType::Corrupt;
         apply(&mut state, Command::Alarm { action: AlarmAction::Activate, member, alarm });
-        let (users, epoch) = (state.auth().clone(), state.epoch());
+        let users = state.auth().clone();
+        let epoch = state.epoch();
 
         assert!(apply(&mut state, timeline(FIRST, Some(taken))).result.is_ok());
         let mut state = Superseded::of(state).unwrap().continue_with(base);

@@ -18,12 +18,14 @@ struct Row<'a> {
 impl<'a> Row<'a> {
     fn parse(line: &'a str, all: &'a [CertificateDer<'static>]) -> Option<Self> {
         let mut words = line.strip_prefix("row ")?.splitn(5, ' ');
-        let (client, server) = (words.next()? == "true", words.next()? == "true");
+        let client = words.next()? == "true";
+        let server = words.next()? == "true";
         let mut chain = || {
             let numbers = words.next()?.split(',');
             numbers.map(|number| all.get(number.parse::<usize>().ok()?)).collect::<Option<_>>()
         };
-        let (presented, trusted) = (chain()?, chain()?);
+        let presented = chain()?;
+        let trusted = chain()?;
         Some(Self { name: words.next()?, presented, trusted, client, server })
     }
 

@@ -65,7 +65,8 @@ fn some_state() -> State {
     let mut slot = 0;
     let mut apply = |epoch, command| {
         slot += 1;
-        let (epoch, clock) = (Epoch(epoch), Timestamp(9));
+        let epoch = Epoch(epoch);
+        let clock = Timestamp(9);
         let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
         state.apply(Slot(slot), &entry);
     };

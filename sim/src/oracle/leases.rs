@@ -280,7 +280,8 @@ fn check_attached(
 ) {
     let none = LeaseCalls::default();
     for event in context.timeline.events_from(Revision(2)) {
-        let (lease, revision) = (event.kv.lease, event.kv.mod_revision);
+        let lease = event.kv.lease;
+        let revision = event.kv.mod_revision;
         if lease == LeaseId(0) || event.kind == EventKind::Delete {
             continue;
         }
@@ -327,7 +328,8 @@ fn check_renewals(
         };
         for renewal in &calls.renewals {
             if renewal.begin.0 > seen.0.saturating_add(early) && !again(seen) {
-                let (call, revision) = (&context.history.calls[renewal.call], end.revision);
+                let call = &context.history.calls[renewal.call];
+                let revision = end.revision;
                 let text = format!("{call}; it had ended at {revision}, as was seen at {seen}");
                 findings.add(invariant::LEASES, text);
             }
@@ -352,7 +354,8 @@ fn check_late(context: &Context<'_>, leases: &Leases, ends: &[LeaseEnd], finding
     for end in ends.iter().filter(|end| end.expired) {
         let alive_at = context.visibility.absent_until(end.revision);
         if due(end.lease).is_some_and(|due| alive_at.0 > due) {
-            let (lease, revision) = (end.lease, end.revision);
+            let lease = end.lease;
+            let revision = end.revision;
             let text =
                 format!("lease {lease} ended at {revision}, and was still there at {alive_at}");
             findings.add(invariant::LEASES, text);
@@ -361,7 +364,8 @@ fn check_late(context: &Context<'_>, leases: &Leases, ends: &[LeaseEnd], finding
     for lease in leases.by_id.keys() {
         let left = effect::of_lease_end(*lease, context.timeline, context.timeline.end());
         if !left.is_empty() && due(*lease).is_some_and(|due| context.truth.read_at.0 > due) {
-            let (keys, at) = (show::list(&left), context.truth.read_at);
+            let keys = show::list(&left);
+            let at = context.truth.read_at;
             let text = format!("lease {lease} should be gone, but at {at} has the keys ({keys})");
             findings.add(invariant::LEASES, text);
         }

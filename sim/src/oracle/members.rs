@@ -9,7 +9,9 @@ use super::history::{DigestAt, GroundTruth, History};
 pub(super) fn check(history: &History, truth: &GroundTruth, findings: &mut Findings) {
     for at in &history.positions {
         if at.applied > at.durable || at.durable > at.tail {
-            let (applied, durable, tail) = (at.applied, at.durable, at.tail);
+            let applied = at.applied;
+            let durable = at.durable;
+            let tail = at.tail;
             let text = format!(
                 "member {} at {}: applied {applied}, durable {durable}, tail {tail}",
                 at.member, at.time
@@ -34,7 +36,8 @@ pub(super) fn check(history: &History, truth: &GroundTruth, findings: &mut Findi
             == (first.revision, first.compact_revision, first.hash);
         if !same {
             let describe = |at: &super::history::HashAt| {
-                let (revision, compacted) = (at.revision, at.compact_revision);
+                let revision = at.revision;
+                let compacted = at.compact_revision;
                 format!("{:08x} at {revision} (compacted {compacted})", at.hash)
             };
             let text = format!(

@@ -51,7 +51,8 @@ impl Display for KeyRange {
 
 impl Display for Kv {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (created, written) = (self.create_revision, self.mod_revision);
+        let created = self.create_revision;
+        let written = self.mod_revision;
         write!(
             f,
             "{}={} v{} created {created}",
@@ -124,7 +125,8 @@ impl Display for Op {
                 if range.limit > 0 {
                     write!(f, " limit {}", range.limit)?;
                 }
-                let (count, keys) = (range.count_only, range.keys_only);
+                let count = range.count_only;
+                let keys = range.keys_only;
                 let local = range.serializable;
                 flags(f, &[(count, "count_only"), (keys, "keys_only"), (local, "serializable")])
             }

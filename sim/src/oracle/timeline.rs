@@ -31,7 +31,9 @@ impl Timeline {
             merge(log, &mut revisions, findings);
         }
         let newest = truth.logs.iter().map(|log| log.to).max().unwrap_or(Revision(FIRST));
-        let (events, begins, keys) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let events = Vec::new();
+        let begins = Vec::new();
+        let keys = BTreeMap::new();
         let mut timeline = Self { events, begins, keys, newest };
         for (revision, (member, events)) in &revisions {
             if revision.0 != timeline.end().0 + 1 {

@@ -49,8 +49,12 @@ struct WatchChecker<'a> {
 impl<'a> WatchChecker<'a> {
     fn new(context: &'a Context<'a>, watch: &'a Watch) -> Self {
         let rest = context.timeline.events_from(watch.start);
-        let (start, last) = (watch.start, Revision(0));
-        let (created, is_canceled, more, up_to_date) = (false, false, false, false);
+        let start = watch.start;
+        let last = Revision(0);
+        let created = false;
+        let is_canceled = false;
+        let more = false;
+        let up_to_date = false;
         Self { context, watch, start, created, is_canceled, rest, last, more, up_to_date }
     }
 
@@ -161,7 +165,8 @@ impl<'a> WatchChecker<'a> {
 
     /// Only a fragment may end within a revision.
     fn boundary(&mut self, response: &WatchResponse) -> Result<(), String> {
-        let (last, announced) = (self.last, self.more);
+        let last = self.last;
+        let announced = self.more;
         let open = self.next().is_some_and(|next| next.kv.mod_revision == last);
         if !response.events.is_empty() {
             self.more = response.fragment;

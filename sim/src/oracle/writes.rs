@@ -61,8 +61,8 @@ fn check_call(
         }
     };
     if wrote && !same_events(&effect.events, context.timeline.events(at)) {
-        let (requested, holds) =
-            (show::list(&effect.events), show::list(context.timeline.events(at)));
+        let requested = show::list(&effect.events);
+        let holds = show::list(context.timeline.events(at));
         let text = format!("{call}; it asked for ({requested}), but revision {at} holds ({holds})");
         findings.add(invariant::ONCE, text);
     }

@@ -79,7 +79,8 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut text = Text(String::new());
         event.record(&mut text);
-        let (level, text) = (event.metadata().level(), text.0);
+        let level = event.metadata().level();
+        let text = text.0;
         if text.starts_with("CORRUPT") {
             fail(format!("{} says {text}", NODE.get()));
         }

@@ -27,7 +27,8 @@ pub(crate) struct CheckpointDir {
 
 impl CheckpointDir {
     pub(crate) fn new(folder: PathBuf, disk: SimDisk) -> Self {
-        let (contents, names) = (BTreeMap::new(), Names::new());
+        let contents = BTreeMap::new();
+        let names = Names::new();
         Self { folder, disk, contents, names, new_at: Some(u64::MAX) }
     }
 

@@ -61,7 +61,8 @@ impl File {
 
     /// Writes one sector back.
     fn write_back(&mut self, sector: usize) {
-        let (from, to) = (sector * SECTOR, (sector * SECTOR + SECTOR).min(self.now.len()));
+        let from = sector * SECTOR;
+        let to = (sector * SECTOR + SECTOR).min(self.now.len());
         self.durable.resize(self.durable.len().max(to), 0);
         self.durable[from..to].copy_from_slice(&self.now[from..to]);
     }

@@ -210,7 +210,8 @@ mod tests {
     fn random_bytes_and_time_are_simulated() {
         assert_eq!(drawn(), drawn());
         enter(1);
-        let (instant, time) = (Instant::now(), SystemTime::now());
+        let instant = Instant::now();
+        let time = SystemTime::now();
         assert_eq!(instant, Instant::now());
         set_time(5_000_000_000, -1_000_000_000);
         assert_eq!(instant.elapsed().as_nanos(), 5_000_000_000);

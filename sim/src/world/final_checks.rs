@@ -196,7 +196,9 @@ fn collect_digests(world: &mut World) -> BTreeMap<String, (u64, u64)> {
     let now = world.now();
     for member in world.members.iter().filter(|member| !member.is_removed()) {
         let (Some(engine), Some(running)) = (member.engine(), &member.running) else { continue };
-        let (found, node, workload) = (Arc::clone(&found), member.node, world.workload.clone());
+        let found = Arc::clone(&found);
+        let node = member.node;
+        let workload = world.workload.clone();
         running.host.spawn(async move {
             let result = engine.inspect(|state| (state.slot(), state.digest())).await;
             let Ok((position, digest)) = result else { return };
@@ -225,7 +227,8 @@ fn collect_hashes(world: &mut World, replayed: &Replayed) -> Vec<HashAt> {
         if member.engine().is_some_and(|engine| is_learner(&engine)) {
             continue;
         }
-        let (found, node) = (Arc::clone(&found), member.node);
+        let found = Arc::clone(&found);
+        let node = member.node;
         let network = NodeNetwork { net: world.net.clone(), node: CLIENTS };
         world.clients.spawn(async move {
             let mut client = Client::new(&network, node);

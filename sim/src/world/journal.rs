@@ -166,7 +166,9 @@ impl Database {
         reply: Reply<Append>,
         net: &mut State,
     ) {
-        let (rates, slot, from) = (self.rates, record.slot, caller.node);
+        let rates = self.rates;
+        let slot = record.slot;
+        let from = caller.node;
         if !retry && net.rng.chance(rates.refused) {
             net.counts.journal_refused += 1;
             net.trace.record(from, format_args!("slot {slot} is refused"));
@@ -209,7 +211,8 @@ impl Database {
 
     fn submit(&mut self, caller: &Caller, record: Record, reply: Reply<Append>, net: &mut State) {
         let Record { slot, nonce, body } = record.clone();
-        let (from, log) = (caller.node, Arc::clone(&caller.client));
+        let from = caller.node;
+        let log = Arc::clone(&caller.client);
         let outcome = async move { log.append(slot, nonce, body).await }.boxed();
         self.waiting.push(Waiting { from, record, outcome, reply });
         self.poll_waiting(net);
@@ -322,7 +325,8 @@ pub(crate) struct SimJournal {
 impl SimJournal {
     pub(crate) fn new(node: Node, net: &Net, database: &Arc<Mutex<Database>>) -> Self {
         let client = Arc::new(MemoryJournal::clone(&database.lock().log));
-        let (net, database) = (net.clone(), Arc::clone(database));
+        let net = net.clone();
+        let database = Arc::clone(database);
         Self { node, net, database, client, sent: Mutex::default() }
     }
 
@@ -420,7 +424,9 @@ pub(crate) struct SimObjects {
 impl SimObjects {
     /// Simulates the round trip to the store, which may fail.
     fn reach(&self) -> BoxFuture<'static, Result<Arc<MemoryObjects>, JournalError>> {
-        let (node, net, database) = (self.node, self.net.clone(), Arc::clone(&self.database));
+        let node = self.node;
+        let net = self.net.clone();
+        let database = Arc::clone(&self.database);
         async move {
             let latency = net.0.lock().latency(node, JOURNAL);
             if !IS_BLOCKING.get() {

@@ -52,7 +52,8 @@ fn call_all_members(world: &World) -> Arc<Mutex<Vec<(Node, &'static str)>>> {
         let answered = Arc::clone(&answered);
         world.clients.spawn(async move {
             let mut client = Client::new(&network, node);
-            let (key, mut writer) = (bytes::Bytes::from_static(b"late"), client.clone());
+            let key = bytes::Bytes::from_static(b"late");
+            let mut writer = client.clone();
             let range = pb::RangeRequest { key: key.clone(), ..Default::default() };
             let put = pb::PutRequest { key, ..Default::default() };
             let (read, written) = futures::join!(

@@ -58,7 +58,9 @@ impl Member {
             level: Level::NEWEST,
             single: None,
         };
-        let (running, restart_at, paused_until) = (None, None, None);
+        let running = None;
+        let restart_at = None;
+        let paused_until = None;
         Self { node, spec, running, restart_at, paused_until, removed: Arc::default() }
     }
 

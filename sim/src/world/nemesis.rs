@@ -378,7 +378,8 @@ fn remove_member(world: &mut World, at: usize) {
     else {
         return;
     };
-    let (net, endpoints) = (world.net.clone(), Arc::clone(&world.workload.endpoints));
+    let net = world.net.clone();
+    let endpoints = Arc::clone(&world.workload.endpoints);
     let removed = Arc::clone(&world.members[at].removed);
     net.0.lock().trace.record(node, format_args!("is to be removed"));
     host.spawn(async move {

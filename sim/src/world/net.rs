@@ -223,7 +223,8 @@ impl State {
 
     fn send(&mut self, conn: u64, to: usize, payload: Payload) {
         let Some(found) = self.conns.get(&conn) else { return };
-        let (source, target) = (found.ends[1 - to].node, found.ends[to].node);
+        let source = found.ends[1 - to].node;
+        let target = found.ends[to].node;
         let delay = self.latency(source, target);
         self.after(delay, Event::Packet(Packet { conn, to, tries: 0, payload }));
     }
@@ -232,7 +233,8 @@ impl State {
     pub(crate) fn arrive(&mut self, packet: Packet, wakers: &mut Vec<Waker>) {
         let Packet { conn, to, tries, payload } = packet;
         let Some(found) = self.conns.get(&conn) else { return };
-        let (source, target) = (found.ends[1 - to].node, found.ends[to].node);
+        let source = found.ends[1 - to].node;
+        let target = found.ends[to].node;
         if self.is_cut(source, target) || !self.machine(target).is_up {
             // Only a running machine retransmits.
             if self.machine(source).is_up {
@@ -429,7 +431,8 @@ impl State {
         if side.is_reset || std::mem::replace(&mut side.has_finished, true) {
             return;
         }
-        let (number, node) = (side.sent, side.node);
+        let number = side.sent;
+        let node = side.node;
         side.sent += 1;
         if self.effect(node) {
             self.send(conn, 1 - at, Payload::Fin { number });

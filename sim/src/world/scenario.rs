@@ -172,7 +172,10 @@ impl Mix {
         let mut some = |weight: u64| {
             if usual { weight } else { weight * *rng.pick(&[0, 1, 1, 4]) }
         };
-        let (deletes, swaps, leases, reads) = (some(8), some(17), some(18), some(25));
+        let deletes = some(8);
+        let swaps = some(17);
+        let leases = some(18);
+        let reads = some(25);
         let compactions = rng.chance(700);
         Self {
             puts: 30,

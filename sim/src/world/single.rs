@@ -173,7 +173,8 @@ impl SingleServer {
         let due = Arc::new(AtomicBool::new(false));
         let trace = self.net.0.lock().trace.clone();
         let journal_thread = JournalThread::new(self.node, driver, Arc::clone(&due), trace);
-        let (database, appends) = (Arc::clone(&self.database), Arc::clone(&self.appends));
+        let database = Arc::clone(&self.database);
+        let appends = Arc::clone(&self.appends);
         Ok((Arc::new(Recording { journal, due, database, appends }), journal_thread))
     }
 
@@ -308,7 +309,8 @@ struct Recording {
 impl Recording {
     fn record_commit(&self, record: Record) {
         let _charging = heap::charge(None);
-        let (mut appends, mut database) = (self.appends.lock(), self.database.lock());
+        let mut appends = self.appends.lock();
+        let mut database = self.database.lock();
         appends.out_of_order.insert(record.slot, record);
         while let Some(record) =
             appends.out_of_order.remove(&Slot(database.committed.len() as u64 + 1))

@@ -64,7 +64,8 @@ fn inject_disk_fault(world: &mut World) {
     let Some(single) = world.single().cloned() else { return };
     let rng = &mut world.nemesis.rng;
     let duration = rng.between(100 * MILLISECOND, 12 * SECOND);
-    let (until, some) = (single.until(duration), rng.below(40));
+    let until = single.until(duration);
+    let some = rng.below(40);
     let slowest = rng.between(50 * MILLISECOND, 5 * SECOND);
     let kind = rng.below(6);
     let what = match kind {

@@ -86,7 +86,8 @@ impl Trace {
         if lines.len() == MAX_LINES {
             lines.pop_front();
         }
-        let (seconds, rest) = (now / 1_000_000_000, now / 1_000_000 % 1000);
+        let seconds = now / 1_000_000_000;
+        let rest = now / 1_000_000 % 1000;
         lines.push_back(format!("{seconds:4}.{rest:03} {node:>7} {text}"));
     }
 

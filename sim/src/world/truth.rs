@@ -42,7 +42,8 @@ impl Replayed {
 /// # Errors
 /// If an entry is missing or invalid.
 pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
-    let (mut exact, mut uncompacted) = (State::new(), State::new());
+    let mut exact = State::new();
+    let mut uncompacted = State::new();
     let mut events = Vec::new();
     let mut raises = 0;
     let mut value_reads = ValueReads::default();
@@ -70,7 +71,8 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
             return Err(format!("slot {slot}: compaction changed a revision"));
         }
     }
-    let (from, to) = (Revision(2), Revision(uncompacted.revision().0));
+    let from = Revision(2);
+    let to = Revision(uncompacted.revision().0);
     let log = Log { member: 0, from, to, events };
     let cluster = exact.cluster().clone();
     Ok(Replayed {
@@ -87,7 +89,8 @@ pub(crate) fn replay(bodies: &[(Slot, Bytes)]) -> Result<Replayed, String> {
 fn check_level(before: &State, entry: &Entry) -> Result<(), String> {
     let cluster = before.cluster();
     let Some((id, lowest)) = cluster.lowest() else { return Ok(()) };
-    let (required, supported) = (entry.level(), cluster.level().max(lowest.level));
+    let required = entry.level();
+    let supported = cluster.level().max(lowest.level);
     if required <= supported {
         return Ok(());
     }

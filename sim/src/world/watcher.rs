@@ -156,7 +156,8 @@ impl Watcher {
         replies: &mut Replies,
         watch: &mut Watch,
     ) -> Result<Ended, Status> {
-        let (mut silent, mut quiet) = (0, 0);
+        let mut silent = 0;
+        let mut quiet = 0;
         loop {
             if let Some(last) = self.workload.last()
                 && quiet > FINAL_POLLS

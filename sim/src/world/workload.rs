@@ -165,7 +165,8 @@ impl Worker {
         let granted = self.call(at, Op::Grant { id, ttl: ttl as i64 }).await;
         let Some(Outcome::Done { reply: Reply::Grant { ttl, .. }, .. }) = granted else { return };
         let duration = Duration::from_secs(ttl.unsigned_abs());
-        let (key, value) = (format!("kh{}", self.node).into_bytes(), self.value());
+        let key = format!("kh{}", self.node).into_bytes();
+        let value = self.value();
         self.call(at, Op::Put(Put { key, value, lease: id, prev_kv: false })).await;
         while !self.workload.is_closed() {
             let most = *self.rng.pick(&[300, 500, 1000]);
@@ -201,7 +202,8 @@ impl Worker {
             Ok(outcome) => Some(outcome),
             Err(status) => {
                 let refused = refusal(&status);
-                let (code, text) = (status.code(), status.message());
+                let code = status.code();
+                let text = status.message();
                 self.workload.record(self.node, format_args!("#{id} failed: {code:?} {text}"));
                 refused.map(Outcome::Refused)
             }
@@ -214,7 +216,8 @@ impl Worker {
             self.workload.record(self.node, format_args!("#{id} returned {outcome}"));
             self.learn(outcome);
         }
-        let (client, endpoint) = (u32::from(self.node.0), u32::from(member.0));
+        let client = u32::from(self.node.0);
+        let endpoint = u32::from(member.0);
         let call = Call { client, id, begin, end, endpoint, op, outcome: outcome.clone() };
         self.workload.history.lock().calls.push(call);
         outcome
@@ -252,7 +255,8 @@ impl Worker {
         match self.rng.below(4) {
             0 => KeyRange { key: b"k".to_vec(), end: b"l".to_vec() },
             1 => {
-                let (one, other) = (self.key(), self.key());
+                let one = self.key();
+                let other = self.key();
                 let (key, end) = if one <= other { (one, other) } else { (other, one) };
                 if key == end { KeyRange { key, end: Vec::new() } } else { KeyRange { key, end } }
             }

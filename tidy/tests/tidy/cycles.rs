@@ -131,7 +131,8 @@ fn describe(edges: &Edges<'_>) -> Vec<String> {
         for ((from, to), imports) in edges {
             if group.contains(from) && group.contains(to) {
                 let Import { file, path, .. } = imports[0];
-                let (path, more) = (path.join("::"), imports.len() - 1);
+                let path = path.join("::");
+                let more = imports.len() - 1;
                 write!(text, "\n    {from} -> {to}: {file} uses {path}").unwrap();
                 if more > 0 {
                     write!(text, " (and {more} more)").unwrap();
@@ -145,7 +146,8 @@ fn describe(edges: &Edges<'_>) -> Vec<String> {
 
 /// The modules that `from` depends on, directly or not.
 fn reachable<'a>(edges: &Edges<'a>, from: &'a str) -> BTreeSet<&'a str> {
-    let (mut seen, mut open) = (BTreeSet::new(), vec![from]);
+    let mut seen = BTreeSet::new();
+    let mut open = vec![from];
     while let Some(at) = open.pop() {
         let next = edges.keys().filter(|(from, _)| *from == at).map(|(_, to)| *to);
         open.extend(next.filter(|to| seen.insert(*to)));
@@ -205,7 +207,8 @@ fn expand(tree: &str, prefix: &[String], add: &mut impl FnMut(Vec<String>, Strin
         head.split("::").map(|part| part.trim().to_owned()).filter(|part| !part.is_empty()),
     );
     if let Some(group) = group {
-        let (mut depth, mut from) = (0, 0);
+        let mut depth = 0;
+        let mut from = 0;
         for (at, c) in group.char_indices().chain([(group.len(), ',')]) {
             match c {
                 '{' => depth += 1,

@@ -30,12 +30,14 @@ fn every_pitfall_has_its_test() {
         }
     }
     let is_go = |name: &str| {
-        let (function, method) = (format!("func {name}("), format!(") {name}("));
+        let function = format!("func {name}(");
+        let method = format!(") {name}(");
         go.lines().any(|line| {
             line.starts_with(&function) || (line.starts_with("func (") && line.contains(&method))
         })
     };
-    let (mut pitfall, mut tests) = ("", 0);
+    let mut pitfall = "";
+    let mut tests = 0;
     for line in list.lines().skip_while(|line| !line.is_empty()).skip(1) {
         let Some(name) = line.strip_prefix("    ") else {
             assert!(pitfall.is_empty() || tests > 0, "no test: {pitfall}");

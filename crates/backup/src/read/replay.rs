@@ -160,7 +160,8 @@ impl Replay {
 
     /// The entries that `step` takes from its segment.
     fn entries_of(&self, step: Step, payload: Bytes) -> Result<Vec<Archived>, Error> {
-        let (name, after) = (step.segment.name(), step.segment.after);
+        let name = step.segment.name();
+        let after = step.segment.after;
         let records = segment::decode(after.slot, payload);
         let records = records.ok_or_else(|| Error::damaged(name, "an entry is truncated"))?;
 

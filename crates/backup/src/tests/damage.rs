@@ -28,7 +28,8 @@ fn every_flipped_byte_is_found() {
 fn a_gap_is_reported_and_a_new_checkpoint_follows() {
     simulate(async |world| {
         let member = world.start().await;
-        let (before, after) = (member.write("a", 2).await, member.write("b", 2).await);
+        let before = member.write("a", 2).await;
+        let after = member.write("b", 2).await;
         world.archive.delete(&world.names("segment").await[2]).await.unwrap();
         let gap = "timeline 1 lacks the entries 4 to 4; the last good revision before that is \
                    3, which --revision 3 restores";
@@ -71,7 +72,8 @@ fn an_emptied_archive_is_filled_again() {
 fn each_remedy_for_a_damaged_segment_works() {
     simulate(async |world| {
         let member = world.start().await;
-        let (good, latest) = (member.write("a", 2).await, member.write("b", 2).await);
+        let good = member.write("a", 2).await;
+        let latest = member.write("b", 2).await;
         let verify = async || crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
         let segment = &world.names("segment").await[2];
         world.edit(segment, |bytes| bytes[15] ^= 1).await;
@@ -96,7 +98,8 @@ fn each_remedy_for_a_damaged_segment_works() {
 fn entries_behind_a_gap_do_not_count_until_a_checkpoint_is_stored() {
     simulate(async |world| {
         let member = world.start().await;
-        let (good, _) = (member.write("a", 2).await, member.write("b", 2).await);
+        let good = member.write("a", 2).await;
+        member.write("b", 2).await;
         drop(member);
         world.archive.delete(&world.names("segment").await[2]).await.unwrap();
 

@@ -14,15 +14,17 @@ fn only_an_empty_or_half_restored_journal_is_filled() {
     simulate(async |world| {
         let expected = world.start().await.write("a", 2).await;
         let mut state = world.select(Selection::default()).await.unwrap().state;
-        let (target, objects) = (MemoryJournal::default(), MemoryObjects::default());
-        let (keys, dir) = (Encryption::default(), tempfile::tempdir().unwrap());
+        let target = MemoryJournal::default();
+        let objects = MemoryObjects::default();
+        let keys = Encryption::default();
+        let dir = tempfile::tempdir().unwrap();
         let check = |journal: &MemoryJournal| {
             EmptyJournal::check(Arc::new(journal.clone()), Arc::new(objects.clone()), &keys)
         };
         assert!(check(&world.journal).await.is_err());
 
-        let (interrupted, overtaken) =
-            (check(&target).await.unwrap(), check(&target).await.unwrap());
+        let interrupted = check(&target).await.unwrap();
+        let overtaken = check(&target).await.unwrap();
         interrupted.reserve().await.unwrap();
         assert!(overtaken.reserve().await.is_err());
         let reserved = check(&target).await.unwrap().reserve().await.unwrap();

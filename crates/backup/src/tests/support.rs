@@ -112,7 +112,8 @@ impl FaultyObjects {
     }
 
     async fn download(&self, name: &str, rate: u64) -> Result<Option<Pieces>, JournalError> {
-        let (volume, _running) = (self.volume(), self.downloads.clone());
+        let volume = self.volume();
+        let _running = self.downloads.clone();
         let listed = volume.list().await?.into_iter().find(|object| object.name == name);
         let mut left = listed.map_or(0, |object| object.size);
         while left > 0 {
@@ -130,7 +131,8 @@ impl Objects for FaultyObjects {
         }
         self.fresh.lock().push(name.to_owned());
 
-        let (volume, name) = (self.volume(), name.to_owned());
+        let volume = self.volume();
+        let name = name.to_owned();
         let put = async move { volume.put(&name, pieces).await };
         match *self.fault.lock() {
             Fault::Outage => failure(),
@@ -140,7 +142,8 @@ impl Objects for FaultyObjects {
     }
 
     fn get(&self, name: &str) -> Request<'_, Option<Pieces>> {
-        let (volume, name) = (self.volume(), name.to_owned());
+        let volume = self.volume();
+        let name = name.to_owned();
         match &mut *self.fault.lock() {
             Fault::Outage | Fault::OutageAfter(0) => return failure(),
             Fault::OutageAfter(left) => *left -= 1,
@@ -221,10 +224,12 @@ impl World {
             options,
         };
         let (engine, engine_tasks) = Engine::open(parts).await.unwrap();
-        let (store, options) = (self.store.clone(), self.options.clone());
+        let store = self.store.clone();
+        let options = self.options.clone();
         let archiver =
             Rc::new(Archiver::new(engine.clone(), journal.clone(), store, owner, options));
-        let (mut tasks, running) = (JoinSet::new(), archiver.clone());
+        let mut tasks = JoinSet::new();
+        let running = archiver.clone();
         tasks.spawn_local(engine::run(engine_tasks));
         tasks.spawn_local(async move { running.run().await });
         if let Some(prover) = archiver.prover(std::env::temp_dir()) {

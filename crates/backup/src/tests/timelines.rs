@@ -68,7 +68,8 @@ fn two_running_copies_of_a_cluster_are_not_mixed() {
 fn only_a_restored_cluster_may_share_the_archive() {
     simulate(async |world| {
         world.start().await;
-        let (before, other) = (world.archive.list().await, MemoryObjects::default());
+        let before = world.archive.list().await;
+        let other = MemoryObjects::default();
         assert!(matches!(owner::bind(&world.store, &other, "url").await, Err(Error::Refused(_))));
         assert_eq!(world.archive.list().await, before);
         Owner::of(&world.store).await.unwrap().unwrap().copy_to(&other).await.unwrap();
@@ -144,7 +145,8 @@ fn a_rollback_ends_the_timeline_with_all_entries_before_it() {
             let folder = tempfile::tempdir().unwrap();
             world.checkpoints = Some(folder.path().join("checkpoints"));
             let member = world.start().await;
-            let (good, bad) = (member.write("good", 1).await, member.write("bad", 1).await);
+            let good = member.write("good", 1).await;
+            let bad = member.write("bad", 1).await;
             let before = Timestamp(world.now().0 - 1000);
             let last = Revision(bad.0.0 + 2);
             roll_back(&world, &member, good.0).await;
@@ -161,7 +163,8 @@ fn a_rollback_ends_the_timeline_with_all_entries_before_it() {
             // The new timeline counts as lag until it has its checkpoint, and covers the time since
             // it began.
             let member = world.start().await;
-            let (rolled_back, after) = (member.contents().await, world.now());
+            let rolled_back = member.contents().await;
+            let after = world.now();
             pass(60).await;
             assert!(member.archiver.lag().as_secs() >= 60);
             world.fail(Fault::None);

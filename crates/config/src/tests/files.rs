@@ -223,8 +223,8 @@ fn file_overrides_flags_and_environment() {
 fn journal_flag_is_honored_with_a_file_unless_given_twice() {
     let in_file = Some(("/c.yml", "journal: file"));
     let none = Some(("/c.yml", "name: a"));
-    let (line, env) =
-        (["--config-file=/c.yml", "--journal=cql://h"], [("MERIDIAN_JOURNAL", "s3:b")]);
+    let line = ["--config-file=/c.yml", "--journal=cql://h"];
+    let env = [("MERIDIAN_JOURNAL", "s3:b")];
     let alone = &line[..1];
     assert_eq!(served(run(alone, &[], in_file)).0.flags.name, "default");
     assert!(refusal(run(&line, &[], none)).1.starts_with("--journal=cql"));

@@ -62,7 +62,8 @@ async fn lost_response_is_resolved_by_the_nonce() {
 #[tokio::test(start_paused = true)]
 async fn delayed_create_competes_by_arrival_order() {
     let container = Container::new(1);
-    let (journal, other) = (open(&container).await, open(&container).await);
+    let journal = open(&container).await;
+    let other = open(&container).await;
     container.script([Fault::Late(1000)]);
     assert!(matches!(append(&journal, 1, 7).await, Append::Unknown(_)));
     assert!(matches!(append(&other, 1, 8).await, Append::Committed));
@@ -141,7 +142,8 @@ async fn denied_append_is_unknown_and_reports_the_cause() {
 #[tokio::test(start_paused = true)]
 async fn append_waits_for_predecessors_from_another_member() {
     let container = Container::new(1);
-    let (journal, other) = (open(&container).await, open(&container).await);
+    let journal = open(&container).await;
+    let other = open(&container).await;
     let mut waiting = append(&journal, 3, 3).boxed();
     assert!(futures::poll!(&mut waiting).is_pending());
     sleep(Duration::from_secs(60)).await;
@@ -156,7 +158,8 @@ async fn append_waits_for_predecessors_from_another_member() {
 #[tokio::test(start_paused = true)]
 async fn seal_with_a_lost_response_takes_effect() {
     let container = Container::new(1);
-    let (journal, other) = (open(&container).await, open(&container).await);
+    let journal = open(&container).await;
+    let other = open(&container).await;
     fill(&journal, 2).await;
     container.script([Fault::LostReply]);
     let next = Successor("the next one".into());
@@ -174,7 +177,8 @@ async fn seal_with_a_lost_response_takes_effect() {
 #[tokio::test(start_paused = true)]
 async fn seal_refuses_waiting_appends() {
     let container = Container::new(1);
-    let (journal, other) = (open(&container).await, open(&container).await);
+    let journal = open(&container).await;
+    let other = open(&container).await;
     let waiting = append(&journal, 9, 9);
     let sealing = async {
         sleep(Duration::from_millis(50)).await;
@@ -188,7 +192,8 @@ async fn seal_refuses_waiting_appends() {
 #[tokio::test(start_paused = true)]
 async fn long_body_is_chunked_and_a_lost_append_deletes_its_chunks() {
     let container = Container::new(1);
-    let (journal, other) = (open(&container).await, open(&container).await);
+    let journal = open(&container).await;
+    let other = open(&container).await;
     let long: bytes::Bytes = (0..5 << 20).map(|at| (at >> 8) as u8).collect::<Vec<_>>().into();
     let parts =
         || container.names().iter().filter(|name| name.partition.contains("/part/")).count();

@@ -76,7 +76,8 @@ async fn follow(journal: &CosmosJournal, from: u64, observed: &Observed) -> u64 
 async fn member(container: Container, observed: Arc<Observed>, number: u64) {
     let mut random = StdRng::seed_from_u64(observed.seed * 31 + number);
     let mut journal = opened(&container).await;
-    let (mut next, mut committed) = (1, 0);
+    let mut next = 1;
+    let mut committed = 0;
     while committed < EACH {
         next = follow(&journal, next, &observed).await;
         let nonce = Nonce(random.random());
@@ -123,7 +124,8 @@ async fn run(seed: u64) {
     container.deliver();
     assert_eq!(container.holes(), Vec::<u64>::new(), "seed {seed}");
     let journal = opened(&container).await;
-    let (mut next, tail) = (1, journal.tail().await.expect("tail").0);
+    let mut next = 1;
+    let tail = journal.tail().await.expect("tail").0;
     while next < tail {
         next = follow(&journal, next, &observed).await;
     }

@@ -91,7 +91,8 @@ async fn swept_upload_does_not_become_an_object() {
     for note in [r#"{"touched":1000,"cleared":false}"#, r#"{"touched":9000000000,"cleared":true}"#]
     {
         let container = Container::new(1);
-        let (journal, other) = (open(&container).await, open(&container).await);
+        let journal = open(&container).await;
+        let other = open(&container).await;
         let (into, rest) = futures::channel::mpsc::unbounded();
         let putting = journal.put("slow", rest.boxed());
         let sweeping = async {
@@ -112,7 +113,8 @@ async fn swept_upload_does_not_become_an_object() {
 
 #[tokio::test(start_paused = true)]
 async fn objects_are_whole_or_not_there_whatever_answers_are_lost() {
-    let (mut done, mut failed) = (0, 0);
+    let mut done = 0;
+    let mut failed = 0;
     for seed in 0..60 {
         let container = Container::new(seed);
         let journal = open(&container).await;

@@ -34,7 +34,8 @@ async fn cost<F: Future>(journal: &CosmosJournal, purpose: Purpose, calls: F) ->
 #[tokio::test(start_paused = true)]
 async fn an_idle_follower_costs_one_request_each() {
     let container = Container::new(1);
-    let (writer, follower) = (open(&container).await, open(&container).await);
+    let writer = open(&container).await;
+    let follower = open(&container).await;
     fill(&writer, 5).await;
     follower.tail().await.expect("tail");
     let reads = async {
@@ -78,7 +79,8 @@ async fn a_long_log_is_measured_in_few_requests() {
 #[tokio::test(start_paused = true)]
 async fn lagging_reader_reads_in_batches_across_partitions() {
     let container = Container::new(1);
-    let (writer, follower) = (open(&container).await, open(&container).await);
+    let writer = open(&container).await;
+    let follower = open(&container).await;
     fill(&writer, 4200).await;
     let tail = follower.tail().await.expect("tail").0;
     assert_eq!(tail, 4201);
@@ -102,7 +104,8 @@ async fn lagging_reader_reads_in_batches_across_partitions() {
 #[tokio::test(start_paused = true)]
 async fn reader_catches_up_without_calling_tail() {
     let container = Container::new(1);
-    let (writer, follower) = (open(&container).await, open(&container).await);
+    let writer = open(&container).await;
+    let follower = open(&container).await;
     fill(&writer, 1000).await;
     let whole = async {
         let mut next = 1;
@@ -181,7 +184,8 @@ async fn an_item_of_a_newer_version_is_not_taken_for_a_body() {
 async fn entries_lost_with_a_region_are_detected() {
     let container = Container::new(1);
     container.may_lose();
-    let (writer, follower) = (open(&container).await, open(&container).await);
+    let writer = open(&container).await;
+    let follower = open(&container).await;
     fill(&writer, 5).await;
     assert_eq!(follower.tail().await, Ok(Slot(6)));
     assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);
@@ -209,7 +213,8 @@ async fn entries_lost_with_a_region_are_detected() {
 async fn an_idle_follower_notices_a_lost_region_with_its_next_read() {
     let container = Container::new(1);
     container.may_lose();
-    let (writer, follower) = (open(&container).await, open(&container).await);
+    let writer = open(&container).await;
+    let follower = open(&container).await;
     fill(&writer, 5).await;
     assert_eq!(follower.tail().await, Ok(Slot(6)));
     assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);
@@ -264,7 +269,8 @@ async fn loss_during_a_tail_call_is_detected_by_the_next_at_the_latest() {
             let written = container.item(&layout().slot(5)).expect("an item");
             container.lose(2);
             for slot in 4..=8 {
-                let (name, nonce) = (layout().slot(slot), Nonce(100));
+                let name = layout().slot(slot);
+                let nonce = Nonce(100);
                 container.put(Item { name, slot, nonce, ..written.clone() });
             }
         };
@@ -281,7 +287,8 @@ async fn a_planned_change_of_the_write_region_is_no_loss_and_hides_nothing() {
     for behind in 0..=3 {
         let container = Container::new(1);
         container.may_lose();
-        let (writer, follower) = (open(&container).await, open(&container).await);
+        let writer = open(&container).await;
+        let follower = open(&container).await;
         fill(&writer, 5).await;
         assert_eq!(follower.tail().await, Ok(Slot(6)));
         assert_eq!(follower.read(Slot(1), 1000).await.expect("read").len(), 5);

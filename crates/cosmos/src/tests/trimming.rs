@@ -40,7 +40,8 @@ async fn create_that_lands_after_its_slot_was_deleted_is_never_committed() {
     let delayed = open_with(&container, without_removal()).await.expect("open");
     let [reader, tail_reader] =
         [without_removal(), without_removal()].map(|options| open_with(&container, options));
-    let (reader, tail_reader) = (reader.await.expect("open"), tail_reader.await.expect("open"));
+    let reader = reader.await.expect("open");
+    let tail_reader = tail_reader.await.expect("open");
     container.script([Fault::Late(1_000_000), Fault::Late(1_000_000)]);
     assert!(matches!(append(&delayed, 1, 7).await, Append::Unknown(_)));
     let other = open(&container).await;
@@ -133,7 +134,8 @@ async fn interrupted_deletion_is_resumed_by_the_next_client() {
     journal.trim(Slot(2901)).await.expect("trim");
     sleep(options().removed_after + Duration::from_secs(7)).await;
     drop(journal);
-    let (left, removed) = (item_counts(&container).0, beginning(&container).removed);
+    let left = item_counts(&container).0;
+    let removed = beginning(&container).removed;
     assert!(left > 1000 && left < 2700 && removed > 1, "{left} {removed}");
     sleep(Duration::from_secs(60)).await;
     assert_eq!(item_counts(&container).0, left, "no client is running");

@@ -20,7 +20,8 @@ fn view_of<K: AsRef<[u8]>>(keys: impl IntoIterator<Item = K>) -> View {
 }
 
 fn all_pages(view: &View, range: &KeyRange, read: impl Fn(Listing<'_>) -> Value) -> Value {
-    let (mut entries, mut start) = (Vec::new(), Bytes::new());
+    let mut entries = Vec::new();
+    let mut start = Bytes::new();
     loop {
         let page = read(Listing::new(view, range.clone(), Revision(0), start).unwrap());
         entries.extend_from_slice(page["entries"].as_array().unwrap());
@@ -51,7 +52,8 @@ fn folders_are_counted_within_the_permitted_range() {
 #[test]
 fn pages_have_every_key_once() {
     let keys: Vec<_> = (0..6000).map(|n| format!("{n:04}")).collect();
-    let (view, all) = (view_of(&keys), prefix_range(b""));
+    let view = view_of(&keys);
+    let all = prefix_range(b"");
     let with = |text| -> Value {
         keys.iter()
             .filter(|key| key.contains(text))

@@ -73,7 +73,8 @@ fn each_fault_of_a_running_member_has_one_finding() {
 #[test]
 fn free_space_is_rated_by_amount_and_share() {
     let disk = |free_mb: u64, total_mb: u64| {
-        let (free_bytes, total_bytes) = (free_mb << 20, total_mb << 20);
+        let free_bytes = free_mb << 20;
+        let total_bytes = total_mb << 20;
         found(|it| {
             it.disk = Ok(Disk { free_bytes, total_bytes, writable: true, path: "/d".into() })
         })

@@ -113,7 +113,8 @@ fn encryption_begins_when_every_member_has_the_key() {
 
 #[test]
 fn a_key_is_needed_until_it_has_left_every_place() {
-    let (cluster, old) = (Arc::<Cluster>::default(), key(1).name());
+    let cluster = Arc::<Cluster>::default();
+    let old = key(1).name();
     let [mut a, mut b] = [0, 1].map(|id| start(&cluster, id, &[key(1)]));
     let places = [
         (&cluster.shared, Place::SharedCheckpoint),
@@ -159,7 +160,8 @@ impl Kms for FakeKms {
 
 #[test]
 fn a_member_whose_kms_is_down_reads_the_entries_of_a_restarted_one() {
-    let (cluster, kms) = (Arc::<Cluster>::default(), Arc::<FakeKms>::default());
+    let cluster = Arc::<Cluster>::default();
+    let kms = Arc::<FakeKms>::default();
     let healthy = [Provider::Kms(Arc::<FakeKms>::default())];
     let mut a = start(&cluster, 0, &[Provider::Kms(kms.clone())]);
     let mut b = start(&cluster, 1, &healthy);

@@ -70,7 +70,8 @@ fn overwrite(folder: &Path, entry: EntryId) -> io::Result<()> {
 /// Syncs before the rename, so that a crash leaves either the old record or the new one.
 fn replace(folder: &Path, entry: EntryId) -> io::Result<()> {
     RealDisk.create_dir(folder)?;
-    let (path, new) = (folder.join(NAME), folder.join("applied.new"));
+    let path = folder.join(NAME);
+    let new = folder.join("applied.new");
     let mut file = File::create(&new)?;
     file.write_all(text(entry).as_bytes())?;
     file.sync_all()?;

@@ -354,7 +354,8 @@ impl Checkpointer {
             Some(objects) => Scope::Local(objects),
         };
 
-        let (journal, stopping) = (Arc::clone(&self.journal), Arc::clone(&self.stopping));
+        let journal = Arc::clone(&self.journal);
+        let stopping = Arc::clone(&self.stopping);
         let job = Job {
             folder,
             pinned,

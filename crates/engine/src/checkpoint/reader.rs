@@ -212,7 +212,8 @@ impl<'a> BlockReader<'a> {
     }
 
     fn next_block(&mut self, mut bytes: BytesMut) -> Result<Block, OpenError> {
-        let (path, offset) = (self.path, self.offset);
+        let path = self.path;
+        let offset = self.offset;
         let mut prefix = [0; BLOCK_PREFIX];
         self.read_at(offset, &mut prefix).map_err(|error| unreadable(path, offset, &error))?;
         let [a, b, c, d, checksum @ ..] = prefix;

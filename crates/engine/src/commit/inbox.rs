@@ -276,7 +276,8 @@ mod tests {
 
     /// Returns true if `action` wakes a receiver that waits for `commands` commands.
     fn wakes(commands: usize, action: impl FnOnce(&Inbox)) -> bool {
-        let (inbox, woken) = (Inbox::new(100, 1 << 20), Arc::<Woken>::default());
+        let inbox = Inbox::new(100, 1 << 20);
+        let woken = Arc::<Woken>::default();
         let waker = Waker::from(Arc::clone(&woken));
         let cx = &mut Context::from_waker(&waker);
         let mut changed = pin!(inbox.changed(commands * Command::DigestDue.size()));

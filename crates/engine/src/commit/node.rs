@@ -338,7 +338,8 @@ impl Node {
     /// flight still complete, unless the journal has lost entries.
     pub(crate) fn stop(&mut self, reason: StopReason, mut why: String) -> EngineError {
         if reason == StopReason::Diverged {
-            let (slot, revision) = (self.state().slot(), self.state().revision());
+            let slot = self.state().slot();
+            let revision = self.state().revision();
             why = format!(
                 "the journal's database has lost entries: {why}. This member has applied all up \
                  to slot {slot} (revision {revision})"

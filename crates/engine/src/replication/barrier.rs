@@ -89,7 +89,8 @@ mod tests {
             let body = bytes::Bytes::new();
             journal.append(Slot(slot), journal::Nonce(slot.into()), body).await;
             let readers = (0..8).map(|_| {
-                let (journal, barrier) = (Arc::clone(&journal), Arc::clone(&barrier));
+                let journal = Arc::clone(&journal);
+                let barrier = Arc::clone(&barrier);
                 tokio::spawn(async move { barrier.pass(&journal).await })
             });
             for passed in futures::future::join_all(readers).await {

@@ -144,7 +144,8 @@ async fn refused_quota_recovery_does_not_spin() {
     let node = Node::start(memory(), options(QUOTA)).await;
     fill(&node, true).await;
     node.engine.commit(delete_all()).await.unwrap();
-    let (action, member) = (AlarmAction::Activate, MemberId(1));
+    let action = AlarmAction::Activate;
+    let member = MemberId(1);
     node.engine.commit(Command::Alarm { action, member, alarm: AlarmType::Corrupt }).await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = node.engine.status().committed;

@@ -13,14 +13,16 @@ async fn applied_never_runs_ahead_of_durable() {
     let dir = tempfile::tempdir().unwrap();
     let backend = Arc::new(TestJournal::over(reopen(dir.path())));
     let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
-    let (engine, seen) = (node.engine.clone(), Arc::clone(&backend));
+    let engine = node.engine.clone();
+    let seen = Arc::clone(&backend);
     let (shown_last, mut observed) = tokio::sync::watch::channel(0);
     let observer = std::thread::spawn(move || {
         while !engine.stopping() {
             // Read the visible state first: the durable slot can only have grown since.
-            let (status, view) = (engine.status(), engine.view());
-            let (committed, puts) =
-                (seen.committed.load(Ordering::SeqCst), seen.puts.load(Ordering::SeqCst));
+            let status = engine.status();
+            let view = engine.view();
+            let committed = seen.committed.load(Ordering::SeqCst);
+            let puts = seen.puts.load(Ordering::SeqCst);
             assert!(status.applied <= status.durable);
             assert!(status.durable.0 <= committed, "{} shown, {committed} durable", status.durable);
             let shown = u64::try_from(view.revision().0).unwrap() - 1;
@@ -29,7 +31,8 @@ async fn applied_never_runs_ahead_of_durable() {
         }
     });
     let clients = (0..64).map(|client| {
-        let (engine, backend) = (node.engine.clone(), Arc::clone(&backend));
+        let engine = node.engine.clone();
+        let backend = Arc::clone(&backend);
         tokio::spawn(async move {
             for n in 0..50 {
                 let outcome =

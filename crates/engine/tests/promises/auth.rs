@@ -130,7 +130,8 @@ async fn users_and_tokens_survive_a_restart() {
     enable_auth(&node).await;
     let token = |seed: u8| TokenDigest([seed; 32]);
     let issue = async |node: &Node, seed: u8| {
-        let (user, digest) = ("root".into(), token(seed));
+        let user = "root".into();
+        let digest = token(seed);
         let auth_revision = node.engine.auth().revision();
         change(node, AuthChange::TokenIssue { user, digest, auth_revision }).await;
     };
@@ -140,7 +141,8 @@ async fn users_and_tokens_survive_a_restart() {
         node.engine.commit(by_root).await.unwrap().result.unwrap();
     }
     issue(&node, 2).await;
-    let (digest, auth) = (node.digest().await, node.engine.auth());
+    let digest = node.digest().await;
+    let auth = node.engine.auth();
     node.stop().await;
     let node = start().await.unwrap();
     assert_eq!(*node.engine.auth(), *auth);

@@ -32,7 +32,8 @@ async fn read_after_write_sees_the_write() {
         let engine = node.engine.clone();
         tokio::spawn(async move {
             for n in 0..500 {
-                let (key, value) = (format!("k{client}"), n.to_string());
+                let key = format!("k{client}");
+                let value = n.to_string();
                 let answered = engine.commit(put(&key, &value)).await.unwrap().revision;
                 let view = engine.linearizable_view().await.unwrap();
                 assert!(view.revision() >= answered, "{} < {answered}", view.revision());
@@ -76,7 +77,8 @@ async fn puts_are_answered_in_the_middle_of_a_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let gate = Arc::new((Mutex::new(false), Condvar::new()));
     let began = Arc::new(AtomicBool::new(false));
-    let (held, seen) = (Arc::clone(&gate), Arc::clone(&began));
+    let held = Arc::clone(&gate);
+    let seen = Arc::clone(&began);
     // The checkpoint thread ends by trimming the journal; block it there.
     let on_trim = Box::new(move |_| {
         seen.store(true, Ordering::SeqCst);

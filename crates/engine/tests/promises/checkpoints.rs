@@ -51,7 +51,8 @@ async fn write_until_checkpointed(node: &Node, times: usize) {
 async fn trim_stays_behind_the_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("checkpoints");
-    let (trims, watched) = (Arc::new(AtomicU64::new(0)), folder.clone());
+    let trims = Arc::new(AtomicU64::new(0));
+    let watched = folder.clone();
     let counted = Arc::clone(&trims);
     let on_trim = Box::new(move |before: journal::Slot| {
         let newest = slots(&watched).last().copied().unwrap_or(0);
@@ -81,7 +82,8 @@ async fn trim_stays_behind_the_checkpoint() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_from_checkpoint_and_tail_is_the_same_state() {
     let dir = tempfile::tempdir().unwrap();
-    let (log, folder) = (dir.path().join("log"), dir.path().join("checkpoints"));
+    let log = dir.path().join("log");
+    let folder = dir.path().join("checkpoints");
     let node =
         Node::try_start(reopen(&log), Some(folder.clone()), frequent_checkpoints()).await.unwrap();
     node.grant(7, 1_000).await;
@@ -254,8 +256,8 @@ async fn a_checkpoint_of_a_newer_version_is_refused_and_left_alone() {
     let whole = std::fs::read(&file).unwrap();
     let mut newer_file = whole.clone();
     newer_file[7] = b'3';
-    let (mut newer_content, length) =
-        (whole.clone(), u32::from_le_bytes(whole[8..12].try_into().unwrap()));
+    let mut newer_content = whole.clone();
+    let length = u32::from_le_bytes(whole[8..12].try_into().unwrap());
     let block = &mut newer_content[16..16 + length as usize];
     assert_eq!(block[9..17], *b"MERIDIAN");
     block[17] = 9;
@@ -326,7 +328,8 @@ async fn recovery_restarts_after_a_concurrent_trim() {
         Node::try_start(shared, Some(other_dir.path().into()), frequent_checkpoints()).await;
     let Err(OpenError::Checkpoint(text)) = alone.map(|_| ()) else { panic!("accepted") };
     assert!(text.contains(&format!("the journal begins at slot {}", newest + 1)), "{text}");
-    let (from, to) = (dir.path().join(&name), other_dir.path().join(&name));
+    let from = dir.path().join(&name);
+    let to = other_dir.path().join(&name);
     let on_tail = Box::new(move || drop(std::fs::copy(&from, &to)));
     let backend = Arc::new(TestJournal { on_tail, ..TestJournal::over(journal) });
     let node = Node::try_start(backend, Some(other_dir.path().into()), frequent_checkpoints())

@@ -123,7 +123,8 @@ async fn committed_renewal_cancels_an_expiry_in_flight() {
     backend.unwritten.store(true, Ordering::SeqCst);
     backend.stuck.send_replace(true);
     let large = "v".repeat(600 << 10);
-    let (small, large) = (put("small", "v"), put("large", &large));
+    let small = put("small", "v");
+    let large = put("large", &large);
     let engine = node.engine.clone();
     let first = tokio::spawn(async move { engine.commit(small).await });
     until("the append is in flight", || backend.in_flight.load(Ordering::SeqCst) == 1).await;

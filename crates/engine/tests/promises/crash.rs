@@ -114,7 +114,8 @@ async fn rounds(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_acknowledged_is_lost_by_a_crash() {
-    let (dir, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let (acks, checkpoint) = rounds(25, folder.path(), |_| reopen(dir.path())).await;
     assert!(acks > 100, "only {acks} acknowledged");
     assert!(checkpoint > 0, "no restart was from a checkpoint");

@@ -76,7 +76,8 @@ async fn waiting_requests_time_out_and_keep_their_order() {
     let node = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
     backend.stuck.send_replace(true);
     let appended = node.put("k", "offered").boxed();
-    let (mut appended, mut queued) = (appended, node.put("k", "waits").boxed());
+    let mut appended = appended;
+    let mut queued = node.put("k", "waits").boxed();
     assert!(appended.as_mut().now_or_never().is_none());
     until("the append is in flight", || backend.in_flight.load(Ordering::SeqCst) == 1).await;
     assert!(queued.as_mut().now_or_never().is_none());

@@ -150,7 +150,8 @@ async fn a_mass_expiry_does_not_stop_the_traffic() {
         assert!(granted.unwrap().result.is_ok());
     }
     node.clock.advance(Duration::from_secs(11));
-    let (mut worst, mut puts) = (Duration::ZERO, 0);
+    let mut worst = Duration::ZERO;
+    let mut puts = 0;
     while engine.status().leases > 0 {
         let started = Instant::now();
         node.put("traffic", "v").await.unwrap();

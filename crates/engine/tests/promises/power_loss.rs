@@ -48,7 +48,8 @@ async fn client(engine: Engine, recording: Arc<Recording>, run: usize, client: u
         // Some values fill most of a segment.
         let value = format!("{run}.{number}.{}", "v".repeat((client * number * 97) % 4000));
         let outcome = engine.commit(put(&key, &value)).await.expect("taken");
-        let (revision, disk_ops) = (outcome.revision.0, recording.disk.ops());
+        let revision = outcome.revision.0;
+        let disk_ops = recording.disk.ops();
         recording.acknowledged.lock().push(Acknowledged { key, value, revision, disk_ops });
     }
 }
@@ -109,7 +110,8 @@ async fn check_image(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_writes_survive_power_loss() {
     let recording = load().await;
-    let (mut images, ops) = (0, recording.disk.ops());
+    let mut images = 0;
+    let ops = recording.disk.ops();
     for at in 0..=ops {
         let seed = at as u64;
         for keeps in [Keeps::Nothing, Keeps::Everything, Keeps::Some(seed), Keeps::Some(seed + 1)] {

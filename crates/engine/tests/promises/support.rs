@@ -109,7 +109,8 @@ impl Node {
 }
 
 pub(crate) fn put(key: &str, value: &str) -> Command {
-    let (key, value) = (key.to_owned().into(), value.to_owned().into());
+    let key = key.to_owned().into();
+    let value = value.to_owned().into();
     Command::Put(Put { key, value, prev_kv: true, ..Put::default() })
 }
 

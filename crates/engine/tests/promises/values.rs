@@ -109,7 +109,8 @@ pub(crate) async fn compact(engine: &Engine) {
 #[tokio::test]
 async fn a_checkpoint_repeats_no_value_file_and_restores_the_same_state() {
     let (store, node) = Store::filled(5_000).await;
-    let (status, hash) = (node.engine.status(), node.engine.view().hash(Revision(0)));
+    let status = node.engine.status();
+    let hash = node.engine.view().hash(Revision(0));
     assert!(status.values.on_disk > 4_900_000 && status.checkpoint_bytes < 150_000, "{status:?}");
     node.stop().await;
     let orphan = store.folder().join("0123456789abcdef.values");
@@ -163,7 +164,8 @@ async fn damage_is_named_and_the_only_copy_is_kept() {
     assert!(failed_read(&node.engine).starts_with(&format!("{name} is damaged at byte 12:")));
     node.stop().await;
 
-    let (whole, files) = (fs::read(&file).unwrap(), value_files(&store.folder()));
+    let whole = fs::read(&file).unwrap();
+    let files = value_files(&store.folder());
     let other = fs::read(files.iter().find(|other| **other != file).unwrap()).unwrap();
     fs::remove_file(file.with_extension("keys")).unwrap();
     for bytes in [vec![], whole[..whole.len() / 2].to_vec(), other] {

@@ -103,7 +103,8 @@ pub(super) struct Server {
 impl Server {
     pub(super) fn start(settings: Settings, socket_buffer: usize) -> (Self, DuplexStream) {
         let (client, io) = duplex(socket_buffer);
-        let (shutdown, produced) = (Arc::new(Notify::new()), Arc::default());
+        let shutdown = Arc::new(Notify::new());
+        let produced = Arc::default();
         let counter = Arc::downgrade(&produced);
         let handler = move |head, body| handle(head, body, counter.upgrade().unwrap_or_default());
         let task =

@@ -43,7 +43,8 @@ fn listed_in_memory_and_kept_there_or_in_a_folder() {
     let list = MemoryObjects::default();
     let alone = Archive::beside(Arc::new(list.clone()));
     both(&alone, &alone.clone());
-    let (list, shared) = (MemoryObjects::default(), tempfile::tempdir().expect("a folder"));
+    let list = MemoryObjects::default();
+    let shared = tempfile::tempdir().expect("a folder");
     both(&archive(&list, shared.path()), &archive(&list, shared.path()));
     let listed = block_on(list.list()).expect("listed");
     assert!(listed.iter().all(|object| object.size < 200), "{listed:?}");
@@ -55,7 +56,8 @@ fn listed_in_memory_and_kept_there_or_in_a_folder() {
 
 #[test]
 fn what_was_broken_off_is_cleared_a_day_later_and_nothing_of_others() {
-    let (list, shared) = (MemoryObjects::default(), tempfile::tempdir().expect("a folder"));
+    let list = MemoryObjects::default();
+    let shared = tempfile::tempdir().expect("a folder");
     let place = folder(shared.path());
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let now = now.expect("a clock").as_secs();
@@ -113,7 +115,8 @@ fn another_archive_than_the_others_is_found_out_and_nothing_is_put_there() {
 #[test]
 fn bytes_that_changed_are_not_an_object() {
     let shared = tempfile::tempdir().expect("a folder");
-    let (list, objects) = (MemoryObjects::default(), folder(shared.path()));
+    let list = MemoryObjects::default();
+    let objects = folder(shared.path());
     let read = |objects: &dyn Objects| {
         let pieces = block_on(objects.get("one"))?.expect("it is there");
         block_on(futures::TryStreamExt::try_collect::<Vec<_>>(pieces)).map(drop)

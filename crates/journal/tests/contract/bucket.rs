@@ -149,7 +149,9 @@ fn encode(item: &Item) -> Bytes {
 }
 
 fn decode(name: Name, (tag, mut bytes): (u64, Bytes)) -> Item {
-    let (slot, nonce, kind) = (bytes.get_u64_le(), Nonce(bytes.get_u128_le()), bytes.get_u32_le());
+    let slot = bytes.get_u64_le();
+    let nonce = Nonce(bytes.get_u128_le());
+    let kind = bytes.get_u32_le();
     Item { name, slot, nonce, kind, body: bytes, tag: Some(tag.to_string()) }
 }
 
@@ -240,7 +242,8 @@ impl Stored {
     fn new(faults: u32) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let (objects, random) = (BTreeMap::new(), StdRng::seed_from_u64(u64::from(faults)));
+        let objects = BTreeMap::new();
+        let random = StdRng::seed_from_u64(u64::from(faults));
         let bucket = Bucket { objects, tags: 0, random, faults, late: Vec::new(), may_lose: true };
         Self { runtime: runtime.expect("a runtime"), bucket: Arc::new(Mutex::new(bucket)) }
     }

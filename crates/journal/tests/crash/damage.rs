@@ -85,7 +85,8 @@ fn every_torn_byte_of_the_last_frames_is_cut_and_reported() {
                 |at: &usize| torn[ends[*at]..ends[at + 1]] == contents[ends[*at]..ends[at + 1]];
             let whole = (0..ends.len() - 1).take_while(same).count();
             let kept = records.len() - (ends.len() - 1 - whole);
-            let (kept_to, left) = (ends[whole], end_of(torn));
+            let kept_to = ends[whole];
+            let left = end_of(torn);
             let (_, opening, found) = opened(files, &case);
             assert!(found == records[..kept], "{case}: {} of {kept}", found.len());
             match opening.cut {

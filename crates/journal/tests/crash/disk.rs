@@ -120,7 +120,8 @@ impl Recorder {
     pub(crate) fn writes_to_segments(&self) -> (usize, usize) {
         let state = self.state.lock().unwrap();
         let mut contents = state.base.1.clone();
-        let (mut writes, mut rewrites) = (0, 0);
+        let mut writes = 0;
+        let mut rewrites = 0;
         for op in &state.ops {
             match op {
                 Op::Create(_, file) => contents.resize(contents.len().max(file + 1), Vec::new()),

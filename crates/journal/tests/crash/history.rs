@@ -117,7 +117,8 @@ impl History {
             for _ in 0..copies {
                 let body: Vec<u8> =
                     (0..self.random.below(size)).map(|_| self.random.below(256) as u8).collect();
-                let (slot, body) = (Slot(slot), Bytes::from(body));
+                let slot = Slot(slot);
+                let body = Bytes::from(body);
                 let nonce = Nonce(u128::from(self.random.below(u64::MAX)) | 1 << 100);
                 self.submitted.insert((slot, nonce), body.clone());
                 let append = journal.append(slot, nonce, body);

@@ -96,7 +96,8 @@ fn entries_visible_after_open_are_durable() {
         let more = |journal: &FileJournal| {
             block_on(journal.append(shown.tail, Nonce(7), Bytes::from_static(b"more")))
         };
-        let (before, appended) = (killed.ops(), more(&journal));
+        let before = killed.ops();
+        let appended = more(&journal);
         let after = killed.ops();
         drop(journal);
         let committed = matches!(appended, Append::Committed);

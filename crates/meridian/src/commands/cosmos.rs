@@ -50,7 +50,9 @@ impl Options {
                 return Err(format!("unknown command {other:?} (run 'meridian cosmos --help')"));
             }
         }
-        let (mut address, mut throughput, mut dry_run) = (None, None, false);
+        let mut address = None;
+        let mut throughput = None;
+        let mut dry_run = false;
         while let Some(argument) = rest.next() {
             let (flag, value) = match argument.split_once('=') {
                 Some((flag, value)) if flag.starts_with("--") => (flag, Some(value)),

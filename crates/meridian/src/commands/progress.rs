@@ -56,7 +56,8 @@ impl<'a> Lines<'a> {
         what: &'static str,
         work: impl FnOnce(&mut dyn FnMut(u64, u64)) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (job, begun) = (self.jobs.start(what, Unit::Bytes), Instant::now());
+        let job = self.jobs.start(what, Unit::Bytes);
+        let begun = Instant::now();
         let interval = if self.terminal { BAR_INTERVAL } else { LINE_INTERVAL };
         let mut last = begun;
         self.draw(what);
@@ -68,7 +69,8 @@ impl<'a> Lines<'a> {
             }
         });
         self.draw("");
-        let (result, total) = (result?, job.estimate().total);
+        let result = result?;
+        let total = job.estimate().total;
         if total > 0 {
             job.update(total, total);
             self.say(&line(what, &job.estimate(), begun, Instant::now()));
@@ -124,7 +126,8 @@ mod tests {
 
     #[test]
     fn a_line_has_percent_time_left_and_rate() {
-        let (begun, mut estimate) = (Instant::now(), Estimate::default());
+        let begun = Instant::now();
+        let mut estimate = Estimate::default();
         let now = begun + Duration::from_secs(10);
         estimate.update(begun, 0, 200 << 20);
         estimate.update(now, 20 << 20, 200 << 20);

@@ -53,7 +53,8 @@ pub type Arguments = (Option<Keep>, Vec<OsString>);
 /// # Errors
 /// If the value of `--keep` is invalid.
 pub fn arguments(all: &[OsString]) -> Result<Option<Arguments>, String> {
-    let (mut keep, mut rest) = (None, Vec::new());
+    let mut keep = None;
+    let mut rest = Vec::new();
     let mut all = all.iter();
     while let Some(argument) = all.next() {
         let value = match argument.to_str() {
@@ -94,7 +95,8 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
         let Some(keep) = options.keep else { return Ok(()) };
         let Repaired { begun, difference } = repair.keep(keep).await.map_err(|why| why.to_string())?;
         if keep == Keep::Member {
-            let (last, table) = (begun.before.revision(), changes::table(&difference));
+            let last = begun.before.revision();
+            let table = changes::table(&difference);
             say(format!("The database's keys, as of revision {last}, have changed so:\n{table}"));
         }
         if begun.is_clock_wrong {

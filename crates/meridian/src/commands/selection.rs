@@ -49,7 +49,8 @@ pub(super) fn rebuild(
     for warning in restored.warnings(SystemClock::new().wall()) {
         lines.say(&format!("warning: {warning}"));
     }
-    let (revision, time) = (restored.state.revision(), timestamp::format(restored.time));
+    let revision = restored.state.revision();
+    let time = timestamp::format(restored.time);
     lines.say(&format!(
         "reached revision {revision} of timeline {}, as of {time}",
         restored.timeline

@@ -251,7 +251,8 @@ async fn users_and_denials_are_logged_but_no_password_or_token() {
     let server = Audited::start("rules: [level: values]");
     let mut client = server.process.client().await;
     add_user(&mut client, "root", &["root"]).await;
-    let (name, password) = ("bob".to_owned(), "secret-1".to_owned());
+    let name = "bob".to_owned();
+    let password = "secret-1".to_owned();
     let hashed_password = "secret-2".to_owned();
     let bob = pb::AuthUserAddRequest { name, password, hashed_password, options: None };
     call::<_, pb::AuthUserAddResponse>(&mut client, USER_ADD, bob).await.unwrap();

@@ -34,7 +34,8 @@ async fn no_password_and_no_token_is_ever_logged() {
     let mut fixture = AuthServer::start().await;
     fixture.user("alice", &[(READ_WRITE, "a", "")]).await;
     let secret = "correct-horse-battery";
-    let (name, password) = ("bob".to_owned(), secret.to_owned());
+    let name = "bob".to_owned();
+    let password = secret.to_owned();
     let request = pb::AuthUserAddRequest { name, password, ..Default::default() };
     call::<_, pb::AuthUserAddResponse>(&mut fixture.root, USER_ADD, request).await.unwrap();
     let bob = token(&fixture.anonymous, "bob", secret).await.unwrap();
@@ -43,7 +44,8 @@ async fn no_password_and_no_token_is_ever_logged() {
     let wrong = "abcdefghijklmnop.7";
     put(&mut fixture.anonymous.with_token(wrong), "a").await.unwrap_err();
     let path = "/etcdserverpb.Auth/UserChangePassword";
-    let (name, password) = ("bob".to_owned(), "another-secret".to_owned());
+    let name = "bob".to_owned();
+    let password = "another-secret".to_owned();
     let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
     call::<_, pb::AuthUserChangePasswordResponse>(&mut fixture.root, path, request).await.unwrap();
     let hash = fixture.server.engine.auth().user("bob").unwrap().password().0.clone();
@@ -77,7 +79,8 @@ async fn login_is_not_logged_while_auth_is_disabled() {
 
 #[test]
 fn messages_with_secrets_do_not_show_them() {
-    let (name, password) = ("bob".to_owned(), "secret".to_owned());
+    let name = "bob".to_owned();
+    let password = "secret".to_owned();
     let hashed_password = "secret".to_owned();
     let shown = [
         format!("{:?}", pb::AuthenticateRequest { name: name.clone(), password: password.clone() }),

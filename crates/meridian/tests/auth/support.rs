@@ -86,7 +86,8 @@ pub(crate) async fn add_user(client: &mut Client, name: &str, roles: &[&str]) {
 }
 
 pub(crate) async fn grant_role(client: &mut Client, user: &str, role: &str) -> CallResult {
-    let (user, role) = (user.to_owned(), role.to_owned());
+    let user = user.to_owned();
+    let role = role.to_owned();
     call::<_, pb::AuthUserGrantRoleResponse>(
         client,
         "/etcdserverpb.Auth/UserGrantRole",
@@ -96,7 +97,8 @@ pub(crate) async fn grant_role(client: &mut Client, user: &str, role: &str) -> C
 }
 
 pub(crate) async fn revoke_role(client: &mut Client, name: &str, role: &str) -> CallResult {
-    let (name, role) = (name.to_owned(), role.to_owned());
+    let name = name.to_owned();
+    let role = role.to_owned();
     call::<_, pb::AuthUserRevokeRoleResponse>(
         client,
         "/etcdserverpb.Auth/UserRevokeRole",
@@ -121,7 +123,8 @@ pub(crate) async fn grant(
     key: &str,
     end: &str,
 ) -> CallResult {
-    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+    let key = key.to_owned().into();
+    let range_end = end.to_owned().into();
     let perm = Some(authpb::Permission { perm_type, key, range_end });
     call::<_, pb::AuthRoleGrantPermissionResponse>(
         client,
@@ -147,7 +150,8 @@ pub(crate) async fn disable(client: &mut Client) -> CallResult {
 }
 
 pub(crate) async fn token(client: &Client, name: &str, password: &str) -> Result<String, Status> {
-    let (name, password) = (name.to_owned(), password.to_owned());
+    let name = name.to_owned();
+    let password = password.to_owned();
     let request = pb::AuthenticateRequest { name, password };
     let path = "/etcdserverpb.Auth/Authenticate";
     let result: Result<pb::AuthenticateResponse, _> = client.clone().call(path, request).await;
@@ -179,7 +183,8 @@ pub(crate) fn put_of(key: &str) -> pb::PutRequest {
 }
 
 pub(crate) fn range_of(key: &str, end: &str) -> pb::RangeRequest {
-    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+    let key = key.to_owned().into();
+    let range_end = end.to_owned().into();
     pb::RangeRequest { key, range_end, ..Default::default() }
 }
 

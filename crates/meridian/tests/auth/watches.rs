@@ -32,7 +32,8 @@ impl Watch {
     }
 
     async fn create_from(&mut self, key: &str, end: &str, from: i64) -> pb::WatchResponse {
-        let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+        let key = key.to_owned().into();
+        let range_end = end.to_owned().into();
         let create =
             pb::WatchCreateRequest { key, range_end, start_revision: from, ..Default::default() };
         let request_union = Some(RequestUnion::CreateRequest(create));
@@ -172,7 +173,8 @@ async fn a_watch_outlives_its_token() {
     let mut watch = Watch::open(&mut alice).await;
     assert!(!watch.create("a", "").await.canceled);
     let path = "/etcdserverpb.Auth/UserChangePassword";
-    let (name, password) = ("alice".to_owned(), "new".to_owned());
+    let name = "alice".to_owned();
+    let password = "new".to_owned();
     let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
     fixture.root.call::<_, pb::AuthUserChangePasswordResponse>(path, request).await.unwrap();
     put(&mut fixture.root, "a").await.unwrap();

@@ -8,7 +8,8 @@ use super::running::{Process, free_address, meridian};
 const OWN_PAGE: &str = "host: localhost\r\nx-meridian-dashboard: 1";
 
 fn http(address: SocketAddr, request: &str, headers: &str, body: &str) -> String {
-    let (mut stream, length) = (TcpStream::connect(address).unwrap(), body.len());
+    let mut stream = TcpStream::connect(address).unwrap();
+    let length = body.len();
     let headers = format!("{headers}\r\nconnection: close\r\ncontent-length: {length}");
     stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes()).unwrap();
     let mut response = String::new();
@@ -18,7 +19,9 @@ fn http(address: SocketAddr, request: &str, headers: &str, body: &str) -> String
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_dashboard_serves_only_its_own_page() {
-    let (dir, clients, dashboard) = (tempfile::tempdir().unwrap(), free_address(), free_address());
+    let dir = tempfile::tempdir().unwrap();
+    let clients = free_address();
+    let dashboard = free_address();
     let mut command = meridian(dir.path(), clients);
     command.arg(format!("--listen-dashboard-urls=http://{dashboard}"));
     let process = Process::run(command, clients);

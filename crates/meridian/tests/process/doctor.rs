@@ -61,7 +61,8 @@ async fn add_keys(client: &mut Client, round: u32) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaks_growth_and_a_broken_archive_are_found() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
+    let dir = tempfile::tempdir().unwrap();
+    let address = free_address();
     let archive = dir.path().join("archive");
     fs::create_dir(&archive).unwrap();
     let mut command = meridian(&dir.path().join("data"), address);
@@ -108,11 +109,13 @@ async fn leaks_growth_and_a_broken_archive_are_found() {
 async fn only_root_may_examine_a_member() {
     let dir = tempfile::tempdir().unwrap();
     let member = Process::start(dir.path());
-    let (client, endpoint) = (&mut member.client().await, member.address.to_string());
+    let client = &mut member.client().await;
+    let endpoint = member.address.to_string();
     let as_root = ["--endpoints", &endpoint, "--user", "root:s3cret"];
     assert_eq!(findings(&as_root), ["notice backup: member default"]);
     for name in ["root", "alice"] {
-        let (name, password) = (name.into(), "s3cret".into());
+        let name = name.into();
+        let password = "s3cret".into();
         let user = pb::AuthUserAddRequest { name, password, ..Default::default() };
         call(client, "/etcdserverpb.Auth/UserAdd", user).await;
     }
@@ -132,7 +135,8 @@ async fn only_root_may_examine_a_member() {
 
 #[test]
 fn an_expiring_certificate_is_found_with_and_without_a_server() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
+    let dir = tempfile::tempdir().unwrap();
+    let address = free_address();
     let [cert, key, data] =
         ["cert", "key", "data"].map(|name| dir.path().join(name).display().to_string());
     let pair = rcgen::KeyPair::generate().unwrap();

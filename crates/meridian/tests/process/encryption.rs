@@ -192,7 +192,8 @@ async fn restore_encrypts_and_a_changed_block_is_named() {
     fs::remove_file(files.pop_last().expect("the checkpoint's parity").0).expect("removed");
     let (path, mut bytes) = files.pop_last().expect("a checkpoint");
     let end_of = |at: usize| at + 8 + usize::from(u16::from_le_bytes([bytes[at], bytes[at + 1]]));
-    let (block, end) = (end_of(8), end_of(end_of(8)));
+    let block = end_of(8);
+    let end = end_of(end_of(8));
     bytes[block + 8] ^= 1;
     let checksum = crc32c::crc32c(&bytes[block + 8..end]);
     bytes[block + 4..block + 8].copy_from_slice(&checksum.to_le_bytes());

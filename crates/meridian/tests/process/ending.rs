@@ -138,7 +138,8 @@ fn port_in_use_is_named_and_no_files_are_created() {
 #[test]
 fn regular_file_at_a_socket_path_is_preserved() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, data) = (dir.path().join("notes"), dir.path().join("data"));
+    let file = dir.path().join("notes");
+    let data = dir.path().join("data");
     fs::write(&file, b"of somebody").unwrap();
     let listen = |path: &Path| {
         let url = format!("unix://{}", path.display());

@@ -30,7 +30,8 @@ impl MemberSpec {
     }
 
     fn flags(&self, pair: &Pair) -> Vec<String> {
-        let (name, peers) = (&self.name, format!("http://{}", self.peers));
+        let name = &self.name;
+        let peers = format!("http://{}", self.peers);
         vec![
             format!("--name={name}"),
             format!("--journal={}", pair.url()),
@@ -100,7 +101,8 @@ async fn members_stop_after_data_loss_until_repaired() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_without_a_disk_gives_no_revision_twice_after_a_promotion() {
     let Some(pair) = Pair::start() else { return };
-    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let dir = tempfile::tempdir().unwrap();
+    let spec = MemberSpec::new(1);
     let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
     let member = start();
     member.says(&["recorded the database's incarnation"]);
@@ -121,7 +123,8 @@ async fn a_member_without_a_disk_gives_no_revision_twice_after_a_promotion() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_replaces_the_keys_of_a_running_cluster() {
     let Some(pair) = Pair::start() else { return };
-    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let dir = tempfile::tempdir().unwrap();
+    let spec = MemberSpec::new(1);
     let source = Process::start(&dir.path().join("source"));
     source.client().await.put("restored", "1").await;
     drop(source);
@@ -149,7 +152,8 @@ async fn a_restore_replaces_the_keys_of_a_running_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_saved_state_can_be_restored_after_a_repair_has_given_it_up() {
     let Some(pair) = Pair::start() else { return };
-    let (dir, spec) = (tempfile::tempdir().unwrap(), MemberSpec::new(1));
+    let dir = tempfile::tempdir().unwrap();
+    let spec = MemberSpec::new(1);
     let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
     let member = start();
     let mut client = member.client().await;

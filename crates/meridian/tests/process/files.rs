@@ -29,8 +29,9 @@ fn data_directory_name_need_not_be_utf8() {
 #[test]
 fn a_config_file_may_be_utf16() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, data, address) =
-        (dir.path().join("c.yml"), dir.path().join("größe"), free_address());
+    let file = dir.path().join("c.yml");
+    let data = dir.path().join("größe");
+    let address = free_address();
     let url = format!("http://{address}");
     let text = format!(
         "\u{feff}data-dir: {}\r\nlisten-client-urls: {url}\r\nadvertise-client-urls: {url}\r\n",
@@ -46,7 +47,8 @@ fn a_config_file_may_be_utf16() {
 #[test]
 fn the_log_may_be_the_url_of_a_file() {
     let dir = tempfile::tempdir().unwrap();
-    let (log, address) = (dir.path().join("m.log"), free_address());
+    let log = dir.path().join("m.log");
+    let address = free_address();
     let mut command = meridian(&dir.path().join("data"), address);
     command.arg(format!("--log-outputs=stderr,file://{}", log.display()));
     let process = Process::run(command, address);

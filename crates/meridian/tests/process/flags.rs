@@ -12,7 +12,8 @@ use super::running::{Process, free_address, meridian, run};
 #[test]
 fn ignored_flags_are_logged_once_to_the_configured_file() {
     let dir = tempfile::tempdir().unwrap();
-    let (log, address) = (dir.path().join("m.log"), free_address());
+    let log = dir.path().join("m.log");
+    let address = free_address();
     let mut command = meridian(&dir.path().join("data"), address);
     command.arg(format!("--log-outputs=stderr,{}", log.display()));
     command.args(["--enable-log-rotation", "--log-level=debug", "--pre-vote", "--max-wals=7"]);

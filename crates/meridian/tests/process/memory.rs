@@ -18,7 +18,8 @@ async fn load(client: &mut Client, keys: usize) {
     let keys: Vec<_> = (0..keys).map(|n| format!("key{n:04}")).collect();
     for some in keys.chunks(16) {
         let put = |key: &String| {
-            let (key, value) = (key.clone().into(), value.clone());
+            let key = key.clone().into();
+            let value = value.clone();
             let put = pb::PutRequest { key, value, ..Default::default() };
             pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) }
         };
@@ -63,7 +64,9 @@ async fn small_values_do_not_retain_receive_buffers() {
     let absent = bytes::Bytes::from(vec![b'x'; 12 << 10]);
     for round in 0..100 {
         let pairs = (0..100).map(|n| {
-            let (mut puts, mut asks, absent) = (client.clone(), client.clone(), absent.clone());
+            let mut puts = client.clone();
+            let mut asks = client.clone();
+            let absent = absent.clone();
             async move {
                 let ask = pb::RangeRequest { key: absent, ..Default::default() };
                 let key = format!("key{round:03}-{n:03}");

@@ -23,7 +23,8 @@ pub(crate) fn unpack_old_store(dir: &Path) -> PathBuf {
 pub(crate) async fn assert_whole(process: &Process) {
     // The listeners are bound by then, and no checkpoint has begun.
     process.says(&["recovered"]);
-    let (mut client, request) = (process.client().await, pb::HashKvRequest::default());
+    let mut client = process.client().await;
+    let request = pb::HashKvRequest::default();
     let hashed: pb::HashKvResponse =
         client.call("/etcdserverpb.Maintenance/HashKV", request).await.unwrap();
     assert_eq!(hashed.hash, HASH);

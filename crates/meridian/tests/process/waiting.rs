@@ -27,7 +27,8 @@ fn assert_response(response: &str, status: u16, words: &str) {
 async fn probes_are_answered_while_the_database_is_away() {
     let dir = tempfile::tempdir().unwrap();
     let silent_database = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (clients, metrics) = (free_address(), free_address());
+    let clients = free_address();
+    let metrics = free_address();
     let mut command = meridian(dir.path(), clients);
     command.arg(format!("--journal=postgres://me@{}/db", silent_database.local_addr().unwrap()));
     command.arg(format!("--listen-metrics-urls=http://{metrics}"));
@@ -49,8 +50,10 @@ async fn probes_are_answered_while_the_database_is_away() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn clients_that_connect_during_the_start_are_served_after_it() {
-    let (store, pki) = (store_with_kms(), TestPki::new());
-    let (secure, plain) = (free_address(), free_address());
+    let store = store_with_kms();
+    let pki = TestPki::new();
+    let secure = free_address();
+    let plain = free_address();
     let process = store.spawn(&[
         FLAG,
         &format!("--listen-client-urls=https://{secure},http://{plain}"),

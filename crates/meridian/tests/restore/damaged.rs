@@ -44,7 +44,8 @@ fn a_snapshot_that_is_cut_off() {
 fn pages_that_are_damaged() {
     let store = Store::of("rights.db");
     let length = fs::metadata(&store.source).expect("a file").len();
-    let (mut named, mut harmless) = (0, 0);
+    let mut named = 0;
+    let mut harmless = 0;
     for at in (0..length).step_by(31) {
         flip(&store, at);
         let read = Database::open(&store.source).and_then(|it| it.load(&mut |_, _| {}));
@@ -67,7 +68,8 @@ fn pages_that_are_damaged() {
 fn streaming_and_loading_report_the_same_damage() {
     let store = Store::of("rights.db");
     let length = fs::metadata(&store.source).expect("a file").len();
-    let (mut accepted, mut refused) = (0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
     for at in (0..length).step_by(199) {
         flip(&store, at);
         if let Ok(database) = Database::open(&store.source) {

@@ -39,7 +39,8 @@ fn a_checkpoint_is_the_same_by_both_ways() {
         let claim = |to: &str| {
             Destination::claim(&folder.path().join(to), &Default::default()).expect("claimed")
         };
-        let (streamed, loaded) = (claim("streamed"), claim("loaded"));
+        let streamed = claim("streamed");
+        let loaded = claim("loaded");
         let transcribed = database.transcribe(&streamed, &mut |_, _| {}).expect("sound");
         let transcribed = transcribed.expect("nothing is left to be compacted");
         let state = database.load(&mut |_, _| {}).expect("sound").state;

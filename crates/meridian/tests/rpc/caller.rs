@@ -66,7 +66,8 @@ async fn name_seen_for(certificate: Option<ClientCertificate>) -> String {
     tokio::spawn(async move {
         let (socket, from) = listener.accept().await.unwrap();
         let peer = Peer { address: Some(from), certificate: certificate.map(Arc::new) };
-        let (pages, settings) = (Pages::new(services.clone()), Settings::default());
+        let pages = Pages::new(services.clone());
+        let settings = Settings::default();
         drop(serve_connection(socket, peer, WhoAmI(services), pages, settings, pending()).await);
     });
     let mut client = Client::of(address).await;

@@ -46,7 +46,8 @@ async fn resign(
 async fn received(stream: &mut Streaming<electionpb::LeaderResponse>) -> (i64, String, String) {
     let actual = timeout(Duration::from_secs(10), stream.message()).await;
     let actual = actual.expect("a response").unwrap().unwrap();
-    let (kv, revision) = (actual.kv.unwrap(), actual.header.unwrap().revision);
+    let kv = actual.kv.unwrap();
+    let revision = actual.header.unwrap().revision;
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
     (revision, text(&kv.key), text(&kv.value))
 }
@@ -64,7 +65,8 @@ async fn waiting(
     server: &Server,
     lease: i64,
 ) -> tokio::task::JoinHandle<Result<electionpb::CampaignResponse, Status>> {
-    let (mut client, engine) = (server.client().await, server.engine.clone());
+    let mut client = server.client().await;
+    let engine = server.engine.clone();
     let before = engine.hub().counts().watchers;
     let call = tokio::spawn(async move { soon(campaign(&mut client, lease, "next")).await });
     eventually("it waits", || engine.hub().counts().watchers == before + 1).await;

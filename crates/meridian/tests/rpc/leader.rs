@@ -37,7 +37,8 @@ async fn hasleader_requests_fail_without_a_leader() {
     let mut client = second.client().await;
     soon(client.put("key", "value")).await;
     let mut strict = client.requiring_a_leader();
-    let (mut watched, mut watched_strictly) = (watch(&mut client).await, watch(&mut strict).await);
+    let mut watched = watch(&mut client).await;
+    let mut watched_strictly = watch(&mut strict).await;
     assert_eq!(soon(strict.range(everything())).await.unwrap().count, 1);
 
     // The leader stops, and neither can reach the journal: one to hand over, the other to take

@@ -80,7 +80,8 @@ async fn waiting(
     name: &'static str,
     lease: i64,
 ) -> tokio::task::JoinHandle<Result<LockResponse, Status>> {
-    let (mut client, engine) = (server.client().await, server.engine.clone());
+    let mut client = server.client().await;
+    let engine = server.engine.clone();
     let before = engine.hub().counts().watchers;
     let call = tokio::spawn(async move { soon(lock(&mut client, name, lease)).await });
     eventually("it waits", || engine.hub().counts().watchers == before + 1).await;
@@ -177,7 +178,8 @@ async fn lock_is_exclusive_under_contention() {
     let inside = Arc::new(AtomicU32::new(0));
     let turns = Arc::new(parking_lot::Mutex::new(Vec::new()));
     let contenders = (1..=20).map(|lease| {
-        let (inside, turns) = (Arc::clone(&inside), Arc::clone(&turns));
+        let inside = Arc::clone(&inside);
+        let turns = Arc::clone(&turns);
         let address = server.address;
         async move {
             let mut client = Client::of(address).await;

@@ -31,7 +31,9 @@ async fn status_matches_etcd() {
 async fn alarms() {
     let server = Server::start().await;
     let mut client = server.client().await;
-    let (get, on, off) = (0, 1, 2);
+    let get = 0;
+    let on = 1;
+    let off = 2;
     let ask = |action, alarm| pb::AlarmRequest { action, member_id: 3, alarm };
     let raised: pb::AlarmResponse = client.call(ALARM, ask(on, 2)).await.unwrap();
     assert_eq!(raised.alarms, [pb::AlarmMember { member_id: 3, alarm: 2 }]);

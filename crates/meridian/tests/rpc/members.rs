@@ -297,7 +297,8 @@ async fn peer_metrics_have_etcd_names() {
         line.unwrap_or_else(|| panic!("no {series} in\n{page}")).parse::<f64>().unwrap()
     };
     for (at, remote) in [(follower, leader_id), (other, follower.id)] {
-        let (page, local) = (at.http("/metrics").await, at.id);
+        let page = at.http("/metrics").await;
+        let local = at.id;
         let labels = format!("{{Local=\"{local:x}\",Remote=\"{remote:x}\"}}");
         assert!(value(&page, &format!("etcd_network_active_peers{labels}")) == 1.0);
         for (name, label) in [("sent", "To"), ("received", "From")] {

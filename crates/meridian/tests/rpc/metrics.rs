@@ -79,7 +79,8 @@ async fn the_series_are_those_that_dashboards_read() {
     let ours = families(text);
     for line in SERIES.lines() {
         let mut fields = line.split(' ').map(str::to_owned);
-        let (name, kind) = (fields.next().unwrap(), fields.next().unwrap());
+        let name = fields.next().unwrap();
+        let kind = fields.next().unwrap();
         let labels: BTreeSet<String> = fields.collect();
         assert_eq!(ours.get(&name), Some(&(kind, labels)), "{name}");
     }

@@ -33,7 +33,8 @@ async fn a_paged_list_stays_at_its_revision_until_that_is_compacted() {
     }
     let whole = client.range(everything()).await.unwrap();
     let at = whole.header.unwrap().revision;
-    let (mut listed, mut from) = (Vec::new(), vec![0]);
+    let mut listed = Vec::new();
+    let mut from = vec![0];
     for round in 0.. {
         let part = client.range(page(from, at)).await.unwrap();
         assert_eq!(part.count as usize, 60 - listed.len(), "keys that came and went do not count");

@@ -24,7 +24,8 @@ async fn finish(messages: Streaming<pb::SnapshotResponse>) -> Vec<u8> {
 }
 
 async fn finish_of(mut messages: Streaming<pb::SnapshotResponse>, version: &str) -> Vec<u8> {
-    let (mut bytes, mut last) = (Vec::new(), None);
+    let mut bytes = Vec::new();
+    let mut last = None;
     while let Some(message) = messages.message().await.expect("no error") {
         assert_eq!(message.version, version);
         assert_eq!(message.header, None);
@@ -52,7 +53,8 @@ fn database(bytes: &[u8]) -> Reader {
 
 fn versions(reader: &Reader) -> usize {
     let bucket = reader.bucket(b"key").expect("sound").expect("there");
-    let (mut cursor, mut count) = (bucket.cursor(), 0);
+    let mut cursor = bucket.cursor();
+    let mut count = 0;
     while cursor.next().expect("sound").is_some() {
         count += 1;
     }

@@ -26,7 +26,8 @@ const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 const UNSAMPLED: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00";
 
 fn settings(address: SocketAddr, sampled_per_million: u32) -> Tracing {
-    let (service_name, instance_id) = ("etcd".to_owned(), Some("one".to_owned()));
+    let service_name = "etcd".to_owned();
+    let instance_id = Some("one".to_owned());
     Tracing { address: address.to_string(), service_name, instance_id, sampled_per_million }
 }
 

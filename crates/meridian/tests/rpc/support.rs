@@ -168,7 +168,8 @@ async fn accept(
     loop {
         let Ok((socket, peer)) = listener.accept().await else { return };
         socket.set_nodelay(true).unwrap();
-        let (services, mut ending) = (services.clone(), ending.clone());
+        let services = services.clone();
+        let mut ending = ending.clone();
         let access = Arc::clone(&access);
         tokio::spawn(async move {
             let pages = Pages::new(services.clone()).guarded(access, false);
@@ -285,7 +286,8 @@ impl Client {
     }
 
     pub(crate) async fn put(&mut self, key: &str, value: &str) -> pb::PutResponse {
-        let (key, value) = (key.to_owned().into(), value.to_owned().into());
+        let key = key.to_owned().into();
+        let value = value.to_owned().into();
         let request = pb::PutRequest { key, value, ..Default::default() };
         self.call("/etcdserverpb.KV/Put", request).await.unwrap()
     }

@@ -94,7 +94,8 @@ async fn replacing_the_ca_changes_the_accepted_clients() {
     let pki = TestPki::new();
     let credentials = Credentials::open(&pki.mutual()).unwrap();
     let other = Ca::new("other-ca");
-    let (alice, olga) = (pki.ca.sign(&Leaf::named("alice")), other.sign(&Leaf::named("olga")));
+    let alice = pki.ca.sign(&Leaf::named("alice"));
+    let olga = other.sign(&Leaf::named("olga"));
     connect_as(&credentials, &pki, Some(&alice)).await.unwrap();
     assert!(connect_as(&credentials, &pki, Some(&olga)).await.is_err());
     replace(&pki.path("ca.crt"), pki.ca.pem() + &other.pem());

@@ -98,7 +98,9 @@ async fn files_are_read_whole_however_they_were_saved() {
     let pki = TestPki::new();
     let other = Ca::new("other");
     let text = |name: &str| std::fs::read_to_string(pki.path(name)).unwrap();
-    let (cert, key, both) = (text("server.crt"), text("server.key"), other.pem() + &pki.ca.pem());
+    let cert = text("server.crt");
+    let key = text("server.key");
+    let both = other.pem() + &pki.ca.pem();
     let joined = [marked(&other.pem()), marked(&pki.ca.pem())].concat();
     for (cert, key, cas) in [
         (marked(&cert), marked(&key), marked(&both)),

@@ -17,9 +17,11 @@ fn open_error(tls: &Tls) -> String {
 fn errors_name_the_flag_file_and_cause() {
     let pki = TestPki::new();
     let good = |name: &str| fs::read_to_string(pki.path(name)).unwrap();
-    let (cert, key) = (good("server.crt"), good("server.key"));
+    let cert = good("server.crt");
+    let key = good("server.key");
     let block = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
-    let (half, no_pem) = (cert[..cert.len() / 2].to_owned(), "hello\n".to_owned());
+    let half = cert[..cert.len() / 2].to_owned();
+    let no_pem = "hello\n".to_owned();
     for (name, flag, contents, why) in [
         ("server.crt", "--cert-file", String::new(), "is empty"),
         ("server.crt", "--cert-file", no_pem.clone(), "is not PEM"),

@@ -60,7 +60,8 @@ async fn tls_and_plaintext_share_a_port() {
 #[tokio::test]
 async fn grpc_and_http_on_separate_ports() {
     let pki = TestPki::new();
-    let (client, tls) = (pki.client(None), || encryption(&pki.plain()));
+    let client = pki.client(None);
+    let tls = || encryption(&pki.plain());
     let served = Served::on(vec![
         (Traffic::Grpc, Encryption::Plaintext),
         (Traffic::Http, Encryption::Plaintext),
@@ -138,9 +139,11 @@ async fn wrong_protocol_is_rejected() {
 #[tokio::test]
 async fn unix_sockets_of_both_kinds_leave_no_file_behind() {
     let pki = TestPki::new();
-    let (plain, secure) = (pki.path("plain.sock"), pki.path("secret.sock"));
+    let plain = pki.path("plain.sock");
+    let secure = pki.path("secret.sock");
     let bind = |path| Socket::Unix(UnixSocket::bind(path).unwrap());
-    let (one, other) = (bind(&plain), bind(&secure));
+    let one = bind(&plain);
+    let other = bind(&secure);
     let listeners = vec![
         Listener { socket: one, traffic: Traffic::All, encryption: Encryption::Plaintext },
         Listener { socket: other, traffic: Traffic::All, encryption: encryption(&pki.plain()) },

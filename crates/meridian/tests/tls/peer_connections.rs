@@ -371,7 +371,8 @@ async fn both_ends_notice_a_frozen_connection() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_runtime_without_io_can_connect() {
     let mut port = Port::open(Encryption::Plaintext, None).await;
-    let (client, url) = (client(None), port.url());
+    let client = client(None);
+    let url = port.url();
     let calling = std::thread::spawn(move || {
         let bare = tokio::runtime::Builder::new_current_thread().build().unwrap();
         bare.block_on(client.connect(MemberId(1), vec![url], HELLO)).map(drop)
@@ -402,7 +403,8 @@ async fn a_peer_address_must_match_its_certificate() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_ca_is_refused_in_both_directions() {
-    let (pki, other) = (TestPki::new(), TestPki::new());
+    let pki = TestPki::new();
+    let other = TestPki::new();
     let leaf = Leaf::named("member");
     let tls = peer_tls(&pki, &leaf, false);
     let port = Port::open(encryption(&tls), None).await;

@@ -114,7 +114,8 @@ async fn a_revoked_certificate_is_refused_on_every_listener() {
     pki.write("revoked.crl", pki.ca.revoke(&[66]));
     let server = MutualTlsServer::start(&pki);
     let client = |serial| pki.client(Some(&issue(&pki, Leaf::named("bob").serial(serial))));
-    let (good, revoked) = (client(7), client(66));
+    let good = client(7);
+    let revoked = client(66);
     let endpoints = [(server.pages, "/health"), (server.metrics, "/metrics")];
     for (address, path) in endpoints {
         assert!(page(address, &good, path).await.unwrap().starts_with("HTTP/1.1 200 OK"));

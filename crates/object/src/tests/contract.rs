@@ -91,7 +91,8 @@ fn checkpoints_and_archive_pass_the_objects_suite() {
 #[test]
 fn a_large_object_is_exclusive_and_leaves_no_parts() {
     let fixture = Fixture::new();
-    let (store, name) = (fixture.objects(), "a/b~~c.");
+    let store = fixture.objects();
+    let name = "a/b~~c.";
     let abandoned = Manifest { upload: 1, parts: 1, size: 1 }.part_key("old", 0);
     block_on(fixture.bucket.with_retries().put(&abandoned, "x".into(), Condition::Absent)).unwrap();
 
@@ -121,7 +122,8 @@ fn trimmed_entries_and_their_chunks_are_deleted() {
     let fixture = Fixture::new();
     let journal = fixture.open(ItemOptions { removed_after: Duration::ZERO, ..options("c") });
     for (slot, length) in [(Slot(1), OBJECT_SIZE + 1), (Slot(2), 1)] {
-        let (nonce, body) = (nonce(), Bytes::from(vec![7; length]));
+        let nonce = nonce();
+        let body = Bytes::from(vec![7; length]);
         let commits =
             |_| matches!(block_on(journal.append(slot, nonce, body.clone())), Append::Committed);
         assert!((0..100).any(commits));

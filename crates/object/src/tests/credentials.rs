@@ -32,7 +32,8 @@ struct Cloud {
 fn cloud(line: &str) -> (Bucket, Arc<Mutex<Cloud>>) {
     let cloud = Cloud { service: Service::Issues("first"), valid: "first", authorization: None };
     let cloud = Arc::new(Mutex::new(cloud));
-    let (fake, shared) = (Fake::default(), Arc::clone(&cloud));
+    let fake = Fake::default();
+    let shared = Arc::clone(&cloud);
     fake.intercept(move |request| {
         let mut cloud = shared.lock();
         let header = |name| request.headers().get(name).map(|value| value.to_str().unwrap());

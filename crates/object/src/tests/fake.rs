@@ -76,7 +76,8 @@ impl Fake {
         let variables = words.map(|word| word.split_once('=').unwrap());
         let env = Environment(variables.map(|(name, value)| (name.into(), value.into())).collect());
 
-        let (copy, network) = (address.clone(), Arc::new(self.clone()));
+        let copy = address.clone();
+        let network = Arc::new(self.clone());
         let connect = Box::new(move || config::build(&copy, &env, network.clone()));
         Bucket::new(address, &Handle::current(), connect).unwrap()
     }
@@ -99,7 +100,8 @@ impl Fake {
 
     /// Answers all requests with one of these methods in the same way.
     pub(super) fn answer(&self, methods: &[Method], status: u16, body: &str) {
-        let (methods, body) = (methods.to_vec(), body.to_owned());
+        let methods = methods.to_vec();
+        let body = body.to_owned();
         self.intercept(move |request| {
             methods.contains(request.method()).then(|| Answer::Whole(response(status, &body)))
         });

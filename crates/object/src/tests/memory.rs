@@ -55,13 +55,15 @@ pub(super) struct MemoryStore(pub(super) Arc<Mutex<State>>);
 
 impl MemoryStore {
     pub(super) fn new(faults: f64) -> Self {
-        let (objects, random) = (BTreeMap::new(), StdRng::seed_from_u64(1));
+        let objects = BTreeMap::new();
+        let random = StdRng::seed_from_u64(1);
         let state = State { objects, defect: None, writes: 0, faults, random, late: None };
         Self(Arc::new(Mutex::new(state)))
     }
 
     pub(super) fn bucket(&self, runtime: &Handle) -> Bucket {
-        let (address, store) = (Address::parse("s3://b/p").unwrap(), self.clone());
+        let address = Address::parse("s3://b/p").unwrap();
+        let store = self.clone();
         Bucket::new(address, runtime, Box::new(move || Ok(Arc::new(store.clone())))).unwrap()
     }
 }
@@ -97,7 +99,8 @@ impl Store for MemoryStore {
             tokio::task::yield_now().await;
             self.0.lock().objects.remove(key);
         }
-        let (mut state, write) = (self.0.lock(), Write { key: key.into(), bytes, condition });
+        let mut state = self.0.lock();
+        let write = Write { key: key.into(), bytes, condition };
         if let Some(late) = state.late.take() {
             drop(state.write(late));
         }

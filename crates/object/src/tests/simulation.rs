@@ -60,7 +60,8 @@ impl Store for World {
             return self.round_trip(self.store.put(key, bytes, condition)).await;
         }
         let delay = self.up_to(Duration::from_secs(if self.chance(0.5) { 1 } else { 7200 }));
-        let (store, key) = (self.store.clone(), key.to_owned());
+        let store = self.store.clone();
+        let key = key.to_owned();
         tokio::spawn(async move {
             sleep(delay).await;
             store.put(&key, bytes, condition).await
@@ -136,7 +137,8 @@ fn every_slot_has_one_entry_and_the_tail_is_never_stale() {
     let seeds = std::env::var("MERIDIAN_TEST_SEEDS").map_or(10, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         eprintln!("seed {seed}");
-        let (store, random) = (MemoryStore::new(0.05), Mutex::new(StdRng::seed_from_u64(seed)));
+        let store = MemoryStore::new(0.05);
+        let random = Mutex::new(StdRng::seed_from_u64(seed));
         let world = Arc::new(World { store, random, history: Mutex::default() });
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         runtime.unwrap().block_on(join_all([(); 3].map(|()| client(Arc::clone(&world)))));

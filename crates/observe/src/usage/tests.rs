@@ -40,7 +40,8 @@ fn a_large_prefix_is_found_among_many_small_ones_with_few_reads() {
     assert!(breakdown(&view, b"/").reads < 1000);
     let found = largest(&view);
     assert!(found.len() <= MAX_PREFIXES);
-    let (all, large) = (found[&b""[..]], found[&b"/15000x/"[..]]);
+    let all = found[&b""[..]];
+    let large = found[&b"/15000x/"[..]];
     assert_eq!((all.keys, large.keys, large.estimated), (25_120, 5120, true));
     assert!(large.bytes.abs_diff(5120 * 500) < 5120 * 50, "{large:?}");
     assert_eq!(all.bytes - large.bytes, 20_000 * 10);

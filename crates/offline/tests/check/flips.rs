@@ -87,7 +87,8 @@ async fn a_flip_anywhere_is_named_and_nothing_wrong_is_served() {
             1 => 0..end,
             _ => 0..contents.len(),
         };
-        let (at, bit) = (within.start as u64 + random.below(within.len() as u64), random.below(8));
+        let at = within.start as u64 + random.below(within.len() as u64);
+        let bit = random.below(8);
         contents[at as usize] ^= 1 << bit;
         fs::write(file, contents).expect("written");
         let what = format!("flip {flip}: bit {bit} of byte {at} of {}", file.display());

@@ -40,7 +40,8 @@ async fn a_segment_missing_in_the_middle_is_damage() {
     let report = check_dir(&dir).await.expect("checked");
     let before = name(&files[gone - 1]);
     let damage = found(&report, Severity::Damage, &[before, "a file between the two is missing"]);
-    let (first, last) = (name(&files[gone]), name(&files[gone + 1]));
+    let first = name(&files[gone]);
+    let last = name(&files[gone + 1]);
     let slot = |name: &str| name.trim_end_matches(".journal").parse::<u64>().expect("a slot");
     let lost = format!("slots {} to {}", slot(first), slot(last) - 1);
     assert!(damage.means.contains(&lost), "{lost}: {damage}");

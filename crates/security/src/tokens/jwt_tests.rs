@@ -175,7 +175,9 @@ fn tokens_that_go_signed_are_verified() {
     for line in lines {
         let mut parts = line.split('\t');
         let mut next = || parts.next().unwrap().replace('|', "\n");
-        let (name, key, token) = (next(), next(), next());
+        let name = next();
+        let key = next();
+        let token = next();
         let method = *SignMethod::ALL.iter().find(|method| method.name() == name).unwrap();
         let files = Files::new(method);
         let files = if is_hmac(method) { files.private(&key) } else { files.public(&key) };

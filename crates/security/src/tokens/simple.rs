@@ -234,7 +234,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_token_lives_as_long_as_it_is_used() {
-        let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
+        let tokens = Simple::new(3 * SECOND);
+        let machine = Machine::default();
         let used = machine.issue(&tokens, "alice");
         let idle = machine.issue(&tokens, "bob");
         for _ in 0..5 {
@@ -254,7 +255,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn restart_resets_the_ttl() {
-        let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
+        let tokens = Simple::new(3 * SECOND);
+        let machine = Machine::default();
         let token = machine.issue(&tokens, "alice");
         machine.sweep(&tokens);
         advance(2 * SECOND).await;
@@ -269,7 +271,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn removed_token_is_invalid_at_once() {
-        let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
+        let tokens = Simple::new(3 * SECOND);
+        let machine = Machine::default();
         let token = machine.issue(&tokens, "alice");
         assert!(machine.user_of(&tokens, &token).is_some());
         let dropped = machine.0.lock().pop_first().unwrap();
@@ -284,7 +287,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn token_tables_are_bounded() {
-        let (mut tokens, machine) = (Simple::new(SECOND), Machine::default());
+        let mut tokens = Simple::new(SECOND);
+        let machine = Machine::default();
         for _ in 0..MAX_EXPIRED + 5 {
             machine.issue(&tokens, "alice");
         }
@@ -305,7 +309,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn sweep_of_an_older_state_keeps_a_new_token() {
-        let (tokens, machine) = (Simple::new(3 * SECOND), Machine::default());
+        let tokens = Simple::new(3 * SECOND);
+        let machine = Machine::default();
         let token = machine.issue(&tokens, "alice");
         for _ in 0..9 {
             assert!(machine.user_of(&tokens, &token).is_some());

@@ -241,7 +241,8 @@ fn connection_failed(error: &io::Error) -> Rejection {
 }
 
 fn failed(credentials: &Credentials, error: &io::Error) -> Rejection {
-    let (reason, error_text) = (credentials.reason(error), error.to_string());
+    let reason = credentials.reason(error);
+    let error_text = error.to_string();
     let disconnects = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
     Rejection {
         server_name: String::new(),

@@ -31,7 +31,8 @@ pub(super) struct Rejection {
 
 impl Rejection {
     pub(super) fn new(error: &'static str, reason: &'static str) -> Self {
-        let (error, reason) = (Cow::Borrowed(error), Cow::Borrowed(reason));
+        let error = Cow::Borrowed(error);
+        let reason = Cow::Borrowed(reason);
         Self { server_name: String::new(), error, reason, quiet: false }
     }
 }
@@ -54,7 +55,8 @@ impl RejectionLog {
     pub(super) fn log(&self, traffic: Traffic, address: Option<SocketAddr>, rejection: &Rejection) {
         let endpoint = if traffic == Traffic::Peers { "peer" } else { "client" };
         let peer = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
-        let (name, error) = (&*rejection.server_name, &*rejection.error);
+        let name = &*rejection.server_name;
+        let error = &*rejection.error;
         let reason = &*rejection.reason;
         if rejection.quiet {
             tracing::debug!(
@@ -113,7 +115,8 @@ mod tests {
     fn lines_are_limited_per_error_and_the_rest_counted() {
         let rejections = RejectionLog::default();
         let start = Instant::now();
-        let (one, other) = ("one", "other");
+        let one = "one";
+        let other = "other";
         let lines = (0..1000).filter_map(|_| rejections.should_log(one, start)).collect::<Vec<_>>();
         assert_eq!(lines, [0; MAX_LINES as usize]);
         assert_eq!(rejections.should_log(other, start), Some(0), "another reason has its own");

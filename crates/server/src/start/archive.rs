@@ -30,7 +30,8 @@ pub(super) async fn check(config: &Config) -> Result<(), StartError> {
     if config.journal.is_shared() || config.data_dir.join(ARCHIVE).exists() {
         return Ok(());
     }
-    let (url, token) = (&settings.url, &config.initial_cluster_token);
+    let url = &settings.url;
+    let token = &config.initial_cluster_token;
     let checked = async {
         archive::create(url, token)?;
         owner::check_unused(&Store::new(archive::open(url, config)?, Encryption::default())).await
@@ -61,7 +62,8 @@ impl BoundArchive {
         encryption: &Encryption,
     ) -> Result<Option<Self>, StartError> {
         let Some(settings) = &config.archive else { return Ok(None) };
-        let (url, token) = (&settings.url, &config.initial_cluster_token);
+        let url = &settings.url;
+        let token = &config.initial_cluster_token;
         let bound = async {
             let local = match opened.objects.clone() {
                 Some(objects) => objects,
@@ -110,7 +112,8 @@ impl BoundArchive {
 
         // A hanging mount blocks the thread that asks. That thread must not keep the journal
         // locked.
-        let (store, owner) = (self.store.clone(), self.owner.clone());
+        let store = self.store.clone();
+        let owner = self.owner.clone();
         let runtime = tokio::runtime::Handle::current();
         let (sender, listed) = tokio::sync::oneshot::channel();
         let list = move || drop(sender.send(runtime.block_on(owner.catalog(&store))));

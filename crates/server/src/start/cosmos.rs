@@ -25,7 +25,8 @@ pub(super) async fn open(
     let journal = CosmosJournal::open(address.clone(), options)
         .await
         .map_err(|why| StartError(format!("--journal={address}: {why}")))?;
-    let (guarantee, throughput) = (journal.guarantee(), journal.throughput());
+    let guarantee = journal.guarantee();
+    let throughput = journal.throughput();
     if guarantee.survives_a_region() {
         tracing::info!(%guarantee, %throughput, "opened the journal");
     } else {

@@ -23,7 +23,8 @@ pub(super) struct Encrypted {
 impl Encrypted {
     /// Replaces the journal of `opened` with one that encrypts.
     pub(super) fn wrap(opened: &mut Opened, keys: &Encryption) -> Self {
-        let (encryption, journal) = (keys.for_other_store(), Arc::clone(&opened.journal));
+        let encryption = keys.for_other_store();
+        let journal = Arc::clone(&opened.journal);
         if opened.objects.is_some() {
             encryption.adopt_stored_key();
         }

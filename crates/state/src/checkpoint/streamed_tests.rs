@@ -40,7 +40,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn put(key: u8, value: usize, lease: i64) -> Put {
-    let (key, value) = (vec![b'k', key].into(), vec![key; value].into());
+    let value = vec![key; value].into();
+    let key = vec![b'k', key].into();
     Put { key, value, lease: LeaseId(lease), ..Put::default() }
 }
 
@@ -144,7 +145,8 @@ fn agree(steps: &[Step], leases: &[i64]) -> bool {
                 records.last().is_some_and(|last| last.tombstone),
                 "all others can be streamed"
             );
-            let (mvcc, at) = (&state.keyspace.mvcc, state.compact_revision());
+            let mvcc = &state.keyspace.mvcc;
+            let at = state.compact_revision();
             let old = records.iter().filter(|kv| kv.mod_revision <= at);
             let newest = |kv: &KvRef<'_>| mvcc.get(kv.key).is_some_and(|new| new.at() == kv.at());
             assert!(!old.clone().any(newest) && old.count() > 0, "all others can be streamed");

@@ -29,7 +29,8 @@ impl Store {
 
     #[track_caller]
     fn expect(&self, asked: i64, hash: u32, compact_revision: i64, revision: i64) {
-        let (compact_revision, revision) = (Revision(compact_revision), Revision(revision));
+        let compact_revision = Revision(compact_revision);
+        let revision = Revision(revision);
         let expected = KeyValueHash { hash, compact_revision, revision };
         assert_eq!(self.0.view().hash(Revision(asked)), Ok(expected));
     }

@@ -83,7 +83,8 @@ fn load(view: &View, hash: fn(&[u8]) -> u64) -> Mvcc {
 
 fn assert_same(one: &Mvcc, other: &Mvcc) {
     assert_eq!(one.sizes(), other.sizes());
-    let (index, history) = (&one.index, one.history.segments());
+    let index = &one.index;
+    let history = one.history.segments();
     index.check(history);
     assert_eq!(index.counts(), other.index.counts());
     let entries: Vec<IndexEntry> = index.seek_entry(0).collect();
@@ -93,7 +94,8 @@ fn assert_same(one: &Mvcc, other: &Mvcc) {
         let key = history.indexed(entry.at).key;
         assert_eq!(index.get(key, history), Some(*entry));
     }
-    let (view, other) = (one.view(), other.view());
+    let view = one.view();
+    let other = other.view();
     let events = |view: &'_ View| {
         Events::new(&view.versions, Revision(0)).map(|kv| kv.to_owned()).collect::<Vec<_>>()
     };

@@ -329,7 +329,8 @@ proptest! {
 
     #[test]
     fn the_store_behaves_like_its_model(steps in steps(), queries in queries()) {
-        let (mut mvcc, mut model) = (Mvcc::new(), Model::new());
+        let mut mvcc = Mvcc::new();
+        let mut model = Model::new();
         let pinned = run(&steps, &mut mvcc, &mut model);
         check(&mvcc.view(), &model, &queries);
         while mvcc.maintain(7) {}

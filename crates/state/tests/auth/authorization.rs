@@ -131,7 +131,8 @@ fn a_lease_requires_write_permission_for_its_keys() {
     denied(&mut machine, Command::LeaseRevoke { id: LeaseId(1) });
     allowed(&mut machine, on_lease("w1", 2));
     assert_eq!(machine.by("u", on_lease("w1", 3)), Err(Refusal::LeaseNotFound));
-    let (u, nobody) = (machine.identity("u"), machine.identity("nobody"));
+    let u = machine.identity("u");
+    let nobody = machine.identity("nobody");
     let may_end = |who: Option<&Identity>, id| machine.0.may_revoke_lease(who, LeaseId(id));
     assert_eq!(may_end(Some(&u), 1), Err(Refusal::PermissionDenied));
     assert_eq!(may_end(Some(&u), 2), Ok(()));
@@ -156,7 +157,8 @@ fn listing_leases_requires_read_permission_for_their_keys() {
     }
     let list = |machine: &Machine, name: &str| -> Result<usize, Refusal> {
         let who = machine.identity(name);
-        let (mut after, mut turns) = (None, 0);
+        let mut after = None;
+        let mut turns = 0;
         loop {
             turns += 1;
             after = machine.0.may_list_leases(Some(&who), after, 2)?;
@@ -176,7 +178,8 @@ fn listing_leases_requires_read_permission_for_their_keys() {
 fn maintenance_requires_the_root_role() {
     let mut machine = machine();
     let add = AuthChange::UserAdd { name: "x".into(), password: hash("x"), no_password: false };
-    let (action, alarm) = (AlarmAction::Activate, AlarmType::NoSpace);
+    let action = AlarmAction::Activate;
+    let alarm = AlarmType::NoSpace;
     let commands = [
         Command::Compact { revision: Revision(1) },
         Command::Alarm { action, member: MemberId(1), alarm },

@@ -78,14 +78,16 @@ fn commands_for_users_are_checked() {
 #[test]
 fn a_user_without_a_password_keeps_none() {
     let mut machine = Machine::with_auth();
-    let (name, password) = ("u".into(), hash("u"));
+    let name = "u".into();
+    let password = hash("u");
     machine.change(AuthChange::UserAdd { name, password, no_password: true });
     let before = machine.auth_revision();
     let password = hash("another");
     machine.change(AuthChange::UserChangePassword { name: "u".into(), password });
     assert!(machine.0.auth().user("u").unwrap().password().0.is_empty());
     assert_eq!(machine.auth_revision(), before + 1);
-    let (digest, auth_revision) = (TokenDigest([1; 32]), revision(before + 1));
+    let digest = TokenDigest([1; 32]);
+    let auth_revision = revision(before + 1);
     let issue = AuthChange::TokenIssue { user: "u".into(), digest, auth_revision };
     assert_eq!(machine.rejects(issue), Refusal::AuthFailed);
 }
@@ -191,7 +193,8 @@ fn no_token_is_issued_after_a_change_of_the_password() {
     assert_eq!(machine.rejects(issue(checked)), Refusal::AuthFailed);
     machine.user("u", &[]);
     assert_eq!(revision(machine.auth_revision()), checked);
-    let (name, password) = ("u".into(), hash("another"));
+    let name = "u".into();
+    let password = hash("another");
     machine.change(AuthChange::UserChangePassword { name, password });
     assert_eq!(machine.rejects(issue(checked)), Refusal::AuthOldRevision);
 }
@@ -200,7 +203,8 @@ fn no_token_is_issued_after_a_change_of_the_password() {
 fn alarms_do_not_prevent_changes_of_users() {
     for alarm in [AlarmType::NoSpace, AlarmType::Corrupt] {
         let mut machine = Machine::with_auth();
-        let (action, member) = (AlarmAction::Activate, MemberId(1));
+        let action = AlarmAction::Activate;
+        let member = MemberId(1);
         machine.own(Command::Alarm { action, member, alarm }).unwrap();
         machine.change(user_add("u"));
         machine.issue("u", 1);

@@ -83,7 +83,8 @@ fn a_state_without_users_keeps_the_first_format() {
 }
 
 fn kinds(image: &[u8]) -> Vec<u8> {
-    let (mut kinds, mut at) = (Vec::new(), 0);
+    let mut kinds = Vec::new();
+    let mut at = 0;
     while at < image.len() {
         kinds.push(image[at]);
         let length = u32::from_le_bytes(image[at + 1..at + 5].try_into().unwrap());

@@ -25,7 +25,8 @@ impl Machine {
     }
 
     pub(crate) fn apply(&mut self, command: Command) -> Outcome {
-        let (epoch, clock) = (self.0.epoch(), self.0.clock());
+        let epoch = self.0.epoch();
+        let clock = self.0.clock();
         let entry = Entry { epoch, clock, commands: vec![command], origins: Vec::new() };
         let entry = Entry::decode(&entry.encode()).expect("an encoded entry");
         let slot = self.0.slot().next();
@@ -85,7 +86,8 @@ impl Machine {
     }
 
     pub(crate) fn issue(&mut self, user: &str, seed: u8) -> TokenDigest {
-        let (digest, auth_revision) = (TokenDigest([seed; 32]), self.0.auth().revision());
+        let digest = TokenDigest([seed; 32]);
+        let auth_revision = self.0.auth().revision();
         let user = user.into();
         self.change(AuthChange::TokenIssue { user, digest, auth_revision });
         digest

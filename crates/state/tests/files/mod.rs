@@ -86,7 +86,8 @@ impl Files {
     }
 
     fn write(&mut self, moved: &Move) -> KeyTable {
-        let (id, mut values) = (self.written.len() as u64, Vec::new());
+        let id = self.written.len() as u64;
+        let mut values = Vec::new();
         let Ok(table) = moved.write::<Infallible>(|value| {
             values.extend_from_slice(&value.read());
             Ok((values.len() - value.len()) as u32)

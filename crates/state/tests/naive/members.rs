@@ -47,7 +47,8 @@ impl Naive {
                 Reply::MemberPromote
             }
             Command::MemberPublish { member, name, client_urls, version, level } => {
-                let (at_least, raised) = (self.version, self.raised);
+                let at_least = self.version;
+                let raised = self.raised;
                 let found = self.member_mut(*member)?;
                 if at_least.is_some_and(|at_least| *version < at_least) {
                     return Err(Refusal::VersionTooOld);

@@ -19,7 +19,8 @@ pub(crate) struct Machine {
 
 impl Default for Machine {
     fn default() -> Self {
-        let (epoch, clock) = (Epoch(0), Timestamp(0));
+        let epoch = Epoch(0);
+        let clock = Timestamp(0);
         Self { state: State::new(), epoch, clock, max_txn_ops: 128 }
     }
 }

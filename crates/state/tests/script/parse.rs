@@ -57,7 +57,8 @@ fn of_members(verb: &str, words: &mut Words<'_>) -> Option<Command> {
     Some(match verb {
         "member" => Command::MemberUpdate { member: member(words), peer_urls: urls(words) },
         "add" => {
-            let (member, peer_urls) = (member(words), urls(words));
+            let member = member(words);
+            let peer_urls = urls(words);
             match words.setting_number("learners") {
                 Some(most) => Command::LearnerAdd { member, peer_urls, max_learners: most as u64 },
                 None => Command::MemberAdd { member, peer_urls, learner: words.take("learner") },
@@ -66,7 +67,8 @@ fn of_members(verb: &str, words: &mut Words<'_>) -> Option<Command> {
         "remove" => Command::MemberRemove { member: member(words) },
         "promote" => Command::MemberPromote { member: member(words) },
         "publish" => {
-            let (member, name) = (member(words), words.text());
+            let member = member(words);
+            let name = words.text();
             let version = version(words).unwrap_or_else(|| words.fail("a version such as 3.6"));
             let level = words.setting_number("level").map_or(Level::FIRST, level);
             Command::MemberPublish { member, name, client_urls: urls(words), version, level }

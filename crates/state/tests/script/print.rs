@@ -160,10 +160,12 @@ fn version(version: Option<ClusterVersion>) -> String {
 }
 
 fn member(id: MemberId, member: &Member) -> String {
-    let (name, peers) = (bytes(member.name.as_bytes()), member.peer_urls.join(" "));
-    let (clients, learner) =
-        (member.client_urls.join(" "), if member.learner { " learner" } else { "" });
-    let (version, level) = (version(member.version), level(member.level));
+    let name = bytes(member.name.as_bytes());
+    let peers = member.peer_urls.join(" ");
+    let clients = member.client_urls.join(" ");
+    let learner = if member.learner { " learner" } else { "" };
+    let version = version(member.version);
+    let level = level(member.level);
     format!("{id}: {name} {version}{level} peers: {peers} clients: {clients}{learner}")
 }
 

@@ -79,7 +79,8 @@ fn corrupt(reply: &mut Reply, random: &mut StdRng) {
 
 #[test]
 fn the_oracle_and_an_exact_search_agree() {
-    let (mut valid, mut invalid) = (0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
     for seed in 0..6000 {
         let (mut history, mut truth) = generate(seed, SMALL);
         // Writes are identified by their unique values, so calls are mutated, not duplicated.

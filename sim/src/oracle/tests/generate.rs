@@ -124,7 +124,8 @@ impl Generator {
     fn begin(&mut self, client: usize) {
         let op = self.op();
         let endpoint = self.below(3) as u32;
-        let (id, begin) = (self.history.calls.len() as u64, Time(self.now));
+        let id = self.history.calls.len() as u64;
+        let begin = Time(self.now);
         let call =
             Call { client: client as u32, id, begin, end: None, endpoint, op, outcome: None };
         self.history.calls.push(call);
@@ -257,7 +258,8 @@ impl Generator {
             watch.id = self.history.watches.len() as u64;
         }
         watch.begin = Time(self.now);
-        let (time, revision) = (Time(self.now + 1), Revision(current));
+        let time = Time(self.now + 1);
+        let revision = Revision(current);
         watch.responses.push(WatchResponse { time, revision, created: true, ..Default::default() });
         let next = if watch.start.0 > 0 { watch.start.0 } else { current + 1 };
         self.open.push((self.history.watches.len(), next));
@@ -324,8 +326,10 @@ impl Generator {
         let end = self.store.revision();
         for member in 0..3 {
             let position = end as u64 * 2;
-            let (time, applied) = (Time(self.now), position);
-            let (durable, tail) = (position + 1, position + 2);
+            let time = Time(self.now);
+            let applied = position;
+            let durable = position + 1;
+            let tail = position + 2;
             self.history.positions.push(Positions { member, time, applied, durable, tail });
             self.history.digests.push(DigestAt { member, time, position, digest: 77 });
         }

@@ -188,7 +188,8 @@ fn event_altered(history: &mut History, _: &mut GroundTruth, random: &mut StdRng
 fn messages_swapped(history: &mut History, _: &mut GroundTruth, random: &mut StdRng) -> Option<()> {
     let (responses, index) = with_events(history, random)?;
     let other = responses.get(index + 1).filter(|other| !other.events.is_empty())?;
-    let (events, revision) = (other.events.clone(), other.revision);
+    let events = other.events.clone();
+    let revision = other.revision;
     responses[index + 1].events = std::mem::replace(&mut responses[index].events, events);
     responses[index + 1].revision = revision.max(responses[index].revision);
     responses[index].revision = responses[index + 1].revision;
@@ -225,7 +226,8 @@ fn mutations_are_detected() {
     let mut table = String::new();
     let mut missed = Vec::new();
     for (name, mutation, least) in MUTATIONS {
-        let (mut done, mut found) = (0, 0);
+        let mut done = 0;
+        let mut found = 0;
         for seed in 0..SEEDS {
             let (mut history, mut truth) = generate(seed, SHAPE);
             let mut random = StdRng::seed_from_u64(seed);

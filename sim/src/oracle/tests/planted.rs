@@ -56,11 +56,15 @@ fn answer(history: &mut History, index: usize, revision: i64, reply: Reply) {
 
 /// Appends a revision to every member's log.
 fn append_put(truth: &mut GroundTruth, key: &str, value: &str, created: i64, version: i64) {
-    let (key, value) = (key.as_bytes().to_vec(), value.as_bytes().to_vec());
+    let key = key.as_bytes().to_vec();
+    let value = value.as_bytes().to_vec();
     for log in &mut truth.logs {
         log.to.0 += 1;
-        let (mod_revision, create_revision) = (log.to, Revision(created));
-        let (key, value, lease) = (key.clone(), value.clone(), LeaseId(0));
+        let mod_revision = log.to;
+        let create_revision = Revision(created);
+        let key = key.clone();
+        let value = value.clone();
+        let lease = LeaseId(0);
         let kv = Kv { key, value, create_revision, mod_revision, version, lease };
         log.events.push(Event { kind: EventKind::Put, kv, prev: None });
     }
@@ -114,7 +118,8 @@ fn real_time() {
         invariant::REAL_TIME,
         "it took effect at 2, but before it began, 6",
         |history, _| {
-            let (begin, end) = (history.calls[call::PAGE].begin, history.calls[call::PAGE].end);
+            let begin = history.calls[call::PAGE].begin;
+            let end = history.calls[call::PAGE].end;
             (history.calls[call::PUT_A].begin, history.calls[call::PUT_A].end) = (begin, end);
             history.calls[call::PUT_D].end = end;
         },
@@ -208,7 +213,9 @@ fn compaction() {
         assert_detected(invariant::COMPACTION, expected, |history, _| plant(history));
     };
     found("3 had been compacted before", |history| {
-        let (kvs, count, more) = (vec![], 0, false);
+        let kvs = vec![];
+        let count = 0;
+        let more = false;
         answer(history, call::READ_BELOW, 6, Reply::Range { kvs, count, more });
     });
     found("only 3 can have been", |history| refuse(history, call::READ_PAST, Refusal::Compacted));

@@ -48,7 +48,8 @@ impl Script {
     }
 
     fn record(&mut self, op: Op, outcome: Option<Outcome>) {
-        let (begin, end) = (Time(self.now), Some(Time(self.now + MILLISECOND)));
+        let begin = Time(self.now);
+        let end = Some(Time(self.now + MILLISECOND));
         let id = self.history.calls.len() as u64;
         self.history.calls.push(Call { client: 1, id, begin, end, endpoint: 0, op, outcome });
         self.now += 10 * MILLISECOND;
@@ -56,7 +57,8 @@ impl Script {
 }
 
 pub(super) fn put(key: &str, value: &str, lease: i64) -> Op {
-    let (key, value) = (key.as_bytes().to_vec(), value.as_bytes().to_vec());
+    let key = key.as_bytes().to_vec();
+    let value = value.as_bytes().to_vec();
     Op::Put(Put { key, value, lease: LeaseId(lease), prev_kv: false })
 }
 
@@ -122,10 +124,12 @@ fn watches(script: &mut Script) {
         let shown =
             |event: &Event| Event { prev: before.get(&event.kv.key).cloned(), ..event.clone() };
         let events = made.map(shown).collect();
-        let (time, revision) = (Time(script.now), Revision(revision));
+        let time = Time(script.now);
+        let revision = Revision(revision);
         all.responses.push(WatchResponse { time, revision, events, ..WatchResponse::default() });
     }
-    let (time, revision) = (Time(script.now), Revision(end));
+    let time = Time(script.now);
+    let revision = Revision(end);
     all.responses.push(WatchResponse { time, revision, ..WatchResponse::default() });
     all.settled = Some(revision);
     let begin = Time(script.now);
@@ -145,10 +149,13 @@ pub(super) fn valid_history() -> (History, GroundTruth) {
     let mut script = Script { store: Store::new(), history, now: 10 * MILLISECOND };
     calls(&mut script);
     watches(&mut script);
-    let (time, to) = (Time(script.now), Revision(script.store.revision()));
+    let time = Time(script.now);
+    let to = Revision(script.store.revision());
     let mut truth = GroundTruth { read_at: time, ..GroundTruth::default() };
     for member in 0..2 {
-        let (applied, durable, tail) = (5, 6, 7);
+        let applied = 5;
+        let durable = 6;
+        let tail = 7;
         script.history.positions.push(Positions { member, time, applied, durable, tail });
         script.history.digests.push(DigestAt { member, time, position: 5, digest: 1 });
         let events = script.store.events.clone();

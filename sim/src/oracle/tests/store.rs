@@ -58,7 +58,8 @@ impl Store {
                     Ok(reply) => reply,
                     Err(refusal) => return Outcome::Refused(refusal),
                 };
-                let (keys, events) = (draft.keys, draft.events);
+                let keys = draft.keys;
+                let events = draft.events;
                 if !events.is_empty() {
                     self.states.push(keys);
                     self.events.extend(events);

@@ -68,7 +68,8 @@ impl Bucket {
 
     /// A client in the process that has this line.
     pub(super) fn client(&self, context: &Arc<Context>, line: &Line) -> Arc<Client> {
-        let (context, line) = (Arc::clone(context), line.clone());
+        let context = Arc::clone(context);
+        let line = line.clone();
         Arc::new(Client {
             bucket: self.clone(),
             context,

@@ -129,7 +129,8 @@ impl Informer {
         };
 
         let mut stream = endpoint.engine.watch();
-        let (range, start_revision) = (KeyRange::everything(), cache.revision.next());
+        let range = KeyRange::everything();
+        let start_revision = cache.revision.next();
         stream.create(Create { range, start_revision, ..Create::default() });
         loop {
             let Response { compact_revision, canceled, events, .. } =

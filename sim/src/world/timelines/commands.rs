@@ -45,7 +45,8 @@ impl Terminal {
     /// Runs `meridian repair` on a stopped member. Keeps the database's state if the member's is
     /// not whole.
     pub(super) async fn repair(self, machine: &Machine, wanted: Keep) -> Result<(), String> {
-        let (context, spec) = (&self.context, &machine.spec);
+        let context = &self.context;
+        let spec = &machine.spec;
         let store = self.open_store(spec).await?;
         let repair = Repair::open(store, &spec.checkpoints()).await.map_err(text)?;
 
@@ -91,7 +92,8 @@ impl Terminal {
         let Some(kept) = kept else { return Ok(()) };
         context.ledger.note_content(repaired.begun.revision, &kept, "the promise of a repair");
 
-        let (before, reported) = (ledger::content(before), repaired.difference.total.sum());
+        let before = ledger::content(before);
+        let reported = repaired.difference.total.sum();
         let differing = KEYS.iter().filter(|key| before.get(**key) != kept.get(**key)).count();
         if differing as u64 != reported {
             capture::fail(format!("a repair changes {differing} keys, and reports {reported}"));
@@ -115,7 +117,8 @@ impl Terminal {
         let store = self.open_archive(archive);
         let Restored { mut state, highest_revision, .. } = self.rebuild(&store, selection).await?;
         let owner = Owner::of(&store).await.map_err(text)?;
-        let (before, content) = (state.revision(), ledger::content(&state.view()));
+        let before = state.revision();
+        let content = ledger::content(&state.view());
         state.start_new_journal();
         let first = state::first_revision(clock.wall(), highest_revision).revision;
         state.bump_revision(first.0.abs_diff(before.0)).map_err(text)?;
@@ -169,11 +172,13 @@ impl Terminal {
         earlier: State,
     ) -> Result<RolledBack, String> {
         through.engine.check_rollback().map_err(text)?;
-        let (revision, content) = (earlier.revision(), ledger::content(&earlier.view()));
+        let revision = earlier.revision();
+        let content = ledger::content(&earlier.view());
         self.context.say(format_args!("roll back to {revision} through {}", through.label));
 
-        let (engine, bases, line) =
-            (through.engine.clone(), through.bases.clone(), self.line.clone());
+        let engine = through.engine.clone();
+        let bases = through.bases.clone();
+        let line = self.line.clone();
         let work = move || engine.roll_back(&bases, &earlier, || line.is_up());
         let done = encryption::unblock(work).await.map_err(text)?.map_err(text)?;
 
@@ -209,7 +214,8 @@ impl Terminal {
         archive: &Bucket,
         revision: Revision,
     ) -> Result<Restored, String> {
-        let (store, target) = (self.open_archive(archive), Target::Revision(revision));
+        let store = self.open_archive(archive);
+        let target = Target::Revision(revision);
         let error = match self.rebuild(&store, Selection { target, timeline: None }).await {
             Err(error) if error.contains("--timeline") => error,
             result => return result,

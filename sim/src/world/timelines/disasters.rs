@@ -89,7 +89,8 @@ async fn fail_over_once(context: &Context, site: &mut Site) {
     sleep(if context.chance(500) { context.millis(20, 300) } else { context.millis(300, 3_000) })
         .await;
 
-    let (meanwhile, one) = (context.weighted(&MEANWHILE), context.below(site.machines.len()));
+    let meanwhile = context.weighted(&MEANWHILE);
+    let one = context.below(site.machines.len());
     match meanwhile {
         Meanwhile::AllRun => {}
         Meanwhile::OneIsDead => site.machines[one].kill().await,

@@ -103,7 +103,8 @@ pub(super) async fn run(
     terminated: watch::Receiver<bool>,
     observed: Arc<Mutex<Observed>>,
 ) -> Result<(), MemberError> {
-    let (keys, process) = (spec.context.load_keys(), Process::default());
+    let keys = spec.context.load_keys();
+    let process = Process::default();
     let terminated = || async { drop(terminated.clone().wait_for(|is_set| *is_set).await) };
 
     let error = loop {
@@ -171,7 +172,8 @@ impl Start<'_> {
         keys: &Encryption,
         process: &Process,
     ) -> Result<Member, MemberError> {
-        let (config, failure) = (spec.config(), FailureSignal::default());
+        let config = spec.config();
+        let failure = FailureSignal::default();
         fs::create_dir_all(&spec.folder).map_err(refused)?;
         let database = spec.database.client(&spec.context, line);
         let opened = service::open_journal(database.clone(), CLUSTER, failure.clone()).await;
@@ -183,7 +185,8 @@ impl Start<'_> {
 
         let encryption = keys.for_other_store();
         encryption.adopt_stored_key();
-        let (journal, objects) = (encryption.journal(opened.clone()), opened.clone());
+        let journal = encryption.journal(opened.clone());
+        let objects = opened.clone();
         let mut start = Start {
             spec,
             line,
@@ -328,7 +331,8 @@ impl Member {
     /// Serves until the engine stops by itself, or the process is terminated.
     async fn serve(self, context: &Context, terminated: impl Future<Output = ()>) {
         let Self { endpoint, tasks, rotation, listening } = self;
-        let (engine, archiver) = (&endpoint.engine, endpoint.archiver.as_deref());
+        let engine = &endpoint.engine;
+        let archiver = endpoint.archiver.as_deref();
         context.say(format_args!(
             "{} serves revision {}",
             endpoint.label,

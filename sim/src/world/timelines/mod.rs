@@ -50,7 +50,8 @@ pub(super) fn run(plan: Plan, trace: &Trace) -> Report {
     turns::begin(plan.seed);
 
     // Time passes only when every task and every thread waits.
-    let (began, clock) = (Instant::now(), trace.clone());
+    let began = Instant::now();
+    let clock = trace.clone();
     let runtime = Builder::new_current_thread()
         .enable_time()
         .start_paused(true)

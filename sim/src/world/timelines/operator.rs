@@ -93,7 +93,8 @@ impl Operator {
     }
 
     async fn go_through(&mut self, incident: Incident) {
-        let (context, site) = (&self.context, &mut self.production);
+        let context = &self.context;
+        let site = &mut self.production;
         context.say(format_args!("--- {incident:?}"));
         match incident {
             Incident::Restart => mishaps::restart(context, site).await,

@@ -50,7 +50,8 @@ pub(super) async fn give_up<T>(finding: String) -> T {
 
 /// Starts the members, and repairs where one asks for it, until each has acknowledged a write.
 pub(super) async fn settle(context: &Arc<Context>, site: &mut Site) {
-    let (patience, mut last_exit) = (Patience::new(), String::new());
+    let patience = Patience::new();
+    let mut last_exit = String::new();
     loop {
         let mut has_repaired = false;
         for machine in &mut site.machines {

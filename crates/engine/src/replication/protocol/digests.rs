@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_difference_is_found_whichever_digest_comes_first() {
-        let (state, now) = (State::new(), Duration::ZERO);
+        let state = State::new();
+        let now = Duration::ZERO;
         let local = Local {
             state: &state,
             last_nonce: None,

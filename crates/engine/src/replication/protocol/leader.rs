@@ -263,7 +263,8 @@ mod tests {
 
     #[test]
     fn an_outage_does_not_cause_a_long_pause() {
-        let (millis, timeout) = (Duration::from_millis, Duration::from_secs(1));
+        let millis = Duration::from_millis;
+        let timeout = Duration::from_secs(1);
         assert_eq!(pause_length(millis(5), timeout), millis(25));
         assert_eq!(pause_length(millis(40), timeout), millis(200));
         assert_eq!(pause_length(Duration::from_secs(10), timeout), millis(250));

@@ -63,7 +63,8 @@ impl Store {
                 None if !self.mvcc.delete(key) => continue,
                 None => {}
             }
-            let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
+            let key = key.to_vec();
+            let value = value.map(<[u8]>::to_vec);
             self.log.push(Written { revision, key, value, previous });
         }
         self.mvcc.commit();

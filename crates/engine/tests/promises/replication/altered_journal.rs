@@ -14,7 +14,8 @@ impl Journal for AlteredJournal {
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        let (records, alter) = (self.0.read(from, limit), self.1);
+        let records = self.0.read(from, limit);
+        let alter = self.1;
         async move {
             let mut records = records.await?;
             for record in &mut records {

@@ -13,8 +13,10 @@ use crate::values::{
 
 #[tokio::test]
 async fn lost_and_damaged_files_are_fetched_again_if_there_is_another_copy() {
-    let (dir, journal) = (tempfile::tempdir().unwrap(), memory());
-    let (folder, own) = (Some(dir.path().to_owned()), dir.path().join("1"));
+    let dir = tempfile::tempdir().unwrap();
+    let journal = memory();
+    let folder = Some(dir.path().to_owned());
+    let own = dir.path().join("1");
     let cluster = Cluster {
         options: small_memory(),
         initial_members: 1,

@@ -76,7 +76,8 @@ impl Peers for PeerClient {
         _: Vec<String>,
         hello: Hello,
     ) -> BoxFuture<'static, Result<PeerConnection, ConnectError>> {
-        let (me, network) = (self.me, Arc::clone(&self.network));
+        let me = self.me;
+        let network = Arc::clone(&self.network);
         async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
             let engine = network.engines.lock().get(&member).cloned();
@@ -150,7 +151,8 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(journal: Arc<dyn Journal>) -> Self {
-        let (network, options) = (Arc::default(), Options::default());
+        let network = Arc::default();
+        let options = Options::default();
         let objects = MemoryObjects::default();
         let version = ClusterVersion { major: 3, minor: 7 };
         Self { network, journal, options, version, initial_members: 3, objects, folder: None }

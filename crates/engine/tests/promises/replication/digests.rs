@@ -25,7 +25,8 @@ fn alter_value(body: &Bytes) -> Bytes {
 async fn member_with_a_different_state_raises_corrupt_and_stops() {
     let journal = MemoryJournal::default();
     let cluster = Cluster::new(Arc::new(journal.clone()));
-    let (first, second) = (cluster.start(1).await, cluster.start(2).await);
+    let first = cluster.start(1).await;
+    let second = cluster.start(2).await;
     let third =
         cluster.try_start_on(Arc::new(AlteredJournal(journal, alter_value)), 3).await.unwrap();
     // Without a peer connection, the third member reads the altered entry from the journal.

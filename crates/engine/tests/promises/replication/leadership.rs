@@ -18,10 +18,12 @@ use crate::support::{get, put};
 /// at most once.
 fn clients(at: &TestMember, clients: usize, puts: i64) -> Vec<JoinHandle<i64>> {
     let client = |n: usize| {
-        let (engine, member) = (at.engine.clone(), at.member);
+        let engine = at.engine.clone();
+        let member = at.member;
         tokio::spawn(async move {
             let key = format!("{member}-{n}");
-            let (mut least, mut most) = (0, 0);
+            let mut least = 0;
+            let mut most = 0;
             for n in 0..puts {
                 match engine.commit_for_response(put(&key, &n.to_string())).await {
                     Ok(outcome) => {
@@ -153,7 +155,8 @@ async fn members_agree_under_rotating_partitions() {
         let [first, second, third] = cluster.three().await;
         let all = [&first, &second, &third].map(|one| clients(one, 2, 60));
         for round in 0..6 {
-            let (one, other) = (MemberId(1 + round % 3), MemberId(1 + (round + 1) % 3));
+            let one = MemberId(1 + round % 3);
+            let other = MemberId(1 + (round + 1) % 3);
             cluster.network.cut(one, other, true);
             tokio::time::sleep(Duration::from_millis(700)).await;
             cluster.network.cut(one, other, false);

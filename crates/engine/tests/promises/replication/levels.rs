@@ -57,7 +57,8 @@ struct Load {
 impl Load {
     fn begin(of: &[&TestMember]) -> Self {
         let engines = of.iter().map(|one| one.engine.clone()).collect();
-        let (engines, ended) = (Arc::new(Mutex::new(engines)), Arc::new(AtomicBool::new(false)));
+        let engines = Arc::new(Mutex::new(engines));
+        let ended = Arc::new(AtomicBool::new(false));
         let clients =
             (0..6).map(|n| tokio::spawn(client(n, Arc::clone(&engines), Arc::clone(&ended))));
         Self { clients: clients.collect(), engines, ended }
@@ -90,7 +91,10 @@ impl Load {
 }
 
 async fn client(n: usize, engines: Arc<Mutex<Vec<Engine>>>, ended: Arc<AtomicBool>) -> u64 {
-    let (key, mut least, mut most, mut turn) = (format!("count-{n}"), 0, 0, n);
+    let key = format!("count-{n}");
+    let mut least = 0;
+    let mut most = 0;
+    let mut turn = n;
     while !ended.load(Ordering::Acquire) {
         turn += 1;
         let engine = engines.lock()[turn % 3].clone();
@@ -152,7 +156,8 @@ async fn a_cluster_is_rolled_to_another_level_and_back_under_load() {
 #[tokio::test(start_paused = true)]
 async fn member_of_a_lower_level_blocks_the_raise() {
     let cluster = memory();
-    let (first, second) = (cluster.start_at(1, NEW).await, cluster.start_at(2, NEW).await);
+    let first = cluster.start_at(1, NEW).await;
+    let second = cluster.start_at(2, NEW).await;
     let raise = || Command::LevelRaise { level: NEW };
     let held = first.engine.commit(raise()).await;
     let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
@@ -250,7 +255,8 @@ fn with_unknown_command(body: &Bytes) -> Bytes {
 async fn unknown_entry_stops_only_the_member_that_cannot_apply_it() {
     let journal = MemoryJournal::default();
     let cluster = Cluster::new(Arc::new(journal.clone()));
-    let (first, second) = (cluster.start(1).await, cluster.start(2).await);
+    let first = cluster.start(1).await;
+    let second = cluster.start(2).await;
     let altered = || Arc::new(AlteredJournal(journal.clone(), with_unknown_command));
     let third = cluster.try_start_on(altered(), 3).await.unwrap();
     wait_for_level(&third, NEW).await;
@@ -288,7 +294,8 @@ async fn a_raise_waits_until_all_before_it_is_applied() {
     let mut raised = 0;
     for offset in 0..OFFSETS {
         let cluster = Cluster::new(Arc::new(SlowJournal::default()));
-        let (first, second) = (cluster.start(1).await, cluster.start(2).await);
+        let first = cluster.start(1).await;
+        let second = cluster.start(2).await;
         cluster.start_at(3, OLD).await.stop().await;
         let peer_urls = vec!["http://late:2380".to_owned()];
         let add = Command::MemberAdd { member: MemberId(9), peer_urls, learner: false };

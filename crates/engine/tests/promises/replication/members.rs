@@ -120,7 +120,8 @@ async fn member_paused_past_a_trim_restarts_from_a_checkpoint() {
     let mut cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     cluster.folder = Some(folder.path().to_owned());
     cluster.options.checkpoint_after = 20_000;
-    let (first, second) = (cluster.start(1).await, cluster.start(2).await);
+    let first = cluster.start(1).await;
+    let second = cluster.start(2).await;
     let pausable = Arc::new(PausableJournal::over(&cluster.journal));
     let third = cluster.try_start_on(Arc::<PausableJournal>::clone(&pausable), 3).await.unwrap();
     third.engine.commit(put("key", "before")).await.unwrap();

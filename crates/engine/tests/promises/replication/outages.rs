@@ -101,7 +101,8 @@ async fn a_leader_that_can_read_but_not_append_says_so() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_journal_does_not_cost_the_leader() {
     let (_cluster, links, members) = three().await;
-    let (leader, follower) = (&members[0].engine, &members[1].engine);
+    let leader = &members[0].engine;
+    let follower = &members[1].engine;
     let epoch = leader.epoch();
 
     links.iter().for_each(|link| link.delays.lock().every_request = 3 * SECOND);

@@ -23,7 +23,8 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn new(members: u64) -> Self {
-        let (journal, dir) = (MemoryJournal::default(), tempfile::tempdir().unwrap());
+        let journal = MemoryJournal::default();
+        let dir = tempfile::tempdir().unwrap();
         let mut cluster = Cluster::new(Arc::new(journal.clone()));
         cluster.folder = Some(dir.path().to_owned());
         cluster.initial_members = members;

@@ -109,7 +109,8 @@ impl Database for Changing {
 
 /// Members that have written three keys, and have recorded the database's incarnation.
 async fn on_database(members: u64) -> (Site, Arc<Changing>, Vec<TestMember>) {
-    let (mut site, database) = (Site::new(members), Arc::new(Changing::default()));
+    let mut site = Site::new(members);
+    let database = Arc::new(Changing::default());
     site.cluster.options.database = Some(database.clone());
     let all = site.start_all().await;
     for n in 0..3 {

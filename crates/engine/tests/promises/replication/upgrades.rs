@@ -25,10 +25,13 @@ struct Client(JoinHandle<Duration>, tokio::sync::oneshot::Sender<()>);
 
 impl Client {
     fn of(running: &TestMember) -> Self {
-        let (engine, member) = (running.engine.clone(), running.member);
+        let engine = running.engine.clone();
+        let member = running.member;
         let (end, mut ended) = tokio::sync::oneshot::channel();
         let client = async move {
-            let (mut longest, mut last, key) = (Duration::ZERO, Instant::now(), member.to_string());
+            let mut longest = Duration::ZERO;
+            let mut last = Instant::now();
+            let key = member.to_string();
             while ended.try_recv().is_err() {
                 engine.commit(put(&key, "x")).await.expect("it is answered");
                 longest = longest.max(last.elapsed());

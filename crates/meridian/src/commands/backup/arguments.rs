@@ -62,8 +62,9 @@ impl Arguments {
 }
 
 fn parse(arguments: &[OsString]) -> Result<Arguments, String> {
-    let (mut words, mut selection, mut encryption_config) =
-        (Vec::new(), Selection::default(), None);
+    let mut words = Vec::new();
+    let mut selection = Selection::default();
+    let mut encryption_config = None;
     let mut dashboard = Vec::new();
     let mut rest = arguments.iter().map(OsString::as_os_str);
     while let Some(argument) = rest.next() {

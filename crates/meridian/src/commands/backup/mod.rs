@@ -54,8 +54,8 @@ fn list(catalog: &Catalog) -> Result<String, Error> {
     for timeline in catalog.timelines() {
         text += &format!("{timeline}\n");
         for checkpoint in timeline.checkpoints() {
-            let (time, revision) =
-                (timestamp::format(checkpoint.end.time), checkpoint.end.revision);
+            let time = timestamp::format(checkpoint.end.time);
+            let revision = checkpoint.end.revision;
             text += &format!(
                 "  checkpoint {time:24}  revision {revision}, {} bytes\n",
                 checkpoint.bytes
@@ -65,7 +65,8 @@ fn list(catalog: &Catalog) -> Result<String, Error> {
         text += &format!("  {} segments, {bytes} bytes\n", timeline.segments().len());
     }
     if let Some(proof) = catalog.proof(SystemClock::new().wall()) {
-        let (time, revision) = (timestamp::format(proof.time), proof.revision);
+        let time = timestamp::format(proof.time);
+        let revision = proof.revision;
         text += &format!("last proof: {time}, at revision {revision}\n");
     }
     Ok(format!("{text}total: {} bytes", catalog.bytes()))

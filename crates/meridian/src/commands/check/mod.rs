@@ -57,11 +57,13 @@ impl Arguments {
     /// # Errors
     /// A message about the wrong argument.
     pub fn parse(arguments: &[OsString]) -> Result<Option<Self>, String> {
-        let (mut dirs, mut encryption_config) = (Vec::new(), None);
+        let mut dirs = Vec::new();
+        let mut encryption_config = None;
         let mut rest = arguments.iter().map(OsString::as_os_str);
         while let Some(argument) = rest.next() {
             let mut parts = argument.as_bytes().splitn(2, |byte| *byte == b'=');
-            let (name, shown) = (parts.next().unwrap_or_default(), argument.display());
+            let name = parts.next().unwrap_or_default();
+            let shown = argument.display();
             let mut value = || {
                 let value = parts.next().map(OsStr::from_bytes).or_else(|| rest.next());
                 value.map(PathBuf::from).ok_or_else(|| format!("flag needs an argument: {shown}"))
@@ -89,7 +91,9 @@ pub fn check(
     out: &mut dyn io::Write,
     err: &mut (dyn io::Write + Send),
 ) -> u8 {
-    let (mut last, mut phase, mut estimate) = (Instant::now(), "", Estimate::default());
+    let mut last = Instant::now();
+    let mut phase = "";
+    let mut estimate = Estimate::default();
     let mut progress = |what: &'static str, done: u64, of: u64| {
         if std::mem::replace(&mut phase, what) != what {
             estimate = Estimate::default();

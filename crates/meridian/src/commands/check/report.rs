@@ -17,7 +17,8 @@ pub(super) fn text(dir: &Path, report: &Report) -> String {
 fn write(out: &mut String, dir: &Path, report: &Report) -> std::fmt::Result {
     writeln!(out, "{}", dir.display())?;
     for checkpoint in &report.checkpoints {
-        let (slot, revision) = (checkpoint.slot, checkpoint.revision);
+        let slot = checkpoint.slot;
+        let revision = checkpoint.revision;
         writeln!(
             out,
             "checkpoint at slot {slot}: revision {revision}, {}",
@@ -31,7 +32,8 @@ fn write(out: &mut String, dir: &Path, report: &Report) -> std::fmt::Result {
     }
     let count =
         |severity| report.findings.iter().filter(|found| found.severity == severity).count();
-    let (lost, spared) = (count(Severity::Damage), count(Severity::Harmless));
+    let lost = count(Severity::Damage);
+    let spared = count(Severity::Harmless);
     match (lost, spared) {
         (0, 0) => writeln!(out, "no damage"),
         (0, spared) => writeln!(out, "damaged in {spared} places; no data is lost"),

@@ -128,7 +128,8 @@ impl<'a> Output<'a> {
         destination: Destination,
         lines: &mut Lines<'_>,
     ) -> Result<(), StoreError> {
-        let (options, dir) = (self.options, self.options.data_dir.display());
+        let options = self.options;
+        let dir = self.options.data_dir.display();
         let identity = options.identity.or(found).unwrap_or(options.default_identity);
         let failed = |error| StoreError(format!("cannot write {dir}: {error}"));
         start::write_identity(&options.data_dir.join(start::IDENTITY), identity).map_err(failed)?;

@@ -111,7 +111,8 @@ fn server_command(request: &Request) -> Option<Option<Command>> {
         return Some(Some(Command::Compact { revision: Revision(compaction.revision) }));
     }
     if let Some(grant) = &request.lease_grant {
-        let (id, ttl) = (LeaseId(grant.id), grant.ttl.max(MIN_TTL));
+        let id = LeaseId(grant.id);
+        let ttl = grant.ttl.max(MIN_TTL);
         return Some(Some(Command::LeaseGrant { id, ttl }));
     }
     request.alarm.as_ref().map(alarm)

@@ -88,7 +88,8 @@ impl Session<'_> {
     /// Makes one call, and prints its preview. Returns the result if the call has carried out the
     /// rollback.
     fn call(&mut self, request: &pb::RollbackRequest) -> Result<Option<pb::Done>, String> {
-        let (runtime, limit) = (self.runtime, self.remote.command_timeout);
+        let runtime = self.runtime;
+        let limit = self.remote.command_timeout;
         let explain = |failure| explain(failure, request.carry_out);
         let mut channel = runtime.block_on(self.first_that_answers())?;
         let begun =

@@ -207,7 +207,8 @@ fn building_an_index_with_a_key_twice_is_a_bug() {
 }
 
 fn leaves(index: &Index) -> usize {
-    let (mut leaves, mut nodes) = (0, vec![&index.root]);
+    let mut leaves = 0;
+    let mut nodes = vec![&index.root];
     while let Some(node) = nodes.pop() {
         match node {
             Node::Leaf(_) => leaves += 1,

@@ -87,8 +87,10 @@ impl Cluster {
             ["status"] => {
                 for id in self.running() {
                     let Member { protocol, state, .. } = &self.members[&id];
-                    let (role, epoch, slot, revision) =
-                        (protocol.role(), state.epoch(), state.slot(), state.revision());
+                    let role = protocol.role();
+                    let epoch = state.epoch();
+                    let slot = state.slot();
+                    let revision = state.revision();
                     self.print(
                         id,
                         format!("{role:?}, epoch {epoch}, slot {slot}, revision {revision}"),
@@ -208,7 +210,8 @@ impl Cluster {
         }
         let now = self.now;
         let Member { protocol, state, backlog, appending, .. } = self.member(id);
-        let (before, leadership_before) = (protocol.role(), protocol.leadership());
+        let before = protocol.role();
+        let leadership_before = protocol.leadership();
         let local = Local {
             state,
             last_nonce: None,
@@ -218,7 +221,8 @@ impl Cluster {
             at_tail: !*appending,
         };
         let actions = protocol.step(now, event, local);
-        let (role, leadership) = (protocol.role(), protocol.leadership());
+        let role = protocol.role();
+        let leadership = protocol.leadership();
         if role != before {
             self.print(id, format!("{before:?} -> {role:?}"));
         }
@@ -273,10 +277,8 @@ impl Cluster {
             Action::ReadJournal(from) => self.read_journal(id, from),
             Action::Connect { leader, .. } => self.connect(id, leader),
             Action::SendToLeader(FollowerMessage::Commands { epoch, first, body }) => {
-                let (leader, session) = (
-                    self.member(id).connected_to.unwrap(),
-                    self.member(id).protocol.config.session,
-                );
+                let leader = self.member(id).connected_to.unwrap();
+                let session = self.member(id).protocol.config.session;
                 let commands = Entry::decode(&body).unwrap().commands;
                 self.print(
                     id,

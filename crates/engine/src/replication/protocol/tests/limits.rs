@@ -12,7 +12,9 @@ use crate::replication::{LeaseRequest, LeaseResponse};
 
 /// A follower that is connected to its leader, as a function from seconds and an event to actions.
 fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
-    let (leader, member, mut state) = (MemberId(1), MemberId(2), State::new());
+    let leader = MemberId(1);
+    let member = MemberId(2);
+    let mut state = State::new();
     let claim = Command::Claim { epoch: Epoch(1), member: leader };
     state.apply(Slot(1), &entry(Epoch(0), vec![add(leader), add(member), claim]));
     let mut protocol = Protocol::new(config(member), &state, Duration::ZERO);

@@ -47,7 +47,8 @@ fn transcripts_are_reproduced() {
     assert!(files.len() >= 5, "transcripts are missing from {folder}");
     for file in files {
         let expected = fs::read_to_string(&file).unwrap();
-        let (mut cluster, mut actual) = (cluster::Cluster::new(), String::new());
+        let mut cluster = cluster::Cluster::new();
+        let mut actual = String::new();
         for line in expected.lines().filter(|line| !line.starts_with(' ')) {
             actual += &format!("{line}\n");
             if !line.is_empty() && !line.starts_with('#') {
