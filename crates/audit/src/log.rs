@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
+use grpc::{Code, Status};
 use journal::FailureSignal;
+use observe::exposition::{Exposition, Type};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
@@ -18,8 +20,6 @@ use super::output::Output;
 use super::policy::{Policy, Target, WhenFull};
 use super::record::{Gap, KeyAccess, Record};
 use super::rules::Rules;
-use grpc::{Code, Status};
-use observe::exposition::{Exposition, Type};
 
 /// The queue is full at this many unwritten bytes.
 pub(super) const MAX_QUEUED_BYTES: usize = 8 << 20;

@@ -6,8 +6,9 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use super::policy::Target;
 use observe::rotation::RotatingFile;
+
+use super::policy::Target;
 
 /// The open destination, owned by the writer thread.
 pub(super) struct Output {

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use config::Rotation;
+use config::node::{Document, Entry, Node};
 
 use super::error::AuditError;
 use super::record::RequestKind;
 use super::rules::{Level, Rule, Rules, Selector};
-use config::Rotation;
-use config::node::{Document, Entry, Node};
 
 const MODES: [(&str, WhenFull); 3] =
     [("wait", WhenFull::Wait), ("drop", WhenFull::Drop), ("refuse", WhenFull::Refuse)];

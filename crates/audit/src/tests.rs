@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime};
 use std::{fs, pin::pin};
 
 use futures::FutureExt;
+use grpc::{Code, Peer, Status};
+use observe::exposition::Exposition;
 use parking_lot::Mutex;
 use serde_json::Value;
 use state::KeyRange;
@@ -16,8 +18,6 @@ use super::output::Output;
 use super::policy::Target;
 use super::rules::{is_within, overlaps};
 use super::{AuditLog, KeyAccess, Policy, Record, Request, RequestKind};
-use grpc::{Code, Peer, Status};
-use observe::exposition::Exposition;
 
 fn policy(text: &str) -> Result<Policy, String> {
     Policy::parse(text, &["Put", "Range", "DeleteRange"])

@@ -51,8 +51,9 @@ impl AutoCompaction {
 
 #[cfg(test)]
 mod tests {
-    use super::AutoCompaction::{self, Off, Periodic, Revision};
     use std::time::Duration;
+
+    use super::AutoCompaction::{self, Off, Periodic, Revision};
 
     #[test]
     fn retention_is_read_as_etcd_reads_it() {

@@ -43,8 +43,6 @@ mod value;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use state::Level;
-
 pub use archive::{ArchiveSettings, ArchiveUrl};
 pub use auth::{AuthToken, JwtOptions, SignMethod};
 pub use command_line::{Parsed, from_process, program_name};
@@ -62,6 +60,7 @@ pub use members::{InitialClusterState, InitialMember, Membership};
 pub use memory::Values;
 pub use notice::Notice;
 pub use rotation::Rotation;
+use state::Level;
 pub use table::FlagValues;
 pub use tls::{AllowedClients, SelfSigned, Side, Tls, TlsVersions};
 pub use tracing::Tracing;

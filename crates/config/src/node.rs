@@ -3,12 +3,12 @@
 
 mod scalar;
 
-use crate::error::ConfigError;
 use std::collections::HashMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, ScanError, Tag};
 
 pub(crate) use self::scalar::to_text;
+use crate::error::ConfigError;
 
 /// Maximum number of values in a document after aliases are expanded.
 const MAX_VALUES: usize = 100_000;

@@ -1,11 +1,12 @@
 //! URLs as etcd's flags allow them: a scheme and an address, nothing else.
 
-use crate::error::ConfigError;
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use percent_encoding::percent_decode_str;
+
+use crate::error::ConfigError;
 
 /// One URL of a list such as `--listen-client-urls`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -13,6 +13,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use account::AccountReader;
 use azure_data_cosmos::diagnostics::DiagnosticsContext;
 use azure_data_cosmos::feed::FeedScope;
 use azure_data_cosmos::models::ItemResponse;
@@ -21,19 +22,18 @@ use azure_data_cosmos::options::{
     Precondition, QueryOptions, Region,
 };
 use azure_data_cosmos::{CosmosError, CosmosRuntime, Query};
+pub use control::Indexing;
+pub(crate) use control::{Control, Found};
+use credentials::Credentials;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::StreamExt;
 use journal::remote;
 use journal::remote::items::{Item, Items, Name, Purpose, Range};
 use parking_lot::RwLock;
+use sdk_client::{SdkClient, Shared};
 use serde_json::value::RawValue;
 use tokio::sync::Notify;
 use tokio::time::{Instant, interval, sleep};
-
-pub use control::Indexing;
-pub(crate) use control::{Control, Found};
-use credentials::Credentials;
-use sdk_client::{SdkClient, Shared};
 
 use crate::account::Account;
 use crate::address::Address;
@@ -44,7 +44,6 @@ use crate::item;
 use crate::pace::Pace;
 use crate::stats::Stats;
 use crate::throughput::Throughput;
-use account::AccountReader;
 
 /// The intervals at which the account and the key file are read again.
 const ACCOUNT_RELOAD_INTERVAL: Duration = Duration::from_secs(60);

@@ -3,10 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::Config;
 use encryption::Encryption;
 use futures::future::BoxFuture;
+use grpc::Status;
 use parking_lot::Mutex;
+use peers::Dialer;
 use serde_json::{Value, json};
+use services::Services;
 
 use super::backups::Backups;
 use super::call::UNKNOWN_CALL;
@@ -16,10 +20,6 @@ use super::keys::KeyBrowser;
 use super::series::Series;
 use super::site::{Api, Call};
 use super::{health, leases, members, usage};
-use config::Config;
-use grpc::Status;
-use peers::Dialer;
-use services::Services;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The journal and the other members are asked at most this often, however many pages are open.

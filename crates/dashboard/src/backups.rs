@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use backup::{Archiver, Catalog};
 use engine::{Clock, SystemClock};
+use grpc::Status;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::caller::Caller;
-use grpc::Status;
 
 /// Listing a bucket costs money, so a listing is reused for this long.
 const LISTING_INTERVAL: Duration = Duration::from_secs(30);

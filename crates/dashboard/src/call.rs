@@ -1,11 +1,10 @@
 //! The arguments of a call from the page. Keys are bytes, so they travel percent-encoded.
 
 use bytes::Bytes;
+use grpc::{Code, Status};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use serde_json::Value;
 use state::Revision;
-
-use grpc::{Code, Status};
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
 

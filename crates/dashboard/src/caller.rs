@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
+use grpc::{Code, Context, PREFIX, Payload, Service, Status};
 use prost::Message;
 use serde_json::{Value, json};
+use services::{Method, Services};
 use state::{KeyRange, PermissionType, Refusal, Revision, View};
+use wire::etcdserverpb as pb;
 
 use super::call::{Arguments, encode_key};
-use grpc::{Code, Context, PREFIX, Payload, Service, Status};
-use services::{Method, Services};
-use wire::etcdserverpb as pb;
 
 /// The user of one call, identified by token or client certificate.
 pub(super) struct Caller<'a> {

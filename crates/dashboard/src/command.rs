@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
+use config::{Listen, ListenAddress};
 use futures::future::BoxFuture;
+use grpc::{Peer, Status};
+use observe::jobs::Jobs;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
@@ -15,9 +18,6 @@ use tokio::task::JoinSet;
 use super::call::UNKNOWN_CALL;
 use super::jobs;
 use super::site::{Api, Call, serve_connection};
-use config::{Listen, ListenAddress};
-use grpc::{Peer, Status};
-use observe::jobs::Jobs;
 
 const MAX_CONNECTIONS: usize = 64;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);

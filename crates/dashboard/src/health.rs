@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use engine::{Clock, Status, SystemClock, WritesRefused};
 use serde_json::{Value, json};
+use services::Services;
 use state::AlarmType;
 
 use super::members::Member;
-use services::Services;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_LAG_ENTRIES: u64 = 1000;

@@ -2,11 +2,10 @@
 
 use std::time::Instant;
 
-use serde_json::{Value, json};
-use state::Timestamp;
-
 use observe::jobs::{Job, JobStatus, Jobs, Unit};
 use observe::metrics::Metrics;
+use serde_json::{Value, json};
+use state::Timestamp;
 
 pub(super) fn describe(jobs: &Jobs) -> Value {
     let now = Instant::now();
@@ -98,8 +97,9 @@ impl Countdown {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use observe::metrics::Settings;
+
+    use super::*;
 
     #[test]
     fn a_conversion_counts_down_from_its_first_sample() {

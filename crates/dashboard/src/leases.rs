@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::future::try_join_all;
+use grpc::{Code, PREFIX, Payload, Status};
 use prost::Message;
 use serde_json::{Value, json};
+use services::Method;
+use wire::etcdserverpb as pb;
 
 use super::call::encode_key;
 use super::caller::{Caller, decode};
-use grpc::{Code, PREFIX, Payload, Status};
-use services::Method;
-use wire::etcdserverpb as pb;
 
 const PAGE: usize = 50;
 const MAX_KEYS: usize = 500;

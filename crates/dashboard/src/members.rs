@@ -1,9 +1,8 @@
 //! The members of the cluster, and how far each is behind.
 
 use futures::future::join_all;
-use serde_json::{Value, json};
-
 use peers::{Dialer, progress};
+use serde_json::{Value, json};
 use services::Services;
 
 /// A member as it described itself a moment ago.

@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 
-use serde_json::{Value, json};
-
 use observe::metrics::CallTotals;
 use observe::process;
+use serde_json::{Value, json};
 use services::{Method, Services};
 
 const MAX_SAMPLES: usize = 1800;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use grpc::{Code, Context, Peer, Status};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -17,7 +18,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::call::Arguments;
 use super::{assets, guard};
-use grpc::{Code, Context, Peer, Status};
 
 /// The limit for an idle connection, and for a call from its headers to its response.
 const TIMEOUT: Duration = Duration::from_secs(30);

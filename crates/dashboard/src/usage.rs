@@ -1,13 +1,13 @@
 //! Space by prefix and load by client. Both name keys or users, so they need the root role.
 
 use bytes::Bytes;
+use grpc::Status;
+use observe::usage::{ClientUsage, Report, Size, breakdown};
 use serde_json::{Value, json};
 
 use super::call::encode_key;
 use super::caller::Caller;
 use super::keys::{KeyBrowser, prefix_range};
-use grpc::Status;
-use observe::usage::{ClientUsage, Report, Size, breakdown};
 
 const MAX_PREFIXES: usize = 100;
 

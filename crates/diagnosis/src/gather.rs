@@ -3,19 +3,19 @@
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
+use config::{Config, JournalPlace, Side, Tls};
 use engine::Engine;
 use futures::future::OptionFuture;
-use rustix::fs::{Access, access, statvfs};
-use tokio::task::spawn_blocking;
-use tokio::time::timeout;
-
-use super::facts::{Certificate, Disk, Facts, Gauges, Journal, Runtime};
-use config::{Config, JournalPlace, Side, Tls};
 use observe::exposition::Exposition;
 use observe::journal::SharedJournal;
 use observe::metrics::Metrics;
 use observe::process;
+use rustix::fs::{Access, access, statvfs};
 use security::Validity;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::facts::{Certificate, Disk, Facts, Gauges, Journal, Runtime};
 
 /// The time limit of each source. The sources are read concurrently.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -9,11 +9,10 @@ mod findings;
 mod gather;
 mod rules;
 
+use config::Config;
 pub use findings::Findings;
 pub use gather::{Running, certificate, now_ms};
 pub use rules::check_certificate;
-
-use config::Config;
 use wire::doctor::Finding;
 
 /// Examines the files and the database that `config` names, and the member itself if it runs in

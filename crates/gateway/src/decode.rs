@@ -16,11 +16,11 @@ use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
 use serde_json::value::RawValue;
+use wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 use super::number::integer;
 use super::protobuf::Wire;
 use super::schema::{Field, FieldType, Message, Schema};
-use wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 /// Transcodes one JSON object as the message with schema index `message`.
 pub(super) fn decode(schema: &Schema, message: usize, json: &[u8]) -> serde_json::Result<Vec<u8>> {

@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::encoding::{WireType, decode_key, decode_varint};
+use wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 use super::schema::{Field, FieldType, Schema};
-use wire::MAX_MESSAGE_DEPTH as MAX_DEPTH;
 
 /// The wire bytes do not match the message's descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -24,18 +24,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use http::{HeaderMap, Method as Verb, Request, Response, header};
-use percent_encoding::percent_decode_str;
-use tokio::time::Instant;
-
 use grpc::{
     Code, Context, DEADLINE_EXCEEDED, MethodKind, Peer, ReplyBody, RequestBody, Requests, Service,
     Status, with_deadline,
 };
+use http::{HeaderMap, Method as Verb, Request, Response, header};
 use observe::metrics::Meter;
 pub use openapi::document;
+use percent_encoding::percent_decode_str;
 use schema::SCHEMA;
 use services::{Method, Services};
+use tokio::time::Instant;
 use values::{BodyError, ObjectReader};
 
 /// JSON may be this many times larger than the message limit, for base64, whitespace and escapes.

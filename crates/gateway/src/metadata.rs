@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use base64::{DecodeError, Engine as _};
+use grpc::{Code, Peer, Status};
 use http::header::{AUTHORIZATION, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue};
-
-use grpc::{Code, Peer, Status};
 
 /// grpc-gateway's list of permanent IANA headers.
 const PERMANENT: &[&str] = &[

@@ -4,10 +4,10 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
+use services::ETCD_VERSION;
 
 use super::routes::{ROUTES, Route};
 use super::schema::{Field, FieldType, Message, SCHEMA};
-use services::ETCD_VERSION;
 
 /// The name of the error schema.
 const STATUS: &str = "Status";

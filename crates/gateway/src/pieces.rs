@@ -3,11 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, BytesMut};
+use grpc::{PREFIX, message_length};
 use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::encode::{self, Malformed, WireValue, is_default};
 use super::schema::{Field, FieldType, Schema};
-use grpc::{PREFIX, message_length};
 
 /// Turns the pieces of one message into pieces of JSON. It enters nested messages and fields of
 /// bytes that are not complete yet, so it keeps next to nothing between two pieces.
@@ -151,11 +151,12 @@ impl Transcoder {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::schema::SCHEMA;
     use grpc::frame;
     use pb::response_op::Response;
     use wire::{etcdserverpb as pb, mvccpb};
+
+    use super::*;
+    use crate::schema::SCHEMA;
 
     fn assert_same_in_pieces(name: &str, message: &impl prost::Message) {
         let index = SCHEMA.find(name).unwrap();

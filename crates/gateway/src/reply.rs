@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
+use grpc::{
+    Boundaries, Chunks, Code, DEADLINE_EXCEEDED, Messages, PREFIX, Payload, ReplyBody, Status,
+};
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
+use observe::metrics::Meter;
 use tokio::time::{Instant, timeout_at};
 
 use super::encode;
 use super::pieces::Transcoder;
 use super::schema::SCHEMA;
-use grpc::{
-    Boundaries, Chunks, Code, DEADLINE_EXCEEDED, Messages, PREFIX, Payload, ReplyBody, Status,
-};
-use observe::metrics::Meter;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 /// The only gRPC response header that grpc-gateway forwards.

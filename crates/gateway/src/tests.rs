@@ -1,11 +1,11 @@
 //! Transcoding between JSON and protobuf, checked against recorded etcd behavior.
 
 use proptest::prelude::*;
+use wire::etcdserverpb as pb;
 
 use super::routes::ROUTES;
 use super::schema::SCHEMA;
 use super::*;
-use wire::etcdserverpb as pb;
 
 fn read<M: prost::Message + Default>(name: &str, json: &str) -> Result<M, String> {
     let index = SCHEMA.find(&format!("etcdserverpb.{name}")).expect("a message");

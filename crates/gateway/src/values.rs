@@ -6,9 +6,8 @@ use std::task::{Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
-use http_body::Body;
-
 use grpc::{RequestRoom, Seat, Status};
+use http_body::Body;
 
 /// The nesting limit of etcd's JSON parser.
 const MAX_DEPTH: usize = 10_000;
@@ -203,9 +202,10 @@ impl ObjectReader {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use futures::executor::block_on;
     use http_body_util::Full;
+
+    use super::*;
 
     fn pieces(text: &'static str, size: usize) -> Chunks {
         let pieces = text.as_bytes().chunks(size);

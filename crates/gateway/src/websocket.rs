@@ -2,17 +2,19 @@
 //! response line is a message. Browsers cannot set headers here, so the token comes in the
 //! subprotocol (`Bearer, TOKEN`) or the cookie `token`.
 
+use std::future::poll_fn;
+use std::pin::Pin;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use futures::{SinkExt, StreamExt, stream};
+use grpc::{MethodKind, ReplyBody, RequestBody, UpgradeTask};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Body as _;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use sha1::{Digest, Sha1};
-use std::future::poll_fn;
-use std::pin::Pin;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -22,7 +24,6 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::values::ObjectReader;
 use super::{Gateway, NOT_ALLOWED, reply, target};
-use grpc::{MethodKind, ReplyBody, RequestBody, UpgradeTask};
 
 /// The GUID of the RFC 6455 handshake.
 const HANDSHAKE_GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";

@@ -7,7 +7,10 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body::Body;
 use http2::{Fields, Head, Headers};
+use observe::metrics::Meter;
+use observe::spans;
 use tokio::time::Instant;
+use wire::grpc::{Decoder, Status};
 
 use super::body::RequestBody;
 use super::compression::{GRPC_ENCODING, compressed_messages, compressed_payload, is_gzip};
@@ -18,9 +21,6 @@ use super::room::RequestRoom;
 use super::send::{ResponseBody, Streaming};
 use super::settings::Settings;
 use super::{Context, Messages, MethodKind, Payload, Peer, Service};
-use observe::metrics::Meter;
-use observe::spans;
-use wire::grpc::{Decoder, Status};
 
 const GRPC: &str = "application/grpc";
 const HEADERS: Headers = Headers::Static(&[("content-type", GRPC)]);

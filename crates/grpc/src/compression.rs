@@ -8,9 +8,9 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::StreamExt;
 use http2::Fields;
+use wire::grpc::{Code, PREFIX, Status};
 
 use super::{Boundaries, Messages, Payload};
-use wire::grpc::{Code, PREFIX, Status};
 
 pub(super) const GRPC_ENCODING: &str = "grpc-encoding";
 
@@ -69,9 +69,10 @@ pub(super) fn compressed_messages(messages: Messages) -> Messages {
 
 #[cfg(test)]
 mod tests {
+    use wire::grpc::decompressed;
+
     use super::*;
     use crate::{Decoder, frame_with};
-    use wire::grpc::decompressed;
 
     fn framed(text: &[u8]) -> Bytes {
         frame_with(text.len(), |out| out.extend_from_slice(text))

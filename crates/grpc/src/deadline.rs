@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use http2::Fields;
 use tokio::time::{Instant, timeout_at};
-
 use wire::grpc::{Code, Status};
 
 /// The status of a call whose deadline has passed.

@@ -26,26 +26,23 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::Stream;
-use http2::Fields;
-
 pub use body::{Chunks, ReplyBody, RequestBody};
+use bytes::Bytes;
 pub use connection::{ConnectionError, looks_like_tls, serve_connection};
 pub use deadline::{DEADLINE_EXCEEDED, with_deadline};
+use futures::Stream;
 pub use handler::{HttpHandler, UpgradeTask};
+use http2::Fields;
 pub use io::PrefixedStream;
+use observe::metrics::Meter;
+use observe::spans::CallSpan;
 pub use pieces::{Boundaries, Pieces, Place, message_length};
 pub use room::{RequestRoom, Seat};
+use security::ClientCertificate;
 pub use settings::Settings;
-
 pub use wire::grpc::{
     ByteStream, Code, Decoder, MethodKind, PREFIX, Status, frame, frame_with, put_prefix,
 };
-
-use observe::metrics::Meter;
-use observe::spans::CallSpan;
-use security::ClientCertificate;
 
 /// A response stream. Each message has its five-byte prefix, and a large one may come in several
 /// pieces: see [`Boundaries`].

@@ -1,9 +1,9 @@
 //! Messages that are sent while they are made.
 
 use bytes::Bytes;
+use wire::grpc::PREFIX;
 
 use super::Messages;
-use wire::grpc::PREFIX;
 
 /// A large unary response.
 pub struct Pieces {

@@ -5,11 +5,11 @@ use std::future::poll_fn;
 use bytes::Bytes;
 use futures::stream;
 use http2::{Canceled, RequestBody};
+use observe::metrics::Meter;
+use wire::grpc::{Code, Decoder, Status};
 
 use super::Requests;
 use super::room::{RequestRoom, Seat};
-use observe::metrics::Meter;
-use wire::grpc::{Code, Decoder, Status};
 
 const UNEXPECTED_EOF: Status = Status::fixed(Code::Internal, "unexpected EOF");
 const CANCELED: Status = Status::fixed(Code::Canceled, "context canceled");

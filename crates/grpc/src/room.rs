@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
-
 use wire::grpc::{Code, Status};
 
 /// This many waiting requests take as much memory as those that have a seat.

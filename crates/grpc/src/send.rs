@@ -6,13 +6,13 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http2::{Headers, Part};
+use observe::metrics::Meter;
 use tokio::time::{Instant, Sleep, sleep_until};
+use wire::grpc::Status;
 
 use super::body::ReplyBody;
 use super::deadline::DEADLINE_EXCEEDED;
 use super::{Boundaries, Messages, Payload};
-use observe::metrics::Meter;
-use wire::grpc::Status;
 
 const OK: Part = Part::Trailers(Headers::Static(&[("grpc-status", "0"), ("grpc-message", "")]));
 

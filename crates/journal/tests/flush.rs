@@ -1,9 +1,10 @@
 //! The `on_flush` callback of the file journal.
 
+use std::sync::{Arc, Mutex};
+
 use bytes::Bytes;
 use futures::executor::block_on;
 use journal::{Append, FileJournal, FileOptions, Flush, Journal, Nonce, Slot};
-use std::sync::{Arc, Mutex};
 
 #[test]
 fn on_flush_runs_before_the_append_completes() {

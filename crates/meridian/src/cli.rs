@@ -3,13 +3,12 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use config::{Config, FlagError, Flags, Notice, Parsed};
 use text::Cause;
-
-use crate::probe;
 
 use crate::commands::restore::{self, Options, Refused};
 use crate::commands::{backup, check, cosmos, doctor, repair, rollback, salvage, status};
-use config::{Config, FlagError, Flags, Notice, Parsed};
+use crate::probe;
 
 /// The action that the command line asks for. `main` executes it.
 #[derive(Debug, PartialEq)]

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
-
 use security::client_config_from_env;
 
 pub(crate) const HELP: &str = "\

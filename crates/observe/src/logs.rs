@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
+use config::{LogFormat, LogLevel, LogOutput, LogSettings, Rotation};
 use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -18,7 +19,6 @@ use tracing_subscriber::registry::Registry;
 use super::journald::{Journald, SOCKET};
 use super::rotation::RotatingFile;
 pub use super::timestamp::timestamp;
-use config::{LogFormat, LogLevel, LogOutput, LogSettings, Rotation};
 
 /// The field that raises an error event to a higher etcd level: `severity = "fatal"`.
 const SEVERITY: &str = "severity";

@@ -4,13 +4,13 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use config::{LogFormat, LogLevel, LogOutput, LogSettings};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::Registry;
 
 use super::{LogLines, timestamp};
-use config::{LogFormat, LogLevel, LogOutput, LogSettings};
 
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use basics::histogram::{Histogram, Unit};
 use parking_lot::RwLock;
+use wire::grpc::{Code, MethodKind};
 
 use super::archive::ArchiveMetrics;
 use super::encryption::EncryptionStatus;
@@ -17,8 +19,6 @@ use super::process::Started;
 use super::spans::Spans;
 use super::store::StoreMetrics;
 use super::usage::Usage;
-use basics::histogram::{Histogram, Unit};
-use wire::grpc::{Code, MethodKind};
 
 mod meter;
 mod totals;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use basics::histogram::Histogram;
 use parking_lot::Mutex;
 
 use super::exposition::{Exposition, Type};
-use basics::histogram::Histogram;
 
 /// Limit on tracked members. Traffic of further members is not counted while all of these are
 /// connected.

@@ -14,7 +14,6 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use pprof::{Frames, ProfilerGuard, ProfilerGuardBuilder, Report, Symbol};
 use prost::Message;
-
 use wire::profile::{Function, Label, Line, Location, Mapping, Profile, Sample, ValueType};
 
 /// Samples per second of CPU time, as in Go.

@@ -4,11 +4,10 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use config::go_duration;
 use state::{
     AuthChange, Command, Compare, CompareTarget, DeleteRange, KeyRange, Op, Put, RangeQuery, Txn,
 };
-
-use config::go_duration;
 
 /// Limit on the length of a description.
 const MAX_LEN: usize = 1 << 10;
@@ -292,9 +291,10 @@ fn flag(out: &mut String, name: &str, value: bool) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use bytes::Bytes;
     use state::{CompareResult, LeaseId, Revision};
+
+    use super::*;
 
     fn put(key: &str, value: &'static str) -> Put {
         let key = Bytes::copy_from_slice(key.as_bytes());

@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, SystemTime};
 
+use config::Rotation;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use super::timestamp::timestamp;
-use config::Rotation;
 
 /// Permissions of a new log file.
 const MODE: u32 = 0o600;

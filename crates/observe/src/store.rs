@@ -4,13 +4,13 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use basics::histogram::{Histogram, Unit};
 use engine::{Applied, Checkpointed, Observer};
 use journal::Flush;
 use state::{AuthChange, Command, Op, OpReply, Outcome, Refusal, Reply, Txn, TxnReply};
 
 use super::exposition::{Exposition, Type};
 use super::request;
-use basics::histogram::{Histogram, Unit};
 
 /// The `op` label values of `etcd_server_apply_duration_seconds`.
 const OPS: [&str; 20] = [

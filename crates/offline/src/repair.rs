@@ -10,14 +10,14 @@
 use std::path::Path;
 
 use encryption::Encryption;
+use engine::checkpoint::{self, PRESERVED, repaired};
+use engine::timeline::Difference;
 use journal::remote::EntryId;
 use journal::{Journal, JournalError};
 use state::{KvRef, Revision, Slot, State, View};
 
 use crate::restore::StoreError;
 use crate::timeline::{Begun, OpenStore, SharedStore};
-use engine::checkpoint::{self, PRESERVED, repaired};
-use engine::timeline::Difference;
 
 /// The temporary folder for the database's state, among the member's checkpoints.
 const SCRATCH: &str = "repair";

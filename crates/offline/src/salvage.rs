@@ -17,13 +17,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use encryption::Encryption;
-use journal::{FileJournal, FileOptions, Journal, Record};
-use state::{
-    Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
-    Revision, State, StoredValues, Txn, Undecided,
-};
-
-use crate::restore::{StoreError, is_directory_of_ours};
 use engine::SystemClock;
 use engine::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
 use engine::checkpoint::salvaged;
@@ -32,6 +25,13 @@ use engine::error::{OpenError, REPLACE, without_remedy};
 use engine::level::check_stored;
 use engine::recover;
 use engine::values::{DAMAGED, FailedReads, ValueFolder};
+use journal::{FileJournal, FileOptions, Journal, Record};
+use state::{
+    Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
+    Revision, State, StoredValues, Txn, Undecided,
+};
+
+use crate::restore::{StoreError, is_directory_of_ours};
 
 /// Where a data directory has its checkpoints.
 const CHECKPOINTS: &str = "checkpoints";

@@ -10,10 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use encryption::Encryption;
-use journal::{Journal, Objects};
-use state::{Base, Command, Identity, Level, Revision, State, Superseded, Timeline};
-
-use crate::restore::StoreError;
 use engine::Clock;
 use engine::append::append_and_apply;
 use engine::checkpoint::base::{self, Bases};
@@ -22,7 +18,11 @@ use engine::entries::tail;
 use engine::incarnation::{self, Database};
 use engine::recover;
 use engine::values::ValueFolder;
+use journal::{Journal, Objects};
+use state::{Base, Command, Identity, Level, Revision, State, Superseded, Timeline};
 use state::{Slot, View};
+
+use crate::restore::StoreError;
 
 /// How long the command competes with a running leader for a slot.
 const CONTEST: Duration = Duration::from_secs(60);

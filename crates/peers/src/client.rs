@@ -8,25 +8,25 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use config::Url;
 use engine::replication::{
     ConnectError, FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers,
 };
 use futures::future::BoxFuture;
 use http_body::{Body, Frame};
+use observe::peers::{ActiveConnection, Peer, PeerMetrics};
 use state::MemberId;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use wire::grpc::client::{Channel, Error, Responses, Tuning};
 
 use super::dial::Dialer;
 use super::message::{self, Opening, UnknownMessage};
 use super::queue::Queue;
 use super::store::KnownStore;
 use super::{FOLLOW, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
-use config::Url;
-use observe::peers::{ActiveConnection, Peer, PeerMetrics};
-use wire::grpc::client::{Channel, Error, Responses, Tuning};
 
 /// The HTTP/2 receive window.
 const WINDOW: u32 = 8 << 20;

@@ -5,16 +5,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::{Scheme, Url};
 use futures::future::BoxFuture;
+use grpc::ByteStream;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use security::Credentials;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
-
-use config::{Scheme, Url};
-use grpc::ByteStream;
-use security::Credentials;
 
 /// TCP keep-alive for firewalls and NAT. Pings detect a dead peer.
 const KEEPALIVE: Duration = Duration::from_secs(5);

@@ -19,16 +19,15 @@ mod timing;
 
 use std::time::Duration;
 
+pub use client::PeerClient;
+pub use dial::{Dialer, Network};
 use engine::replication::{FollowerMessage, Hello, LeaderMessage};
 use engine::{Engine, EngineError};
 use futures::future::BoxFuture;
-use tokio::sync::mpsc;
-
-pub use client::PeerClient;
-pub use dial::{Dialer, Network};
 pub use service::{Method, PeerService};
 pub use store::KnownStore;
 pub use timing::Timing;
+use tokio::sync::mpsc;
 
 /// The limit at each end, in each direction.
 const MAX_QUEUED_MESSAGES: usize = 1024;

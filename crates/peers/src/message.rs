@@ -7,16 +7,15 @@ use bytes::Bytes;
 use engine::EngineError;
 use engine::StoreId;
 use engine::replication::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
-use journal::{Nonce, Slot};
-use prost::Message;
-use state::{Epoch, LeaseId, MemberId};
-
 use grpc::frame;
+use journal::{Nonce, Slot};
 use pb::answer::What as LeaseResponseKind;
 use pb::ask::What as LeaseRequestKind;
 use pb::fault::Kind as FaultKind;
 use pb::follow_request::Says as Request;
 use pb::follow_response::Says as Response;
+use prost::Message;
+use state::{Epoch, LeaseId, MemberId};
 use wire::peer as pb;
 
 /// What a follower expects that names no interval: earlier versions close a connection after one
@@ -242,8 +241,9 @@ fn decode_error(fault: Option<pb::Fault>) -> EngineError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use grpc::PREFIX;
+
+    use super::*;
 
     fn bare(framed: Bytes) -> Bytes {
         framed.slice(PREFIX..)

@@ -5,13 +5,13 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
+use config::Url;
 use http::HeaderMap;
 use serde_json::{Value, json};
 use state::MemberId;
+use wire::grpc::client::Channel;
 
 use super::dial::Dialer;
-use config::Url;
-use wire::grpc::client::Channel;
 
 /// The HTTP route on a peer listener.
 pub const PATH: &str = "/position";

@@ -8,6 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::replication::{FollowerMessage, LeaderMessage};
 use futures::{StreamExt, poll, stream};
+use grpc::{Code, Context, Messages, MethodKind, Payload, Requests, Service, Settings, Status};
+use observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
+use observe::peers::{ActiveConnection, Peer, PeerMetrics};
 use parking_lot::Mutex;
 use state::MemberId;
 use tokio::sync::{mpsc, oneshot};
@@ -18,9 +21,6 @@ use super::message::{self, Opening, UnknownMessage};
 use super::queue::Queue;
 use super::store::KnownStore;
 use super::{Leader, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MAX_QUEUED_MESSAGES, Timing};
-use grpc::{Code, Context, Messages, MethodKind, Payload, Requests, Service, Settings, Status};
-use observe::metrics::{Meter, MethodName, Metrics, Settings as MetricsSettings};
-use observe::peers::{ActiveConnection, Peer, PeerMetrics};
 
 /// The one answer to every stranger. It names no id, and does not tell which of the caller's was
 /// wrong.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use config::{Tls, TlsVersions};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
@@ -14,7 +15,6 @@ use super::material::{self, Authority, Identity};
 use super::revoked::RevocationList;
 use super::sources::Sources;
 use super::verifier::ClientVerifier;
-use config::{Tls, TlsVersions};
 
 /// The inputs shared by the server and client configurations.
 pub(super) struct ConfigBuilder<'a> {

@@ -5,6 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use config::{Side, Tls};
 use parking_lot::Mutex;
 use rustls::crypto::CryptoProvider;
 use rustls::{ClientConfig, ServerConfig};
@@ -18,7 +19,6 @@ use super::reason::Diagnosis;
 use super::revoked::RevocationList;
 use super::self_signed;
 use super::sources::{self, PerFile, Sources};
-use config::{Side, Tls};
 
 /// The TLS certificate, key, CAs and revocation list of the client or peer listeners. Changed files
 /// are reloaded when a connection begins.

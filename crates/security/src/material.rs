@@ -165,8 +165,9 @@ pub(super) fn warn_if_outside_validity(source: &Source, all: &[Authority], now: 
 
 #[cfg(test)]
 mod tests {
-    use super::{Authority, next_change};
     use rustls::pki_types::CertificateDer;
+
+    use super::{Authority, next_change};
 
     fn authority(not_before: i64, not_after: i64) -> Authority {
         let certificate = CertificateDer::from(Vec::new());

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::thread;
 
 use bcrypt::Version;
+use wire::grpc::{Code, Status};
 
 use super::queue::{FairQueue, Full, Limits, ThreadPermit};
-use wire::grpc::{Code, Status};
 
 /// bcrypt's input limit.
 const MAX_BYTES: usize = 72;

@@ -5,10 +5,10 @@ use std::sync::mpsc;
 
 use futures::FutureExt;
 use futures::future::join_all;
+use wire::grpc::{Code, Status};
 
 use super::passwords::{Password, Passwords};
 use super::queue::Limits;
-use wire::grpc::{Code, Status};
 
 const LIMITS: Limits = Limits { per_address: 10, total: 20 };
 

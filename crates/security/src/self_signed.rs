@@ -7,13 +7,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use config::{SelfSigned, Side, Tls};
 use journal::file::{Disk, RealDisk};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P521_SHA512, SanType, date_time_ymd, string::Ia5String,
 };
-
-use config::{SelfSigned, Side, Tls};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 

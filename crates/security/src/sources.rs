@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use config::{Side, Tls};
+
 use super::files::{Contents, Source, Stamp};
 use super::material::{self, Authority, Identity};
 use super::revoked::RevocationList;
-use config::{Side, Tls};
 
 /// Maximum reads of files that keep changing while they are read.
 const ATTEMPTS: usize = 3;

@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use config::{AllowedClients, Side};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DistinguishedName, Error};
@@ -11,7 +12,6 @@ use tls::{Cause, Certificate, Purpose, Roots, VerifyError};
 
 use super::files::Source;
 use super::revoked::RevocationList;
-use config::{AllowedClients, Side};
 
 /// Maximum bytes of CA names sent to a client; the TLS message is limited to 64 KiB.
 const MAX_HINT_BYTES: usize = 60 << 10;

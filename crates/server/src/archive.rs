@@ -9,12 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use backup::Error;
+use config::{ArchiveUrl, Config};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use journal::{FolderObjects, JournalError, Object, Objects, Pieces, REPLACED};
 use object_journal::{Address, BucketObjects};
-
-use config::{ArchiveUrl, Config};
 
 const BACKUP: &str = "backup";
 

@@ -14,6 +14,11 @@ use std::time::Duration;
 use engine::{Engine, StopReason, Tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use observe::journal::SharedJournal;
+use observe::metrics::Metrics;
+use observe::spans::Exporter;
+use peers::PeerService;
+use services::{Authentication, Identity, Limits, ServerState, Services};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -23,11 +28,6 @@ pub use self::outcome::{DIVERGED, MemberError, PANICKED, Stopped};
 pub(crate) use self::thread::CommitThread;
 use crate::http::Access;
 use crate::serve::{self, DRAIN, Listener, Lobby};
-use observe::journal::SharedJournal;
-use observe::metrics::Metrics;
-use observe::spans::Exporter;
-use peers::PeerService;
-use services::{Authentication, Identity, Limits, ServerState, Services};
 
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);

@@ -16,10 +16,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-
-use crate::http::Access;
 use accept::{Acceptor, Shared};
 use dashboard::Dashboard;
 use entrance::Entrance;
@@ -29,6 +25,10 @@ use peers::PeerService;
 use security::Credentials;
 use services::Services;
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::http::Access;
 
 /// The time for lists, snapshots and other calls in progress to finish after a shutdown has begun.
 /// It is what etcd gives them with default flags: 5 s and two election time-outs (`ReqTimeout`).

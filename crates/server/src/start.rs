@@ -21,11 +21,19 @@ use std::sync::Arc;
 
 use ::journal::file::{Disk, RealDisk, Reserve, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
+use config::{AutoCompaction, Config, Identity as Ids, Url};
+use dashboard::Dashboard;
 use encryption::{Encryption, unblock};
 use engine::timeline::Bases;
 use engine::{Options, SystemClock, Threads};
 use futures::FutureExt;
+use observe::metrics::{Metrics, Settings};
+use observe::spans::Spans;
+use observe::store::StoreMetrics;
 use offline::restore::EmptyJournal;
+use peers::Dialer;
+use security::{Passwords, Tokens};
+use services::{Authentication, Identity, Limits, Services};
 use state::MemberId;
 
 use self::archive::BoundArchive;
@@ -40,14 +48,6 @@ use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, DirectoryLock, Member, MemberError, Setup};
 use crate::serve::Lobby;
-use config::{AutoCompaction, Config, Identity as Ids, Url};
-use dashboard::Dashboard;
-use observe::metrics::{Metrics, Settings};
-use observe::spans::Spans;
-use observe::store::StoreMetrics;
-use peers::Dialer;
-use security::{Passwords, Tokens};
-use services::{Authentication, Identity, Limits, Services};
 
 /// A larger request, with its framing, would exceed the maximum journal entry.
 const MAX_REQUEST_BYTES: u64 = 60 << 20;

@@ -9,6 +9,7 @@
 //! store may change before the command is applied. So these are estimates, and only the state
 //! machine decides what a command does.
 
+use grpc::{Code, Status};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use state::{
     Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
@@ -17,7 +18,6 @@ use tokio::sync::SemaphorePermit;
 
 use super::ServerState;
 use super::response::{Halt, Reader};
-use grpc::{Code, Status};
 
 /// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its
 /// part of the index.

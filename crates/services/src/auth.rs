@@ -4,16 +4,16 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use grpc::{Context, Payload, Status};
+use observe::request;
+use security::{Password, tokens};
 use state::{
     Auth, AuthChange, AuthRevision, Command, KeyRange, PasswordHash, Permission, PermissionType,
     ROOT, Refusal, Reply, Revision,
 };
+use wire::{authpb, etcdserverpb as pb};
 
 use super::{Method, ServerState, authorize, decode, reply, unexpected_reply};
-use grpc::{Context, Payload, Status};
-use observe::request;
-use security::{Password, tokens};
-use wire::{authpb, etcdserverpb as pb};
 
 /// Maximum number of password checks for one login while the auth revision keeps changing.
 const MAX_LOGIN_ATTEMPTS: usize = 10;

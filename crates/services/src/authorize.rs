@@ -11,8 +11,10 @@
 use std::sync::Arc;
 
 use engine::EngineError;
+use grpc::{Context, Peer, Status};
 use http::HeaderValue;
 use http2::Fields;
+use security::tokens::fingerprint;
 use state::{
     Auth, Command, Identity, KeyRange, LeaseId, Records, Refusal, Selection, Turn, Txn, Values,
     View,
@@ -20,8 +22,6 @@ use state::{
 
 use super::response::{Halt, Reader};
 use super::{Method, ServerState};
-use grpc::{Context, Peer, Status};
-use security::tokens::fingerprint;
 
 /// Metadata keys of the token: that of gRPC clients, then that of the gateway.
 const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];

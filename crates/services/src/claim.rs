@@ -16,16 +16,16 @@ use std::time::Duration;
 use basics::Backoff;
 use bytes::Bytes;
 use engine::watch::Create;
-use prost::Message;
-use state::{KeyRange, KeyValue, LeaseId, OpReply, Revision, TxnReply, View};
-
-use super::kv::Executed;
-use super::{ServerState, kv, lease, range, unexpected_reply};
 use grpc::{Code, Context, Status};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
+use prost::Message;
+use state::{KeyRange, KeyValue, LeaseId, OpReply, Revision, TxnReply, View};
 use wire::etcdserverpb as pb;
 use wire::status;
+
+use super::kv::Executed;
+use super::{ServerState, kv, lease, range, unexpected_reply};
 
 /// TTL, in seconds, of the lease granted to a caller that passes none.
 const SESSION_TTL: i64 = 60;

@@ -4,13 +4,13 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use state::{Cluster, Command, Member, MemberId, Reply};
-
-use super::{ServerState, authorize, decode, unexpected_reply};
 use config::{Url, identity};
 use grpc::{Context, Status};
+use state::{Cluster, Command, Member, MemberId, Reply};
 use wire::etcdserverpb as pb;
 use wire::status;
+
+use super::{ServerState, authorize, decode, unexpected_reply};
 
 pub(super) async fn member_list(
     server: &ServerState,

@@ -4,10 +4,17 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
+use audit::AuditLog;
 use bytes::Bytes;
+use config::Config;
 use engine::Engine;
 use engine::timeline::Bases;
+use grpc::{Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service, Status};
 use http2::Fields;
+use observe::metrics::{Meter, Metrics, Settings};
+use observe::spans::CallSpan;
+use wire::etcdserverpb as pb;
+use wire::status;
 
 use super::audit::Auditor;
 use super::rollback::{self, Rollbacks};
@@ -18,13 +25,6 @@ use super::{
     Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, kv, leader,
     lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
 };
-use audit::AuditLog;
-use config::Config;
-use grpc::{Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service, Status};
-use observe::metrics::{Meter, Metrics, Settings};
-use observe::spans::CallSpan;
-use wire::etcdserverpb as pb;
-use wire::status;
 
 /// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
 /// clone; every connection holds one.

@@ -1,13 +1,13 @@
 //! The Doctor service, which examines this member for `meridian doctor`.
 
-use futures::FutureExt;
-use tokio::sync::Mutex;
-
-use super::ServerState;
 use config::Config;
 use diagnosis::{Running, now_ms};
+use futures::FutureExt;
 use grpc::{Code, Status};
+use tokio::sync::Mutex;
 use wire::doctor::{Diagnosis, Member};
+
+use super::ServerState;
 
 /// The lock admits one examination at a time, which bounds the connections to the database.
 pub(super) async fn diagnose(

@@ -1,13 +1,13 @@
 //! `Maintenance.Downgrade`: prepares the cluster for members of the previous minor version. Until
 //! the downgrade is canceled, the cluster reports that version.
 
-use state::{ClusterVersion, Command, Reply};
-
-use super::{ServerState, authorize, unexpected_reply};
 use grpc::{Context, Status};
 use pb::downgrade_request::DowngradeAction;
+use state::{ClusterVersion, Command, Reply};
 use wire::etcdserverpb as pb;
 use wire::status;
+
+use super::{ServerState, authorize, unexpected_reply};
 
 pub(super) async fn downgrade(
     server: &ServerState,

@@ -7,18 +7,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::watch::{Create, EventKind, EventsLost, Stream};
 use futures::stream;
+use grpc::{Code, Context, Messages, Status, frame};
+use pb::request_op::Request;
 use state::{KeyRange, KeyValue, Revision};
+use wire::etcdserverpb as pb;
+use wire::status;
+use wire::v3electionpb as electionpb;
 
 use super::claim::{
     OwnerLookup, Session, created_at, delete_if_unchanged, oldest, op, prefix, prefix_end,
 };
 use super::response::{self, Failure};
 use super::{ServerState, translate};
-use grpc::{Code, Context, Messages, Status, frame};
-use pb::request_op::Request;
-use wire::etcdserverpb as pb;
-use wire::status;
-use wire::v3electionpb as electionpb;
 
 const NO_LEADER: Status = Status::fixed(Code::Unknown, "election: no leader");
 const NOT_LEADER: Status = Status::fixed(Code::Unknown, "election: not leader");

@@ -1,7 +1,6 @@
 //! `grpc.health.v1.Health`. As in etcd, only the service with the empty name has a status.
 
 use futures::{StreamExt, stream};
-
 use grpc::{Code, Messages, Status, frame};
 use wire::health::health_check_response::ServingStatus;
 use wire::health::{HealthCheckRequest, HealthCheckResponse, HealthListResponse};

@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use engine::Committed;
-use state::{Command, OpReply, ReadOnlyTxn, Reply, Revision, Txn, View};
-
-use super::response::{self, Failure, Reader, UnaryResponse};
-use super::{ServerState, admission, authorize, decode, range, translate, unexpected_reply};
 use grpc::{Context, Payload, Status};
 use observe::request;
 use pb::request_op::Request;
+use state::{Command, OpReply, ReadOnlyTxn, Reply, Revision, Txn, View};
 use wire::etcdserverpb as pb;
+
+use super::response::{self, Failure, Reader, UnaryResponse};
+use super::{ServerState, admission, authorize, decode, range, translate, unexpected_reply};
 
 /// Bytes that etcd's quota charges per key, in addition to key and value.
 const KEY_OVERHEAD: usize = 256;

@@ -2,10 +2,10 @@
 //! rejects such requests, and ends such streams if the leader stays absent.
 
 use futures::{StreamExt, stream};
-
-use super::ServerState;
 use grpc::{Context, Messages};
 use wire::status;
+
+use super::ServerState;
 
 /// Ends the stream after some time without a leader, if the client requires one.
 pub(super) fn require_for_stream(

@@ -7,13 +7,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use engine::{LeaseKeys, LeaseStatus};
 use futures::{StreamExt, stream};
+use grpc::{Context, Messages, Payload, Requests, Status, frame};
 use state::{Command, LeaseId, Reply, Selection};
+use wire::etcdserverpb as pb;
 
 use super::authorize::StreamCredentials;
 use super::response::{self, Reader, Shape, UnaryResponse};
 use super::{ServerState, authorize, decode, reply, unexpected_reply, usage};
-use grpc::{Context, Messages, Payload, Requests, Status, frame};
-use wire::etcdserverpb as pb;
 
 /// Bytes that etcd's quota charges per lease.
 const LEASE_COST: usize = 64;

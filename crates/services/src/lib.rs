@@ -38,15 +38,13 @@ mod usage;
 mod version;
 mod watch;
 
-use bytes::Bytes;
-
 pub use authorize::identity;
+use bytes::Bytes;
 pub use dispatch::Services;
+use grpc::{Code, Payload, Status, frame};
 pub use methods::Method;
 pub use server::{Authentication, Identity, Limits, ServerState};
 pub use version::{ETCD_VERSION, VERSION};
-
-use grpc::{Code, Payload, Status, frame};
 
 fn decode<M: prost::Message + Default>(message: Bytes) -> Result<M, Status> {
     M::decode(message).map_err(|error| {

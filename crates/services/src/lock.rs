@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::ServerState;
-use super::claim::{OwnerLookup, Session, prefix};
 use grpc::{Code, Context, Status};
 use wire::etcdserverpb as pb;
 use wire::v3lockpb as lockpb;
+
+use super::ServerState;
+use super::claim::{OwnerLookup, Session, prefix};
 
 /// The lease expired while the caller was waiting.
 const EXPIRED: Status = Status::fixed(Code::Unknown, "mutex: session is expired");

@@ -3,19 +3,18 @@
 use std::time::{Duration, Instant};
 
 use engine::EngineError;
+use grpc::{Context, Status};
+use observe::gauges::MIN_DB_SIZE;
+use pb::alarm_request::AlarmAction as Action;
 use state::{AlarmAction, AlarmType, Command, MemberId, Reply, Revision};
-
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
+use wire::etcdserverpb as pb;
+use wire::status;
 
 use super::response::run_blocking;
 use super::version::{ETCD_VERSION, version_of};
 use super::{ServerState, authorize, cluster, translate, unexpected_reply};
-use grpc::{Context, Status};
-use observe::gauges::MIN_DB_SIZE;
-use pb::alarm_request::AlarmAction as Action;
-use wire::etcdserverpb as pb;
-use wire::status;
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 

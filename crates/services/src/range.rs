@@ -5,17 +5,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use bytes::Bytes;
+use grpc::{Context, Messages, PREFIX, Payload, Status};
+use observe::request;
 use state::{
     KeyValue, OpReply, Pause, RangeQuery, Records, Revision, Selection, Sort, SortOrder,
     SortTarget, Turn, Values, View,
 };
+use wire::etcdserverpb as pb;
+use wire::status;
 
 use super::response::{self, Halt, RangeChunks, Reader, Size, UnaryResponse};
 use super::{ServerState, authorize, decode, translate};
-use grpc::{Context, Messages, PREFIX, Payload, Status};
-use observe::request;
-use wire::etcdserverpb as pb;
-use wire::status;
 
 pub(super) async fn range(
     server: &ServerState,

@@ -11,14 +11,14 @@ use backup::{Archiver, Doubt, Restored, Selection, Store, Target, TimelineId};
 use engine::timeline::{Bases, Changes, Difference, RollbackError};
 use engine::{Clock, Engine, SystemClock};
 use futures::stream;
+use grpc::{Code, Messages, Status, frame};
 use state::{Revision, Timestamp};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-
-use super::ServerState;
-use grpc::{Code, Messages, Status, frame};
 use wire::timeline::rollback_response::Step;
 use wire::timeline::{self as pb, rollback_request};
+
+use super::ServerState;
 
 /// How long a rollback waits until the archive has the store's present state, and how often it
 /// looks.

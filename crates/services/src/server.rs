@@ -5,17 +5,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use engine::{Committed, Engine, EngineError};
-use state::{Cluster, ClusterVersion, Command, Outcome, Refusal, Revision, View};
-
-use super::size::proposal_size;
-use super::version::version_of;
 use grpc::Status;
 use observe::journal::SharedJournal;
 use observe::metrics::Metrics;
 use observe::spans::{self, CallSpan};
 use security::{Passwords, Tokens};
+use state::{Cluster, ClusterVersion, Command, Outcome, Refusal, Revision, View};
 use wire::etcdserverpb::ResponseHeader;
 use wire::status::REQUEST_TOO_LARGE;
+
+use super::size::proposal_size;
+use super::version::version_of;
 
 /// The state that all request handlers of a member share. Immutable after start.
 pub struct ServerState {

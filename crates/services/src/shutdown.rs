@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Waker};
 
 use futures::{Stream, stream};
-use tokio::sync::Notify;
-
 use grpc::Status;
+use tokio::sync::Notify;
 use wire::status::STOPPED;
 
 type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use prost::Message;
-
-use super::{Method, translate};
 use config::go_duration;
 use grpc::{PREFIX, Payload, Status};
 use observe::logs::timestamp;
 use observe::request;
+use prost::Message;
 use wire::etcdserverpb as pb;
+
+use super::{Method, translate};
 
 /// The fields that etcd logs for methods without statistics.
 const NO_STATS: RequestStats = RequestStats { count: -1, size: -1, content: String::new() };

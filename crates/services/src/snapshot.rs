@@ -10,22 +10,22 @@ use std::time::{Duration, Instant};
 use aws_lc_rs::digest::{Context, SHA256};
 use basics::human_size;
 use bytes::{BufMut, Bytes, BytesMut};
+use config::go_duration;
 use etcd_db::{Export, Member};
 use futures::stream;
 use futures::task::AtomicWaker;
+use grpc::{Code, Messages, PREFIX, Status, frame, put_prefix};
+use observe::jobs;
+use observe::metrics::Metrics;
 use parking_lot::Mutex;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 use state::{Checkpoint, State};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use wire::etcdserverpb as pb;
 
 use super::throttle::Throttle;
 use super::{ServerState, cluster};
-use config::go_duration;
-use grpc::{Code, Messages, PREFIX, Status, frame, put_prefix};
-use observe::jobs;
-use observe::metrics::Metrics;
-use wire::etcdserverpb as pb;
 
 /// Database bytes per message, as in etcd.
 const BLOB_SIZE: u64 = 32 << 10;

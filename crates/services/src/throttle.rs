@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
-
 use observe::metrics::Metrics;
+use rustix::time::{ClockId, clock_gettime};
 
 /// Sleep time per unit of CPU time used.
 const SLEEP_RATIO: f64 = 1.0;
@@ -84,10 +83,10 @@ fn thread_cpu_time() -> Duration {
 #[cfg(test)]
 mod tests {
     use engine::{Applied, Observer};
+    use observe::metrics::Settings;
     use state::{Command, Outcome, Reply, Revision};
 
     use super::*;
-    use observe::metrics::Settings;
 
     #[test]
     fn a_follower_without_a_file_journal_notices_writes() {

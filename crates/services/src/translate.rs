@@ -1,13 +1,12 @@
 //! Converts between protobuf messages and state machine types. Arguments are validated in etcd's
 //! order, so that a request with several errors gets the same one.
 
+use pb::compare::TargetUnion;
+use pb::request_op::Request;
 use state::{
     AlarmType, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KeyValue, LeaseId, Op,
     Put, RangeQuery, Refusal, Revision, Sort, SortOrder, SortTarget, Txn,
 };
-
-use pb::compare::TargetUnion;
-use pb::request_op::Request;
 use wire::etcdserverpb as pb;
 use wire::mvccpb;
 

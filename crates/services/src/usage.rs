@@ -1,10 +1,10 @@
 //! Attributes requests, leases and watches to their clients.
 
+use grpc::Context;
+use observe::usage::{ClientId, WatchCount};
 use state::LeaseId;
 
 use super::{Method, ServerState, authorize};
-use grpc::Context;
-use observe::usage::{ClientId, WatchCount};
 
 /// Counts a call whose request has `bytes` bytes.
 pub(super) fn count(server: &ServerState, method: Method, context: &Context, bytes: usize) {

@@ -16,18 +16,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::watch::{Create, Response, Stream};
 use futures::{FutureExt, StreamExt, stream};
-use state::{Auth, AuthRevision, Identity, KeyRange, Refusal, Revision};
-use tokio::sync::watch::Receiver;
-
-use super::authorize::StreamCredentials;
-use super::response::{self, Encoder, EventMessages, Failure, Reader, Remainder};
-use super::{ServerState, authorize, decode, usage};
 use grpc::{Code, Context, Messages, Requests, Status};
 use observe::usage::WatchCount;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
+use state::{Auth, AuthRevision, Identity, KeyRange, Refusal, Revision};
+use tokio::sync::watch::Receiver;
 use wire::etcdserverpb as pb;
 use wire::status;
+
+use super::authorize::StreamCredentials;
+use super::response::{self, Encoder, EventMessages, Failure, Reader, Remainder};
+use super::{ServerState, authorize, decode, usage};
 
 /// Queued responses that are sent in a row before the client's requests are checked again.
 const MAX_BURST: u8 = 16;

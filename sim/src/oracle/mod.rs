@@ -23,10 +23,9 @@ mod writes;
 #[cfg(test)]
 mod tests;
 
-pub use finding::{Finding, invariant};
-
 use compaction::Compactions;
 use finding::Findings;
+pub use finding::{Finding, invariant};
 use history::{GroundTruth, History};
 use leases::Leases;
 use timeline::Timeline;

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use wire::etcdserverpb as pb;
 
 use super::client::Client;
 use super::stream::NodeNetwork;
@@ -17,7 +18,6 @@ use super::{
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, LeaseTolerance, Revision};
-use wire::etcdserverpb as pb;
 
 /// The time within which the cluster must recover once all faults are healed.
 const RECOVERY: Nanos = 60 * SECOND;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use journal::Slot;
 use parking_lot::Mutex;
+use wire::etcdserverpb as pb;
 
 use super::client::Client;
 use super::stream::NodeNetwork;
 use super::{CLIENTS, JOURNAL, Node, SECOND, World};
-use wire::etcdserverpb as pb;
 
 /// Enough time for a member to notice, exit and be restarted.
 const DETECTION_TIME: u64 = 8 * SECOND;

@@ -46,9 +46,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tempfile::TempDir;
-
 pub use counts::Counts;
 use filler::Filler;
 use host::Host;
@@ -57,10 +54,12 @@ use levels::Levels;
 use members::Member;
 use nemesis::Nemesis;
 use net::{Event, Links, Net};
+use parking_lot::Mutex;
 use rng::Rng;
 use scenario::Scenario;
 use single::SingleServer;
 use stalled_reader::StalledReader;
+use tempfile::TempDir;
 use trace::Trace;
 use volume::Volume;
 use watcher::Watcher;

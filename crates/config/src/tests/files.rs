@@ -1,9 +1,10 @@
 //! The config file.
 
+use std::time::Duration;
+
 use super::{about, refusal, run, served};
 use crate::Parsed;
 use crate::{AutoCompaction, ByteSize, Config, LogLevel, LogOutput, Notice};
-use std::time::Duration;
 
 fn file(text: &str) -> Parsed {
     run(&["--config-file", "/c.yml"], &[], Some(("/c.yml", text)))

@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use grpc::{Code, Status};
+use listing::Listing;
+pub(super) use listing::prefix_range;
 use serde_json::{Value, json};
 use state::{KeyRange, Refusal};
 use tokio::sync::Semaphore;
 
 use super::call::Arguments;
 use super::caller::Caller;
-use grpc::{Code, Status};
-use listing::Listing;
-pub(super) use listing::prefix_range;
 
 /// A longer value is cut off.
 const MAX_VALUE_BYTES: usize = 4 << 20;

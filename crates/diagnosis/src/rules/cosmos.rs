@@ -1,9 +1,9 @@
 //! Rules for Azure Cosmos DB.
 
 use cosmos_journal::{Indexing, Inspection, Throughput};
+use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use crate::findings::Findings;
-use wire::doctor::Severity::{Critical, Notice, Warning};
 
 /// The subject of `out` must be the member.
 pub(super) fn check(found: &Inspection, out: &mut Findings) {

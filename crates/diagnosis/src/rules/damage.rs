@@ -2,10 +2,10 @@
 
 use engine::DamageReport;
 use state::DamagedValue;
+use wire::doctor::Severity::{Critical, Warning};
 
 use crate::facts::Journal;
 use crate::findings::Findings;
-use wire::doctor::Severity::{Critical, Warning};
 
 /// The keys that a finding names.
 const MAX_KEYS: usize = 10;

@@ -1,12 +1,12 @@
 //! Rules for the disk and for certificate files.
 
 use basics::human_size;
+use security::Validity;
+use wire::doctor::Severity::{Critical, Warning};
 
 use super::format::{period, quoted};
 use crate::facts::{Certificate, Facts};
 use crate::findings::Findings;
-use security::Validity;
-use wire::doctor::Severity::{Critical, Warning};
 
 const DAY: i64 = 86_400;
 /// The space that the journal needs besides the next checkpoint.

@@ -1,11 +1,11 @@
 //! Rules for prefixes that grow and for clients that leak leases or watches.
 
 use basics::human_size;
+use observe::usage::{Load, Point, PrefixUsage, Report};
+use wire::doctor::Severity::{self, Notice, Warning};
 
 use super::format::{period, quoted};
 use crate::findings::Findings;
-use observe::usage::{Load, Point, PrefixUsage, Report};
-use wire::doctor::Severity::{self, Notice, Warning};
 
 /// Shorter growth is only a notice: Kubernetes' events, for example, level off after an hour.
 const SUSTAINED_SECONDS: u64 = 2 * 3600;

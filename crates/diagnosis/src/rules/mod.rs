@@ -9,11 +9,11 @@ mod postgres;
 mod runtime;
 
 pub use files::check_certificate;
+use wire::doctor::Finding;
+use wire::doctor::Severity::{Critical, Notice};
 
 use super::facts::{Facts, Journal};
 use super::findings::Findings;
-use wire::doctor::Finding;
-use wire::doctor::Severity::{Critical, Notice};
 
 pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     let mut out = Findings::default();

@@ -1,9 +1,9 @@
 //! Rules for PostgreSQL.
 
 use postgres_journal::{Catalog, FailureKind, Inspection, Level};
+use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use crate::findings::Findings;
-use wire::doctor::Severity::{Critical, Notice, Warning};
 
 /// A member needs this many connections to start.
 const CONNECTIONS_TO_START: i64 = 4;

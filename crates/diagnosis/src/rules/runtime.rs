@@ -6,11 +6,11 @@ use basics::human_size;
 use engine::replication::Role;
 use engine::{Pressure, WritesRefused};
 use state::AlarmType;
+use wire::doctor::Severity::{Critical, Warning};
 
 use super::format::period;
 use crate::facts::{Gauges, Journal, Runtime};
 use crate::findings::Findings;
-use wire::doctor::Severity::{Critical, Warning};
 
 const SLOW_READ: Duration = Duration::from_secs(2);
 /// A mean over fewer appends says little.

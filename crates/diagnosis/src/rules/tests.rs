@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cosmos_journal::{Indexing, Throughput};
+use observe::usage::{Point, PrefixUsage, Report, Size};
 use postgres_journal::Catalog;
+use security::Validity;
 use state::{Alarm, AlarmType, MemberId};
 
 use super::evaluate;
 use super::format::quoted;
 use crate::facts::{Certificate, Disk, Facts, Gauges, Journal, Runtime};
-use observe::usage::{Point, PrefixUsage, Report, Size};
-use security::Validity;
 
 fn found(change: impl FnOnce(&mut Facts)) -> String {
     let mut facts = Facts {

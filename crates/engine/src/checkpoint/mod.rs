@@ -42,22 +42,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use encryption::Encryption;
-use journal::remote::EntryId;
-use journal::{Journal, Objects};
-use state::{IncrementalCheckpoint, Revision, State};
-use tokio::sync::oneshot;
-
 pub use applied::read as read_applied;
+use encryption::Encryption;
 pub use error::SaveError;
 pub use file::{SPARE, list, newest, recycle_unfinished, remove_before, slot_of};
 pub use job::Written;
+use journal::remote::EntryId;
+use journal::{Journal, Objects};
 pub use keys::CheckpointKeys;
 pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
 pub use shared::{discard_local, fetch, has_used_base, remove_beyond_end, replace, unreachable};
+use state::{IncrementalCheckpoint, Revision, State};
+use tokio::sync::oneshot;
 
 use self::applied::AppliedFile;
 use self::file::Room;

@@ -199,8 +199,9 @@ impl IntervalTree {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn range(start: u8, end: u8) -> KeyRange {
         let range_end = if end == 0 { vec![0] } else { vec![end] };

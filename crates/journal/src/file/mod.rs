@@ -39,28 +39,26 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::channel::oneshot;
-use futures::future::{BoxFuture, ready};
-use parking_lot::RwLock;
-
 pub use disk::{Disk, DiskFile, Lock, SyncDir, is_full, lacks_descriptors};
 pub use faulty::{DiskFaults, FaultyDisk, Operation};
 pub use flush::{Flush, OnFlush};
+use futures::FutureExt;
+use futures::channel::oneshot;
+use futures::future::{BoxFuture, ready};
 pub use layout::Damage;
+use layout::Layout;
 pub use manual::ManualDriver;
+use parking_lot::RwLock;
+use queue::{AppendRequest, PushError, Queue, Request};
 pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
+use recovery::Recovered;
 pub use recovery::TornTail;
 pub use reserve::{ActiveSegment, Needs, Purpose, Reserve, Shortage};
-pub use survey::{Readable, RecordPlace, Survey, Surveyed};
-pub use unsynced::UnsyncedDisk;
-
-use layout::Layout;
-use queue::{AppendRequest, PushError, Queue, Request};
-use recovery::Recovered;
 use segment::{HEADER, Header};
 use spare::{ActivateSegmentError, FillMode, Place, Remover, Spares};
+pub use survey::{Readable, RecordPlace, Survey, Surveyed};
+pub use unsynced::UnsyncedDisk;
 use writer::{Writer, WriterParts};
 
 use crate::failure::FailureSignal;

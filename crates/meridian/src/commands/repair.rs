@@ -4,12 +4,12 @@
 use std::ffi::OsString;
 use std::io::Write;
 
+use config::Config;
 use offline::repair::{Comparison, Keep, MemberSide, Repaired, Side};
+use server::start;
 use state::Revision;
 
 use super::changes;
-use config::Config;
-use server::start;
 
 /// The output of `meridian repair --help`.
 pub const HELP: &str = "Usage:

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use offline::restore::{ARCHIVE, StoreError};
 use offline::salvage::{Loss, Salvage};
-
 use server::keys;
 use server::start;
 

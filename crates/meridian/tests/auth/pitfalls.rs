@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use pb::request_op::Request;
 use services::Limits;
 use tonic::{Code, Status};
 use wire::etcdserverpb as pb;
@@ -10,7 +11,6 @@ use crate::auth::support::{
     AuthServer, BAD_TOKEN, CallResult, Client, DENIED, NO_USER, READ, READ_WRITE, WRITE,
     assert_error, call, eventually, put, put_of, range_of,
 };
-use pb::request_op::Request;
 
 fn op(request: Request) -> pb::RequestOp {
     pb::RequestOp { request: Some(request) }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use pb::watch_request::RequestUnion;
 use tokio::sync::mpsc::Sender;
 use tonic::Streaming;
 use wire::etcdserverpb as pb;
@@ -10,7 +11,6 @@ use crate::auth::support::{
     AuthServer, Client, READ, READ_WRITE, Server, WRITE, add_user, enable, grant_role, put,
     revoke_role,
 };
-use pb::watch_request::RequestUnion;
 
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 const NO_USER: &str = "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";

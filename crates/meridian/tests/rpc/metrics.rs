@@ -2,13 +2,13 @@
 //! `--metrics=extensive` after mixed traffic. `conformance/metrics` compares with a live etcd.
 
 use std::collections::{BTreeMap, BTreeSet};
-
-use journal::{FileJournal, FileOptions, Journal};
 use std::sync::Arc;
 
-use super::support::{Server, everything};
 use engine::Options;
+use journal::{FileJournal, FileOptions, Journal};
 use wire::etcdserverpb as pb;
+
+use super::support::{Server, everything};
 
 const SERIES: &str = include_str!("series.txt");
 

@@ -1,8 +1,9 @@
 //! As in etcd, pings are not limited on a TLS port shared by gRPC and HTTP.
 
+use std::net::SocketAddr;
+
 use rustls::ClientConfig;
 use server::serve::Traffic;
-use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::tls::served::{Served, dial, encryption, within};

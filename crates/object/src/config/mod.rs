@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use object_store::Certificate;
 use object_store::client::HttpConnector;
-
 pub(crate) use settings::Environment;
 
 use crate::address::{Address, Service};

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
+use wire::grpc::{Code, Status};
+
 use super::{Counters, Metrics};
 use crate::spans::CallSpan;
-use wire::grpc::{Code, Status};
 
 /// Records the metrics and span of one call. If dropped without [`Meter::ended`], the call counts
 /// as canceled.

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use engine::CommitTimes;
 use parking_lot::Mutex;
 use rand::Rng;
+use wire::grpc::{Code, Status};
 
 use super::Spans;
 use crate::method::MethodName;
-use wire::grpc::{Code, Status};
 
 /// Limit on stages per call. A call that reads repeatedly keeps only its first stages.
 const MAX_STAGES: usize = 16;

@@ -6,18 +6,18 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::Tracing;
 use http_body_util::Full;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
+use wire::grpc::client::{Channel, Error};
+use wire::grpc::{Code, frame};
+use wire::otlp::{ExportTraceServiceResponse, Resource};
 
 use super::Counts;
 use super::call::Finished;
 use super::message;
-use config::Tracing;
-use wire::grpc::client::{Channel, Error};
-use wire::grpc::{Code, frame};
-use wire::otlp::{ExportTraceServiceResponse, Resource};
 
 /// Calls in one batch.
 const MAX_BATCH_CALLS: usize = 128;

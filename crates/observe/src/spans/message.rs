@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use super::call::{Finished, Stage};
 use config::Tracing;
 use wire::grpc::Code;
 use wire::otlp::{
     AnyValue, ExportTraceServiceRequest, InstrumentationScope, KeyValue, Resource, ResourceSpans,
     ScopeSpans, Span, Status, any_value::Value,
 };
+
+use super::call::{Finished, Stage};
 
 const INTERNAL: i32 = 1;
 const SERVER: i32 = 2;

@@ -14,17 +14,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+pub use call::{CallSpan, current, within};
+use call::{Finished, Origin};
+use config::Tracing;
+use context::TraceParent;
+pub use export::Exporter;
 use http2::Fields;
 use rand::Rng;
 use tokio::sync::mpsc;
 
-pub use call::{CallSpan, current, within};
-use call::{Finished, Origin};
-use context::TraceParent;
-pub use export::Exporter;
-
 use super::method::MethodName;
-use config::Tracing;
 
 /// Capacity of the export queue, in calls. A write has seven spans.
 const QUEUE_CAPACITY: usize = 1024;

@@ -9,14 +9,13 @@ mod report;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use engine::Engine;
-use state::State;
-use tokio::sync::Mutex;
-
 pub use clients::{Client, ClientId, Clients, Load, WatchCount};
+use engine::Engine;
 pub use history::Point;
 pub use prefixes::{Breakdown, Size, breakdown};
 pub use report::{ClientUsage, PrefixUsage, Report};
+use state::State;
+use tokio::sync::Mutex;
 
 /// A report is reused for this multiple of the time that it took: 0.2 % of a core.
 const REST_FACTOR: u32 = 500;

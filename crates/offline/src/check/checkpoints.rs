@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use encryption::Encryption;
+use engine::checkpoint::{self, Loaded};
+use engine::error::{OpenError, REPLACE, without_remedy};
+use engine::values::ValueFolder;
 use journal::JournalError;
 use state::State;
 
 use super::{Checkpoint, Finding, Progress, Report, Severity};
 use crate::restore::StoreError;
-use engine::checkpoint::{self, Loaded};
-use engine::error::{OpenError, REPLACE, without_remedy};
-use engine::values::ValueFolder;
 
 /// Returns the state of the newest intact checkpoint. Fails for one that cannot be verified,
 /// because a newer version wrote it, its key is missing, or it may not be read.

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use engine::checkpoint;
 use journal::file::{Disk, ReadOnlyDisk};
 
 use super::Report;
 use crate::restore::StoreError;
-use engine::checkpoint;
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,11 +14,10 @@ mod values;
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
+pub use finding::{Finding, Severity};
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Revision};
-
-pub use finding::{Finding, Severity};
 
 use crate::restore::{RESTORING, StoreError};
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use encryption::Encryption;
+use engine::damage::spare;
+use engine::values::{self, DamageReport, ValueFolder};
 use state::{DamagedValue, State, StoredValues, Undecided};
 
 use super::{Finding, Progress, Report, Severity};
-use engine::damage::spare;
-use engine::values::{self, DamageReport, ValueFolder};
 
 /// Reads the values and reports the keys of damaged ones. Those that the replay has compacted away
 /// do not count.

@@ -9,15 +9,14 @@ use std::path::{Path, PathBuf};
 
 use bolt::{Cursor, Reader};
 use bytes::BytesMut;
-use state::{Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, State};
-
-pub use transcribe::Transcribed;
-
-use super::{Destination, Progress, StoreError};
 use engine::checkpoint::unforeseeable_hash;
 use engine::values::ValueFolder;
 use etcd_db::meta::{self, Meta};
 use etcd_db::{Malformed, STORAGE_VERSION, alarm, auth, bucket, key, lease, member};
+use state::{Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, State};
+pub use transcribe::Transcribed;
+
+use super::{Destination, Progress, StoreError};
 
 /// The limits of a batch of records.
 const BATCH_RECORDS: usize = 256;

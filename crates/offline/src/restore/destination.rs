@@ -9,12 +9,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
+use engine::checkpoint::{self, ParallelWriter, Saved};
 use journal::file::{Disk, RealDisk};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Slot, State};
 
 use super::StoreError;
-use engine::checkpoint::{self, ParallelWriter, Saved};
 
 /// The name of the file that shows a directory to be incomplete.
 pub const RESTORING: &str = "RESTORING";

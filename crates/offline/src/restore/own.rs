@@ -4,14 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use encryption::Encryption;
-use journal::{FileJournal, FileOptions, Journal, Record};
-use state::{Entry, Level, State};
-
-use super::{Progress, StoreError};
 use engine::checkpoint::{self, Written};
 use engine::level::check_stored;
 use engine::values::ValueFolder;
 use engine::{entries, recover};
+use journal::{FileJournal, FileOptions, Journal, Record};
+use state::{Entry, Level, State};
+
+use super::{Progress, StoreError};
 
 /// Where a data directory has its checkpoints.
 const CHECKPOINTS: &str = "checkpoints";

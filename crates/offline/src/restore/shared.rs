@@ -11,6 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use encryption::Encryption;
+use engine::StoreId;
+use engine::checkpoint;
+use engine::entries::RESTORING;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use journal::{Append, Journal, JournalError, Nonce, Object, Objects, Pieces, Slot};
@@ -18,9 +21,6 @@ use state::{Digest, Entry, State};
 use tokio::sync::watch;
 
 use super::{Destination, Progress, StoreError};
-use engine::StoreId;
-use engine::checkpoint;
-use engine::entries::RESTORING;
 
 /// Attempts to append the placeholder while the outcome is unknown, and the pause between them.
 const ATTEMPTS: u32 = 10;

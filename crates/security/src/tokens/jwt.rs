@@ -6,14 +6,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use config::JwtOptions;
 use serde_json::{Map, Value, json};
 use state::{AuthRevision, Identity};
+use wire::grpc::{Code, Status};
 
 use super::fingerprint;
 use super::keys::Key;
 use super::shards::Shards;
-use config::JwtOptions;
-use wire::grpc::{Code, Status};
 
 /// Cache capacity per shard.
 const CACHE_CAPACITY: usize = 256;

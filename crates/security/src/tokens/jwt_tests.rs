@@ -13,6 +13,7 @@ use aws_lc_rs::signature::{
 };
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD as BASE64};
+use config::{JwtOptions, SignMethod};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use state::{AuthRevision, Identity};
@@ -20,7 +21,6 @@ use tempfile::TempDir;
 
 use super::jwt::Jwt;
 use super::keys::Key;
-use config::{JwtOptions, SignMethod};
 
 /// A key pair in DER.
 struct Pair {

@@ -10,13 +10,13 @@ use aws_lc_rs::signature::{
     self as sig, EcdsaKeyPair, EcdsaSigningAlgorithm, EcdsaVerificationAlgorithm, Ed25519KeyPair,
     KeyPair, ParsedPublicKey, VerificationAlgorithm,
 };
+use config::{JwtOptions, SignMethod};
 use rustls::SignatureScheme;
 use rustls::pki_types::alg_id::RSA_ENCRYPTION;
 use rustls::sign::{SigningKey, public_key_to_spki};
 use tls::{Certificate, Pem, PublicKey};
 
 use crate::files::Source;
-use config::{JwtOptions, SignMethod};
 
 const NOT_PEM: &str = "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key";
 const MISSING: &str = "auth: missing key data";

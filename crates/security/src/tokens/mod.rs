@@ -13,13 +13,13 @@ use std::fmt;
 use std::time::Duration;
 
 use aws_lc_rs::digest as sha;
-use state::{Auth, AuthRevision, Identity, TokenDigest};
-
-use crate::error::CredentialsError;
 use config::AuthToken;
 use jwt::Jwt;
 use simple::Simple;
+use state::{Auth, AuthRevision, Identity, TokenDigest};
 use wire::grpc::{Code, Status};
+
+use crate::error::CredentialsError;
 
 /// Issues and checks tokens of the kind that `--auth-token` names.
 pub struct Tokens(Issuer);
@@ -127,10 +127,10 @@ pub fn fingerprint(token: &str) -> String {
 mod tests {
     use std::time::Duration;
 
+    use config::{AuthToken, JwtOptions, SignMethod};
     use state::{Auth, AuthRevision};
 
     use super::{Tokens, digest, fingerprint};
-    use config::{AuthToken, JwtOptions, SignMethod};
 
     #[test]
     fn digest_and_fingerprint_match_etcd() {

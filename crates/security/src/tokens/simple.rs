@@ -10,10 +10,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use state::TokenDigest;
 use tokio::time::Instant;
+use wire::grpc::{Code, Status};
 
 use super::digest;
 use super::shards::Shards;
-use wire::grpc::{Code, Status};
 
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const LENGTH: usize = 16;

@@ -4,13 +4,13 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use engine::WritesRefused;
+use grpc::Status;
 use http::{HeaderValue, Response, StatusCode, header};
+use services::Services;
 use state::AlarmType;
 
 use super::query::Query;
 use super::{PLAIN, error, page};
-use grpc::Status;
-use services::Services;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {

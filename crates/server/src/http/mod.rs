@@ -12,21 +12,20 @@ mod starting;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use state::ClusterVersion;
-
 pub use access::Access;
+use bytes::Bytes;
 use compression::compress;
 use gateway::Gateway;
 use grpc::page::{PLAIN, error, page};
 use grpc::{HttpHandler, Peer, ReplyBody, RequestBody};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use observe::process;
 use peers::progress;
 use query::Query;
 use services::ETCD_VERSION;
 use services::Services;
 pub(crate) use starting::{StartingPages, WaitsFor};
+use state::ClusterVersion;
 
 /// The gateway's OpenAPI document, which etcd does not serve.
 const OPENAPI: &str = "/v3/openapi.json";

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, header};
+use observe::profile::Profiling;
 
 use super::query::Query;
 use super::{PLAIN, error, page};
-use observe::profile::Profiling;
 
 pub(super) const PREFIX: &str = "/debug/pprof/";
 const BYTES: &str = "application/octet-stream";

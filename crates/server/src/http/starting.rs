@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
+use observe::process::Started;
 use parking_lot::Mutex;
 
 use super::access::Access;
 use super::{METRICS, PLAIN, error, health, metrics, page};
-use observe::process::Started;
 
 /// The step that a start is at. Probes need no credentials, so it names no address.
 #[derive(Clone, Copy, Debug)]

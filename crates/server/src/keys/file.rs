@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+use config::encryption::{ProviderConfig, parse};
 use encryption::{Encryption, Provider};
 
 use super::kms::{IfAbsent, Plugin};
-use config::encryption::{ProviderConfig, parse};
 
 /// The keys cannot be loaded. The message names the file, and the line or the plugin.
 #[derive(Debug)]

@@ -6,13 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::encryption::KmsConfig;
 use encryption::{Kms, KmsError, Wrapped};
 use http_body_util::Full;
 use prost::Message;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
-
-use config::encryption::KmsConfig;
 use wire::grpc::client::{Channel, Error};
 use wire::grpc::{Code, frame};
 

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::encryption::ProviderConfig;
 use encryption::rotation::{Phase, Rotation};
+use observe::encryption::EncryptionStatus;
 
 use super::file;
 use super::kms::IfAbsent;
-use config::encryption::ProviderConfig;
-use observe::encryption::EncryptionStatus;
 
 /// The interval at which the file is read, and between steps while a rotation is in progress.
 const TICK: Duration = Duration::from_millis(500);

@@ -4,6 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dashboard::Dashboard;
+use grpc::{ConnectionError, Peer, serve_connection};
+use peers::PeerService;
+use services::Services;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -15,10 +19,6 @@ use super::pages::ListenerHttp;
 use super::rejections::Rejection;
 use super::socket::Stream;
 use crate::http::{Access, Pages};
-use dashboard::Dashboard;
-use grpc::{ConnectionError, Peer, serve_connection};
-use peers::PeerService;
-use services::Services;
 
 pub(super) struct Shared {
     pub(super) services: Services,

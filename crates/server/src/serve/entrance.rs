@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use grpc::{Peer, PrefixedStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::handshake::{self, HandshakeLimit, Http2, Permit};
@@ -11,7 +12,6 @@ use super::rejections::RejectionLog;
 use super::socket::{RawStream, Socket, Stream};
 use super::{Encryption, Traffic};
 use crate::descriptors::connection_limit;
-use grpc::{Peer, PrefixedStream};
 
 /// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use grpc::{PrefixedStream, looks_like_tls};
 use parking_lot::Mutex;
+use security::{ClientCertificate, Credentials, check_address, with_reason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, oneshot};
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::rejections::Rejection;
 use super::socket::{RawStream, Stream};
-use grpc::{PrefixedStream, looks_like_tls};
-use security::{ClientCertificate, Credentials, check_address, with_reason};
 
 /// Measured from accept, as in etcd.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::future::ready;
+use grpc::ReplyBody;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -25,7 +26,6 @@ use super::handshake::Http2;
 use super::socket::{Socket, Stream};
 use super::{Listener, Traffic};
 use crate::http::{Access, StartingPages, WaitsFor};
-use grpc::ReplyBody;
 
 /// A start that takes less than this answers all requests itself. It is half of the kubelet's
 /// default time-out.

@@ -1,11 +1,11 @@
 //! Selects the HTTP endpoints that a listener serves.
 
 use bytes::Bytes;
+use grpc::{Code, HttpHandler, ReplyBody, RequestBody, Status};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 
 use super::Traffic;
 use crate::http::Pages;
-use grpc::{Code, HttpHandler, ReplyBody, RequestBody, Status};
 
 /// Handles the non-gRPC requests of one listener.
 #[derive(Clone)]

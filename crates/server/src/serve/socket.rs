@@ -12,12 +12,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use grpc::{ByteStream, PrefixedStream};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_rustls::server::TlsStream;
-
-use grpc::{ByteStream, PrefixedStream};
 
 /// TCP probes a silent connection after this time, as on etcd's listeners, and closes it after nine
 /// unanswered probes.

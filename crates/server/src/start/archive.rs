@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use backup::owner::{self, Owner};
 use backup::{Archiver, Error, HeldJournal, KeyInventory, Options, Store};
+use config::{ArchiveSettings, Config};
 use encryption::{ArchiveKeys, Encryption};
 use engine::Engine;
 use journal::FolderObjects;
+use observe::metrics::Metrics;
 use offline::restore::ARCHIVE;
 use state::Revision;
 
@@ -17,8 +19,6 @@ use super::StartError;
 use super::journal::Opened;
 use crate::archive;
 use crate::member::ArchiverThread;
-use config::{ArchiveSettings, Config};
-use observe::metrics::Metrics;
 
 /// How long a start waits to learn whether the store is behind its archive.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);

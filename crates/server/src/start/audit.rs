@@ -1,11 +1,11 @@
 //! Loads the audit policy and opens its log.
 
-use journal::FailureSignal;
-
-use super::StartError;
 use audit::{AuditLog, Policy};
 use config::Config;
+use journal::FailureSignal;
 use services::Method;
+
+use super::StartError;
 
 /// Called before anything is created, so that an invalid policy leaves no files behind.
 pub(super) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {

@@ -1,9 +1,10 @@
 //! Opens the journal backend that `--journal` selects.
 
+use config::{Config, JournalPlace};
+
 use super::journal::{Context, Opened, file};
 use super::{StartError, bucket, cosmos, postgres};
 use crate::http::WaitsFor;
-use config::{Config, JournalPlace};
 
 /// What [`open`] may wait for.
 pub(super) fn waits_for(config: &Config) -> WaitsFor {

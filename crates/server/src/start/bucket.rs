@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use journal::JournalError;
 use object_journal::{Address, BucketJournal};
 
 use super::journal::{Context, Opened, archive, known_by};
 use super::{StartError, directory, store};
-use config::Config;
 
 /// Checks the bucket and opens the journal. Waits up to a minute for a store that does not answer.
 pub(super) async fn open(

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use config::Config;
 use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Process};
+use observe::peers::PeerMetrics;
 use parking_lot::Mutex;
+use peers::{Dialer, PeerClient, Timing};
+use security::Credentials;
+use services::VERSION;
 use state::MemberId;
 use tokio::runtime::Handle;
 
 use super::store::ConfirmedStore;
 use super::{StartError, texts};
-use config::Config;
-use observe::peers::PeerMetrics;
-use peers::{Dialer, PeerClient, Timing};
-use security::Credentials;
-use services::VERSION;
 
 /// Loads the peer TLS files, if peer TLS is configured.
 pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, StartError> {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use cosmos_journal::{Address, CosmosJournal, Options};
 
 use super::StartError;
 use super::journal::{Context, Opened, archive, known_by};
-use config::Config;
 
 /// Opens the journal. Waits up to a minute for an account that does not answer.
 pub(super) async fn open(

@@ -4,10 +4,10 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::Path;
 
+use config::{Config, Identity as Ids, InitialClusterState};
 use journal::file::{Disk, RealDisk, refuse_etcd};
 
 use super::StartError;
-use config::{Config, Identity as Ids, InitialClusterState};
 
 /// The file that stores the member and cluster ids.
 pub const IDENTITY: &str = "identity";

@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use config::{ArchiveUrl, Config};
 use engine::{Database, Incarnation};
 use journal::file::{Disk, RealDisk, Reserve};
 use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
+use observe::journal::SharedJournal;
+use observe::store::StoreMetrics;
 use offline::salvage;
 use tokio::runtime::Handle;
 
 use super::StartError;
-use config::{ArchiveUrl, Config};
-use observe::journal::SharedJournal;
-use observe::store::StoreMetrics;
 
 /// An open journal and, if it is shared, its additional interfaces.
 pub(super) struct Opened {

@@ -7,13 +7,13 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use config::{Config, Listen, ListenAddress};
+use security::Credentials;
 use tokio::net::TcpSocket;
 
 use super::StartError;
 use super::directory::IDENTITY;
 use crate::serve::{Encryption, Listener, Lobby, Socket, Traffic, UnixSocket};
-use config::{Config, Listen, ListenAddress};
-use security::Credentials;
 
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 4096;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use engine::{Database, Incarnation};
 use postgres_journal::{Address, Lifetime, PostgresJournal};
 
 use super::StartError;
 use super::journal::{Context, Opened, archive};
-use config::Config;
 
 pub(super) async fn open(
     config: &Config,

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use encryption::Encryption;
 use encryption::rotation::{Rotation, Storage};
 use engine::{CheckpointKeys, Engine};
 use journal::{Journal, Objects};
+use observe::metrics::Metrics;
 
 use super::archive::BoundArchive;
 use super::journal::Opened;
 use crate::keys::{EngineStore, RotationTask};
-use config::Config;
-use observe::metrics::Metrics;
 
 /// The encryption of one start of a member, and the storage below it.
 pub(super) struct Encrypted {

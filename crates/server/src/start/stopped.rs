@@ -3,8 +3,10 @@
 use std::fs::File;
 use std::sync::Arc;
 
+use config::Config;
 use encryption::Encryption;
 use engine::SystemClock;
+use observe::store::StoreMetrics;
 use offline::repair::Repair;
 use offline::timeline::SharedStore;
 
@@ -12,8 +14,6 @@ use super::journal::Context;
 use super::store::check_directory;
 use super::{StartError, backend, directory};
 use crate::keys;
-use config::Config;
-use observe::store::StoreMetrics;
 
 /// Opens the journal and the data directory of a stopped member for `meridian repair`. The returned
 /// lock file prevents that member from starting.

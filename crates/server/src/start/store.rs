@@ -8,15 +8,15 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use config::{Config, InitialClusterState};
 use engine::{JournalContents, StoreId};
 use journal::{Journal, Objects};
 use offline::timeline::SharedStore;
+use peers::KnownStore;
 
 use super::journal::Opened;
 use super::{StartError, directory, texts};
 use crate::member::MemberError;
-use config::{Config, InitialClusterState};
-use peers::KnownStore;
 
 /// The file in the data directory that names the store. It is not part of the identity file,
 /// because earlier versions write that one anew without the lines that they do not know.

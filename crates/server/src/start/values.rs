@@ -1,8 +1,7 @@
 //! The engine's settings for value files.
 
-use engine::ValueOptions;
-
 use config::{Config, Values};
+use engine::ValueOptions;
 
 pub(super) fn options(config: &Config) -> ValueOptions {
     let (on_disk, memory_limit) = match config.values {

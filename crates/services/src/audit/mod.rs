@@ -9,14 +9,14 @@ mod stream;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use tokio::sync::watch;
-
-use super::{Method, ServerState};
 use audit::AuditLog;
+use bytes::Bytes;
 use grpc::{Context, Messages, Payload, Requests, Status};
 use pending::Call;
 use stream::StreamAudit;
+use tokio::sync::watch;
+
+use super::{Method, ServerState};
 
 /// Connects the services of one member to its audit log.
 pub(super) struct Auditor {

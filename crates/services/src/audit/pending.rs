@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use audit::{AuditLog, Record};
 use bytes::Bytes;
+use grpc::{Code, Context, PREFIX, Peer, Status};
 use tokio::sync::watch;
 
 use super::{request, response, revocation};
 use crate::authorize::{self, StreamCredentials};
 use crate::{Method, ServerState};
-use audit::{AuditLog, Record};
-use grpc::{Code, Context, PREFIX, Peer, Status};
 
 const CANCELED: Status =
     Status::fixed(Code::Canceled, "canceled or timed out; the request may have taken effect");

@@ -1,14 +1,14 @@
 //! Extracts the loggable parts of each request. Fields are copied one by one, never whole messages,
 //! so that a password cannot reach the log.
 
+use audit::{KeyAccess, Request, RequestKind, insert_bytes};
 use bytes::Bytes;
+use pb::request_op::Request as Op;
 use serde_json::{Value, json};
 use state::KeyRange;
+use wire::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
 use crate::{Method as M, claim};
-use audit::{KeyAccess, Request, RequestKind, insert_bytes};
-use pb::request_op::Request as Op;
-use wire::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
 /// Describes a request. A missing or malformed message leaves only the method.
 pub(super) fn describe(method: M, message: Option<&Bytes>) -> Request {

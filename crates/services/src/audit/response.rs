@@ -1,13 +1,13 @@
 //! Adds the results of a successful response to its audit record.
 
+use audit::{Record, insert_bytes};
 use bytes::Bytes;
+use grpc::{Code, Status};
 use prost::Message;
+use wire::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
 use super::request::{hex, parse, txn_keys};
 use crate::Method;
-use audit::{Record, insert_bytes};
-use grpc::{Code, Status};
-use wire::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
 /// The tag of field 1, which is the header in all of etcd's responses.
 const HEADER_TAG: u8 = 0x0a;

@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
+use audit::{AuditLog, KeyAccess, Record};
 use bytes::Bytes;
 use state::{KeyRange, LeaseId, Revision, View};
+use wire::etcdserverpb as pb;
 
 use super::request::parse;
-use audit::{AuditLog, KeyAccess, Record};
-use wire::etcdserverpb as pb;
 
 /// The keys that one record lists. A lease can have any number.
 const MAX_LISTED_KEYS: usize = 1000;

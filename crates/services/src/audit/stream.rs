@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use grpc::{Boundaries, Messages, PREFIX, Requests, Status};
 use parking_lot::Mutex;
+use wire::etcdserverpb as pb;
 
 use super::pending::{Call, Pending};
 use super::request::{parse, watch_create};
 use crate::Method;
-use grpc::{Boundaries, Messages, PREFIX, Requests, Status};
-use wire::etcdserverpb as pb;
 
 /// The requests of one stream that await a response. Their number is bounded because handlers stop
 /// reading requests while their responses are not read.

@@ -2,13 +2,13 @@
 
 use prost::Message;
 use state::{Allowance, Records, Selection, Totals, Turn, Values, View};
+use wire::etcdserverpb::ResponseHeader;
 
 use super::protobuf::{
     key_value_length, nested_length, number_length, put_message, put_nested, put_number,
 };
 use super::reader::Halt;
 use super::writer::{Encoder, Piece, Remainder, Stop, Writer};
-use wire::etcdserverpb::ResponseHeader;
 
 /// Keys in the first chunk of a stream. Later chunks adapt to the size in bytes.
 const FIRST_CHUNK: usize = 10;

@@ -2,8 +2,10 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use engine::watch::{EventRef, Events, Response};
+use grpc::{frame, frame_with};
 use prost::Message;
 use state::{Allowance, Pause, Turn, View};
+use wire::etcdserverpb::{ResponseHeader, WatchResponse};
 
 use super::protobuf::{
     key_value_length, nested_length, number_length, put_after_value, put_before_value, put_message,
@@ -11,8 +13,6 @@ use super::protobuf::{
 };
 use super::reader::Halt;
 use super::writer::{Encoder, Piece, Remainder, Stop, Writer, reserved};
-use grpc::{frame, frame_with};
-use wire::etcdserverpb::{ResponseHeader, WatchResponse};
 
 /// The size that a fragment is taken to have besides its events: a typical header and the watch id.
 const FRAGMENT_OVERHEAD: usize = 40;

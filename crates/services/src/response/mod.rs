@@ -21,18 +21,17 @@ mod writer;
 
 use std::sync::Arc;
 
-use futures::{StreamExt, stream};
-
 pub(super) use chunks::RangeChunks;
 pub(super) use events::{EventMessages, with_shared_events, without_events};
+use futures::{StreamExt, stream};
+use grpc::{Messages, Payload, Pieces, Status};
+use observe::metrics::Metrics;
 pub(super) use reader::{Failure, Halt, Reader, run_blocking, run_waiting};
 pub(super) use shape::Shape;
 pub(super) use unary::{Size, UnaryResponse, single_key, without_records};
 pub(super) use writer::{Encoder, Piece, Remainder};
 
 use super::throttle::Courtesy;
-use grpc::{Messages, Payload, Pieces, Status};
-use observe::metrics::Metrics;
 
 /// Sends a response that has been measured. `explain` turns a failure into the call's status.
 ///

@@ -8,12 +8,12 @@ use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 
 use engine::{HeldView, HeldViews};
+use grpc::{Code, Status};
 use state::{DamagedValue, Pause, Revision, Turn, View};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
 use super::protobuf::MAX_MESSAGE;
-use grpc::{Code, Status};
 
 /// Long turns keep a core busy, so more of them at once would only delay the threads that serve
 /// connections. Threads belong to the process, and so does this.

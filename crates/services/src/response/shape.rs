@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use state::{OpReply, Revision, Selection, Totals, TxnReply};
+use wire::etcdserverpb::ResponseHeader;
 
 use super::protobuf::{put_message, put_nested, put_number};
-use wire::etcdserverpb::ResponseHeader;
 
 /// A response without its records. Each `bool` says whether the response has a list of them.
 pub(crate) enum Shape {

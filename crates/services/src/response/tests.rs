@@ -5,6 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::HeldViews;
 use engine::watch::{Create, EventKind, Events, Hub, Options};
+use grpc::{Boundaries, PREFIX, frame};
+use pb::response_op::Response;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message;
@@ -12,12 +14,10 @@ use state::{
     Allowance, Command, DeleteRange, Entry, KeyRange, Op, OpReply, Pause, Put, RangeQuery, Records,
     Reply, Revision, Selection, State, Turn, Txn, Values, View,
 };
+use wire::{etcdserverpb as pb, mvccpb};
 
 use super::*;
 use crate::translate::key_value;
-use grpc::{Boundaries, PREFIX, frame};
-use pb::response_op::Response;
-use wire::{etcdserverpb as pb, mvccpb};
 
 const HEADER: pb::ResponseHeader =
     pb::ResponseHeader { cluster_id: u64::MAX, member_id: 7, revision: 300, raft_term: 2 };

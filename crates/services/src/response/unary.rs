@@ -2,8 +2,10 @@
 //! lease's keys.
 
 use bytes::{BufMut, Bytes};
+use grpc::frame_with;
 use prost::Message;
 use state::{Allowance, KvRef, OpReply, Pause, Records, Revision, Selection, Turn, Values, View};
+use wire::etcdserverpb::ResponseHeader;
 
 use super::protobuf::{
     key_value_length, nested_length, number_length, put_after_value, put_before_value, put_bytes,
@@ -12,8 +14,6 @@ use super::protobuf::{
 use super::reader::Halt;
 use super::shape::{Form, Measured, Shape, Skeleton};
 use super::writer::{Encoder, Piece, Remainder, SMALL_PIECE, Stop, Writer};
-use grpc::frame_with;
-use wire::etcdserverpb::ResponseHeader;
 
 /// The work of beginning a list, in records.
 const LIST_WORK: usize = 8;

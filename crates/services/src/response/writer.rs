@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use grpc::{PREFIX, put_prefix};
 use state::{Allowance, KvRef, Pause, Reservation, Turn, View};
 
 use super::protobuf::{MAX_MESSAGE, put_after_value, put_before_value};
 use super::reader::{Failure, Halt};
-use grpc::{PREFIX, put_prefix};
 
 /// A message up to this size is one piece, which can be compressed.
 const MAX_WHOLE: usize = 256 << 10;

@@ -6,12 +6,12 @@ mod intervals;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use intervals::Intervals;
 
 use crate::command::{Command, DeleteRange, MAX_TXN_DEPTH, Op, Put, Txn};
 use crate::ids::LeaseId;
 use crate::outcome::Refusal;
 use crate::range::RangeQuery;
-use intervals::Intervals;
 
 /// Validates a command with [`Put::check`], [`DeleteRange::check`] or [`Txn::check`]. Other
 /// commands have no arguments that are invalid by themselves.

@@ -40,7 +40,9 @@ mod streamed;
 use std::iter::Peekable;
 use std::sync::Arc;
 
+use block::BlockKind;
 use bytes::{BufMut, Bytes};
+pub use streamed::{StreamError, StreamedCheckpoint};
 
 use crate::auth::Auth;
 use crate::cluster::Cluster;
@@ -50,9 +52,6 @@ use crate::ids::{Epoch, LeaseId, ModRevision, Revision, Slot, Timestamp};
 use crate::mvcc::{DamagedValue, KvRef, StoredValues, View};
 use crate::outcome::{Alarm, Refusal};
 use crate::version::Level;
-use block::BlockKind;
-
-pub use streamed::{StreamError, StreamedCheckpoint};
 
 pub(crate) const MAGIC: &[u8; 8] = b"MERIDIAN";
 /// Written if the state has nothing that needs a higher format, so that older versions can read it.

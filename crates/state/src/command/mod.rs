@@ -12,17 +12,17 @@ mod presence;
 mod secret;
 mod size;
 
-use crate::digest::Digest;
-use crate::ids::{Epoch, LeaseId, MemberId, Revision, Slot, Timestamp};
-use crate::timeline::Timeline;
-use crate::version::{ClusterVersion, Level};
-
 pub use auth::AuthChange;
 pub use identity::{Authenticated, Identity};
 pub use kv::{Compare, CompareResult, CompareTarget, DeleteRange, MAX_TXN_DEPTH, Op, Put, Txn};
 pub use permission::{Permission, PermissionType};
 pub use presence::{Presence, Start};
 pub use secret::{PasswordHash, TokenDigest};
+
+use crate::digest::Digest;
+use crate::ids::{Epoch, LeaseId, MemberId, Revision, Slot, Timestamp};
+use crate::timeline::Timeline;
+use crate::version::{ClusterVersion, Level};
 
 /// One request that the journal orders.
 #[derive(Clone, Debug, PartialEq, Eq)]

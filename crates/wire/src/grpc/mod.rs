@@ -8,10 +8,9 @@ mod status;
 use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use tokio::io::{AsyncRead, AsyncWrite};
-
 pub use decoder::{Decoder, decompressed};
 pub use status::{Code, Status};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Length of the prefix: one byte for the compressed flag and four for the message length.
 pub const PREFIX: usize = 5;

@@ -9,8 +9,9 @@ mod planted;
 mod script;
 mod store;
 
-use super::{Finding, check};
 use generate::{Shape, generate};
+
+use super::{Finding, check};
 
 #[test]
 fn valid_histories_are_accepted() {

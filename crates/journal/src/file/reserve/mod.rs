@@ -16,10 +16,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::{fmt, io};
 
-use parking_lot::{Mutex, MutexGuard};
-
 pub(super) use choice::JOURNAL_PIECE;
 pub use choice::{Needs, Purpose};
+use parking_lot::{Mutex, MutexGuard};
 
 use self::pool::Pool;
 use super::disk::{Disk, is_full, lacks_descriptors};

@@ -23,7 +23,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-
 pub use layout::{Beginning, ItemKind, Layout};
 use log::ItemLog;
 use session::ItemSession;

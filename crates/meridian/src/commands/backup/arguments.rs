@@ -5,9 +5,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use backup::Selection;
+use config::{ArchiveUrl, Listen, command_dashboard};
 
 use crate::commands::selection;
-use config::{ArchiveUrl, Listen, command_dashboard};
 
 /// The text of `meridian backup --help`.
 pub const HELP: &str = "Usage:

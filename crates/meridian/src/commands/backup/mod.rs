@@ -7,6 +7,8 @@ use std::io::Write;
 
 use backup::{Catalog, Error, Report, Store, timestamp};
 use engine::{Clock, SystemClock};
+use server::archive;
+use server::keys;
 use tokio::runtime::Runtime;
 
 use self::arguments::Action;
@@ -14,8 +16,6 @@ pub use self::arguments::{Arguments, HELP};
 use self::snapshot::SnapshotFile;
 use super::progress::Lines;
 use super::selection;
-use server::archive;
-use server::keys;
 
 /// Runs the command and returns its output. Progress goes to `progress`.
 ///

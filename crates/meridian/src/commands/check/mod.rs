@@ -9,13 +9,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use observe::jobs::Estimate;
 use offline::check::{Finding, Report, Severity};
 use offline::restore::StoreError;
-
-use super::progress::summary;
-use observe::jobs::Estimate;
 use server::keys;
 use server::start;
+
+use super::progress::summary;
 
 /// Exit code: no damage. Torn tails and unknown files do not count.
 pub const INTACT: u8 = 0;

@@ -3,10 +3,10 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use config::{Config, FlagError, Flags};
 use text::Cause;
 
 use crate::commands::remote::{self, Given, Remote};
-use config::{Config, FlagError, Flags};
 
 /// The text of `meridian doctor --help`.
 pub const HELP: &str = "Usage:

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::remote::Failure;
 use diagnosis::Findings;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Diagnosis, Member};
 use wire::grpc::Code;
+
+use crate::commands::remote::Failure;
 
 /// etcd warns from the same difference.
 const MAX_SKEW_MS: i64 = 1000;

@@ -7,7 +7,11 @@ mod report;
 
 use std::io::Write;
 
+use config::{Config, Url};
+use diagnosis::Findings;
 use futures::future::join_all;
+use wire::doctor::DiagnoseRequest;
+use wire::doctor::Severity::Critical;
 
 use self::arguments::Target;
 pub use self::arguments::{Arguments, HELP};
@@ -15,10 +19,6 @@ use self::cluster::Attempt;
 use self::report::Report;
 pub use self::report::UNKNOWN;
 use super::remote::{Client, Failure, Remote};
-use config::{Config, Url};
-use diagnosis::Findings;
-use wire::doctor::DiagnoseRequest;
-use wire::doctor::Severity::Critical;
 
 /// Prints the findings to `out`, or an error to `err`. Returns the exit code.
 pub fn doctor(arguments: &Arguments, out: &mut dyn Write, err: &mut dyn Write) -> u8 {

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-
 use wire::doctor::{Finding, Severity};
 
 /// Exit code: wrong usage, or nothing could be examined. The codes are those of Nagios plugins.

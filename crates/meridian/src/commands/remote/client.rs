@@ -4,19 +4,19 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
+use config::Url;
 use http_body_util::Full;
 use prost::Message;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use security::SettingNames;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-
-use super::arguments::{Login, Remote};
-use config::Url;
-use security::SettingNames;
 use wire::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use wire::grpc::{ByteStream, Code, client, frame};
+
+use super::arguments::{Login, Remote};
 
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use backup::owner::Owner;
 use backup::{Error, Restored, Store};
+use config::{ArchiveUrl, Identity};
 use encryption::Encryption;
 use journal::Objects;
 use offline::restore::Destination;
+use server::archive::{self, FolderPlace};
 use tokio::runtime::Runtime;
 
 use super::arguments::ArchiveSource;
 use super::output::{Contents, SourceArchive};
 use crate::commands::progress::Lines;
 use crate::commands::selection;
-use config::{ArchiveUrl, Identity};
-use server::archive::{self, FolderPlace};
 
 pub(super) fn open(url: &ArchiveUrl, encryption: &Encryption) -> Result<Store, Error> {
     Ok(Store::new(archive::find(url)?, encryption.clone()))

@@ -5,9 +5,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use backup::Selection;
+use config::{ArchiveUrl, Config, ConfigError, Flags, Identity, Listen, restored_identity};
 
 use crate::commands::selection;
-use config::{ArchiveUrl, Config, ConfigError, Flags, Identity, Listen, restored_identity};
 
 /// The store that a restore reads.
 #[derive(Clone, Debug, PartialEq)]

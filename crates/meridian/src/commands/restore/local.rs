@@ -4,20 +4,20 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::Path;
 
+use config::Identity;
 use encryption::Encryption;
 use journal::file::{RealDisk, refuse_mixed};
 use offline::restore::{
     Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
     is_directory_of_ours,
 };
+use server::start;
 use tokio::runtime::Runtime;
 
 use super::arguments::{Jump, Options};
 use super::checksum::Checksum;
 use super::{CHECKPOINT, request};
 use crate::commands::progress::Lines;
-use config::Identity;
-use server::start;
 
 /// An uncompressed source on the local file system.
 pub(super) struct LocalSource<'a> {

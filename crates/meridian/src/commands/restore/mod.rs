@@ -17,6 +17,7 @@ use std::path::Path;
 
 use encryption::Encryption;
 use offline::restore::{Destination, Loaded, StoreError};
+use server::keys;
 use tokio::runtime::Runtime;
 
 pub use self::arguments::{ArchiveSource, Jump, Options, Refused, Source};
@@ -24,7 +25,6 @@ pub use self::help::help;
 use self::local::LocalSource;
 use self::output::{Contents, Output};
 use super::progress::Lines;
-use server::keys;
 
 /// The first bytes of a checkpoint file.
 const CHECKPOINT: &[u8] = b"MRDNCKP";

@@ -2,19 +2,19 @@
 
 use backup::Retention;
 use backup::owner::Owner;
+use config::Identity;
 use encryption::Encryption;
 use journal::{FolderObjects, Objects};
 use offline::restore::{ARCHIVE, Destination, EmptyJournal, Saved, StoreError, Transcribed};
 use offline::timeline::OpenStore;
+use server::archive::shell_word;
+use server::start;
 use state::{Digest, Revision, State};
 use tokio::runtime::Runtime;
 
 use super::arguments::Options;
 use super::{jump, replace};
 use crate::commands::progress::Lines;
-use config::Identity;
-use server::archive::shell_word;
-use server::start;
 
 /// Everything that a restore takes from its source.
 pub(super) struct Contents {

@@ -3,17 +3,17 @@
 
 use std::path::Path;
 
+use config::Config;
 use encryption::Encryption;
 use engine::timeline::Difference;
 use offline::restore::StoreError;
 use offline::timeline::OpenStore;
+use server::start;
 use state::{Revision, Slot, State};
 use tokio::runtime::Runtime;
 
 use crate::commands::changes;
 use crate::commands::progress::Lines;
-use config::Config;
-use server::start;
 
 /// Reads the cluster whose state is to be replaced. `scratch` is a folder for temporary files.
 pub(super) async fn open(

@@ -6,12 +6,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use prost::Message;
+use services::translate;
 use state::{
     AlarmAction, AuthChange, AuthRevision, Command, Identity, KeyRange, LeaseId, MemberId,
     PasswordHash, Permission, PermissionType, Refusal, Revision,
 };
-
-use services::translate;
 use wire::etcdserverpb as pb;
 use wire::raftpb::{Grant, Header, NewPassword, NewUser, OldRequest, Request, Revocation};
 

@@ -1,9 +1,9 @@
 //! Tests of requests as an etcd writes them.
 
 use state::{Command, DeleteRange, Put};
+use wire::raftpb::{Named, Nothing, Permission as Granted, UserOptions, UserRole};
 
 use super::*;
-use wire::raftpb::{Named, Nothing, Permission as Granted, UserOptions, UserRole};
 
 fn of(request: &Request) -> Result<Option<Command>, String> {
     command(&request.encode_to_vec())

@@ -7,21 +7,21 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use backup::{Selection, Target, timestamp};
+use config::Url;
 use engine::timeline::{Changes, Difference};
 use state::Timestamp;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep, timeout};
+use wire::etcdserverpb::{RangeRequest, RangeResponse};
+use wire::grpc::Code;
+use wire::timeline::rollback_response::Step;
+use wire::timeline::{self as pb, rollback_request};
 
 use self::arguments::Consent;
 pub use self::arguments::{Arguments, HELP};
 use super::changes;
 use super::progress::Lines;
 use super::remote::{Channel, Client, Failure, Remote};
-use config::Url;
-use wire::etcdserverpb::{RangeRequest, RangeResponse};
-use wire::grpc::Code;
-use wire::timeline::rollback_response::Step;
-use wire::timeline::{self as pb, rollback_request};
 
 const METHOD: &str = "meridian.timeline.v1.Timeline/Rollback";
 const RETRY: Duration = Duration::from_millis(200);

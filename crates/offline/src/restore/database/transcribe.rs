@@ -1,12 +1,12 @@
 //! Converts an etcd database to a checkpoint while it is read, without holding the keys in memory.
 
 use bytes::Bytes;
+use engine::checkpoint::{ParallelWriter, unforeseeable_hash};
+use etcd_db::{bucket, key};
 use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint};
 
 use super::{Database, note_keyless, note_missing_leases, refused};
 use crate::restore::{Destination, Progress, StoreError};
-use engine::checkpoint::{ParallelWriter, unforeseeable_hash};
-use etcd_db::{bucket, key};
 
 /// Greater than the key of every record.
 const AFTER_LAST: &[u8] = &[0xff; key::REVISION + 2];

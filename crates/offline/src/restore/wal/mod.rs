@@ -11,12 +11,12 @@ mod segments;
 
 use std::path::Path;
 
-pub use record::{Entry, Owner, Proposal, VoterChange};
-
-use super::StoreError;
 use frames::{Frames, Place, TornAt, damaged, read_at};
 use record::Record;
+pub use record::{Entry, Owner, Proposal, VoterChange};
 use segments::Segment;
+
+use super::StoreError;
 
 /// The entries of a log after a given index.
 #[derive(Debug)]
