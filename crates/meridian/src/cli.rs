@@ -102,7 +102,7 @@ fn texts(words: &[OsString]) -> Vec<String> {
 fn parse_restore(arguments: &[OsString]) -> Invocation {
     match Options::parse(arguments) {
         Ok(options) => Invocation::Restore(Box::new(options)),
-        Err(Refused::Help) => Invocation::Print(restore::help().to_owned()),
+        Err(Refused::Help) => Invocation::Print(restore::HELP.to_owned()),
         // The exit code of etcdutl.
         Err(Refused::Wrong(message)) => Invocation::Refuse { exit_code: 128, message },
     }

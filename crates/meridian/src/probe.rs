@@ -9,16 +9,7 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use security::client_config_from_env;
 
-pub(crate) const HELP: &str = "\
-Usage:
-
-  meridian probe URL
-
-Fetches a health endpoint, such as http://127.0.0.1:2381/readyz, and prints the response. For https:// it
-reads ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
-
-Exit code: 0 if the status is 200, else 1.
-";
+pub(crate) const HELP: &str = include_str!("help/probe.txt");
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit on the response size. The largest page, `/metrics`, has some hundred kB.

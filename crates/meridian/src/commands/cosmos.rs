@@ -6,24 +6,7 @@ use std::io::Write;
 use cosmos_journal::{Address, Plan, Throughput};
 
 /// The output of `meridian cosmos --help`.
-pub const HELP: &str = "Usage:
-
-  meridian cosmos init cosmos://ACCOUNT/DATABASE/CONTAINER?key_file=FILE [flags]
-
-Reads the account, says whether its settings can be relied on, prints what has to be made of the database
-and the container, and makes it. What is there already is looked at and left as it is. The service lets
-nobody but the account's key make them; with Entra ID, use the template in deploy/azure.
-
-Flags:
-  --autoscale RU/S   a new container may spend up to so much, and is paid for from a tenth of it
-                     (default 4000; at least 1000, in steps of 1000)
-  --manual RU/S      a new container may spend so much, always paid for (at least 400, in steps of 100)
-  --no-throughput    a new container has none of its own: of a serverless account, or shared with the
-                     database
-  --dry-run          print what has to be made, and make nothing
-
-Exit code: 0 if all is there (with --dry-run: if the plan could be made), 1 if not, 2 for a wrong command.
-";
+pub const HELP: &str = include_str!("../help/cosmos.txt");
 
 /// The default throughput of a new container.
 const DEFAULT: u64 = 4000;

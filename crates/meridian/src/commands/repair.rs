@@ -12,28 +12,7 @@ use state::Revision;
 use super::changes;
 
 /// The output of `meridian repair --help`.
-pub const HELP: &str = "Usage:
-
-  meridian repair [--keep=database|member] FLAGS
-
-For members that stopped because the journal's database has lost entries: after a failover to a standby
-that lacked them, or with a restored backup. FLAGS are those that the member is started with; --data-dir,
---journal, --archive, --encryption-config and --initial-cluster-token count. That member must be stopped.
-The others may run.
-
-Without --keep nothing is changed: it prints what the database has, what this member had applied, and what
-each choice would lose. Run it on the member with the newest revision.
-
-Flags:
-  --keep=database   go on from what the database has
-  --keep=member     put back what this member had applied
-
-Either way a new timeline begins: the revision jumps above all earlier ones, which are compacted, so that every
-client that watches lists again. Running members follow by themselves; start the stopped ones as usual.
-If the command is interrupted, run it again.
-
-Exit code: 0 if it was done, or printed; 1 if not; 2 for a wrong command.
-";
+pub const HELP: &str = include_str!("../help/repair.txt");
 
 /// The parsed command line.
 #[derive(Debug, PartialEq)]

@@ -19,24 +19,7 @@ const DAMAGED: u8 = 1;
 pub const FAILED: u8 = 2;
 
 /// The text of `meridian salvage --help`.
-pub const HELP: &str = "Usage:
-
-  meridian salvage DATA-DIR [--yes] [--assume=true|false] [--encryption-config FILE]
-
-Lists the values of a stopped server that cannot be read, and what it costs to give them up.
-
-  --yes                Give them up: delete the keys whose current value is lost, and compact the
-                       history as far as is needed to remove the lost versions.
-  --assume=true|false  The result of comparisons with a lost value in transactions that the journal
-                       holds. The command asks for it if it is needed.
-
-A server with --archive or a shared journal heals damaged values by itself; start it first.
-
-Exit code:
-  0  no damaged value is left
-  1  there are damaged values, and none was given up
-  2  the directory is unreadable, in use or otherwise damaged, or a key is missing
-";
+pub const HELP: &str = include_str!("../help/salvage.txt");
 
 /// The arguments of `meridian salvage`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

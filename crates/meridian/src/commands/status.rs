@@ -5,16 +5,7 @@ use std::collections::BTreeMap;
 use crate::probe::probe;
 
 /// The text of `meridian status --help`.
-pub const HELP: &str = "Usage:
-
-  meridian status [http://HOST:PORT | https://HOST:PORT]
-
-Summarizes /readyz and /metrics of a running server (default http://127.0.0.1:2379): readiness, leader, size,
-append latency, encryption keys and their rotation, and request charges of Azure Cosmos DB. For https:// it
-reads ETCDCTL_CACERT (default: the system's CAs), ETCDCTL_CERT and ETCDCTL_KEY.
-
-Exit code: 0 if it is ready, 1 if not, or if it is unreachable.
-";
+pub const HELP: &str = include_str!("../help/status.txt");
 
 /// The default address.
 const DEFAULT: &str = "http://127.0.0.1:2379";

@@ -10,24 +10,7 @@ use config::{ArchiveUrl, Listen, command_dashboard};
 use crate::commands::selection;
 
 /// The text of `meridian backup --help`.
-pub const HELP: &str = "Usage:
-
-  meridian backup list URL                  show the times and revisions that can be restored
-  meridian backup verify URL [flags]        read every object and replay every entry
-  meridian backup export URL FILE [flags]   write a snapshot for `etcdutl snapshot restore`
-
-URL is the server's --archive. It is only read, and the server may be running.
-
-Flags:
-  --at TIME                    export the state at this time, as in 2026-03-01T14:30:00Z [the latest]
-  --revision N                 export the state at this revision
-  --timeline N                 export from this timeline, if several have that state
-  --encryption-config FILE     the keys of an encrypted archive; the exported file is not encrypted
-  --listen-dashboard-urls URL  also show the progress at this loopback http:// URL
-
-Exit code: 0 on success; 1 on failure, or if an object is damaged or the latest state lacks one; 2 for a
-wrong command.
-";
+pub const HELP: &str = include_str!("../../help/backup.txt");
 
 /// A subcommand of `meridian backup`.
 #[derive(Clone, Debug, PartialEq, Eq)]

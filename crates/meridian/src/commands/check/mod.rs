@@ -28,21 +28,7 @@ pub const UNREADABLE: u8 = 2;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The text of `meridian check --help`.
-pub const HELP: &str = "Usage:
-
-  meridian check DATA-DIR [--encryption-config FILE]
-
-Verifies the checkpoints, the journal and the resulting state of a stopped server, and writes nothing.
-Reports each damage with its file, offset, consequence and remedy.
-
-It locks the directory and needs as much memory as the server. It cannot check a member whose journal
-is shared.
-
-Exit code:
-  0  no damage (a write torn by a crash and unknown files do not count)
-  1  damage, even if no data is lost
-  2  the directory is unreadable, in use, of a newer version or without a journal, or a key is missing
-";
+pub const HELP: &str = include_str!("../../help/check.txt");
 
 /// The arguments of `meridian check`.
 #[derive(Clone, Debug, PartialEq, Eq)]

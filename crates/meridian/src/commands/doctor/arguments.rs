@@ -9,36 +9,7 @@ use text::Cause;
 use crate::commands::remote::{self, Given, Remote};
 
 /// The text of `meridian doctor --help`.
-pub const HELP: &str = "Usage:
-
-  meridian doctor [flags]
-  meridian doctor [-w json] --local SERVER_FLAGS
-
-Examines members, their database, certificates, clocks, disks and clients, and prints each problem with its
-urgency and a remedy. Changes nothing. With authentication enabled it needs the root role.
-
-Flags:
-  --endpoints URL,...         the members to examine (default 127.0.0.1:2379)
-  --cluster                   also examine the other members, at their advertised client URLs
-  --cacert FILE               the CAs of the servers (default: the system's)
-  --cert FILE                 the client certificate
-  --key FILE                  its private key
-  --insecure-skip-tls-verify  accept any server certificate
-  --insecure-transport        false selects TLS for an endpoint without a scheme, as the four flags above do
-  --user NAME[:PASSWORD]      the user to authenticate as
-  --password PASSWORD         the user's password
-  --auth-jwt-token TOKEN      a token to use instead
-  --dial-timeout DURATION     the time limit to connect (default 2s)
-  --command-timeout DURATION  the time limit for each member's response (default 30s)
-  -w, --write-out FORMAT      simple or json
-  --local                     contact no member: examine the database and files that the following server
-                              flags and the server's environment variables name
-
-As in etcdctl, each flag but --local is also an environment variable: --password is ETCDCTL_PASSWORD.
-
-Exit code: 0 for no findings or only notices, 1 for a warning, 2 for a critical finding, 3 for wrong usage or
-if no member allowed the examination.
-";
+pub const HELP: &str = include_str!("../../help/doctor.txt");
 
 const FLAGS: remote::Flags = remote::Flags { switches: &["cluster"], values: &["write-out"] };
 

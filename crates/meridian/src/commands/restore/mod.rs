@@ -4,7 +4,6 @@
 mod archived;
 mod arguments;
 mod checksum;
-mod help;
 mod jump;
 mod local;
 mod output;
@@ -21,10 +20,12 @@ use server::keys;
 use tokio::runtime::Runtime;
 
 pub use self::arguments::{ArchiveSource, Jump, Options, Refused, Source};
-pub use self::help::help;
 use self::local::LocalSource;
 use self::output::{Contents, Output};
 use super::progress::Lines;
+
+/// The text of `meridian restore --help`.
+pub const HELP: &str = include_str!("../../help/restore.txt");
 
 /// The first bytes of a checkpoint file.
 const CHECKPOINT: &[u8] = b"MRDNCKP";

@@ -8,37 +8,7 @@ use crate::commands::remote::{Flags, Given, Remote};
 use crate::commands::selection;
 
 /// The text of `meridian rollback --help`.
-pub const HELP: &str = "Usage:
-
-  meridian rollback --to TIME [flags]
-  meridian rollback --revision N [flags]
-
-Takes a running store back to an earlier state from its --archive. It first shows which keys would change, and
-asks. Keys and leases go back; users, roles and members stay. The revision jumps forward and everything before
-is compacted, so that clients list again. A second rollback undoes the first.
-
-Flags:
-  --to TIME                   the state that was current then, as in 2026-03-01T14:30:00Z
-  --revision N                the state at this revision
-  --timeline N                the archive's timeline, if several have that state
-  --yes                       do not ask; required if standard input is not a terminal
-  --dry-run                   only show what would change
-  --endpoints URL,...         the members; the first that answers does the work (default 127.0.0.1:2379)
-  --cacert FILE               the CAs of the servers (default: the system's)
-  --cert FILE                 the client certificate
-  --key FILE                  its private key
-  --insecure-skip-tls-verify  accept any server certificate
-  --insecure-transport        false selects TLS for an endpoint without a scheme, as the four flags above do
-  --user NAME[:PASSWORD]      the user to authenticate as, who needs the root role
-  --password PASSWORD         the user's password
-  --auth-jwt-token TOKEN      a token to use instead
-  --dial-timeout DURATION     the time limit to connect (default 2s)
-  --command-timeout DURATION  the time limit for a member to begin, and to serve again afterwards (default 30s)
-
-As in etcdctl, the flags from --endpoints on are also environment variables: --password is ETCDCTL_PASSWORD.
-
-Exit code: 0 if the store was rolled back, or after --dry-run; 1 if not, or if that is not known; 2 for wrong usage.
-";
+pub const HELP: &str = include_str!("../../help/rollback.txt");
 
 const FLAGS: Flags =
     Flags { switches: &["yes", "dry-run"], values: &["to", "revision", "timeline"] };
