@@ -15,7 +15,9 @@ fn main() -> ExitCode {
         Ok(args) => args,
         Err(error) => {
             print_line(&format!(
-                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] [--full-disk] [--memory-cap] [--timelines]"
+                "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
+                 [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] \
+                 [--full-disk] [--memory-cap] [--timelines]"
             ));
             return ExitCode::FAILURE;
         }
@@ -115,7 +117,8 @@ fn run_one(args: &Args, seed: u64) -> ExitCode {
         }
     }
     print_line(&format!(
-        "seed {seed}: digest {:016x} of {} events, {:?} simulated in {took:.1?}, {} calls, {} answered, {} events watched",
+        "seed {seed}: digest {:016x} of {} events, {:?} simulated in {took:.1?}, {} calls, {} \
+         answered, {} events watched",
         report.digest.0,
         report.digest.1,
         report.simulated,
@@ -189,7 +192,8 @@ fn run_many(args: &Args) -> ExitCode {
     let hours = totals.simulated.as_secs_f64() / 3600.0;
     let faults: u64 = totals.counts.kinds().iter().map(|(_, count)| count).sum();
     print_line(&format!(
-        "{} seeds, {hours:.2} simulated hours in {:.0?}, {faults} faults, {} calls ({} answered), {} events watched, digest {:016x}, {} seeds failed",
+        "{} seeds, {hours:.2} simulated hours in {:.0?}, {faults} faults, {} calls ({} answered), \
+         {} events watched, digest {:016x}, {} seeds failed",
         totals.seeds,
         began.elapsed(),
         totals.calls,

@@ -89,7 +89,8 @@ fn measure(
     let ordered = cpu_per_value(|| (0..VALUES).try_for_each(find))?;
     let written = (written_bytes()? - before) / (VALUES as f64 * VALUE.len() as f64);
     println!(
-        "{name}: write {writing:.1} µs, random read {random:.1} µs, read in order {ordered:.1} µs, written {written:.2} ×"
+        "{name}: write {writing:.1} µs, random read {random:.1} µs, read in order {ordered:.1} µs, \
+         written {written:.2} ×"
     );
     Ok(())
 }

@@ -72,14 +72,17 @@ impl ArchiveSettings {
     ) -> Result<Option<Self>, String> {
         let retention = parse_retention(retention).ok_or_else(|| {
             format!(
-                "--archive-retention={retention} is invalid: give an age such as 7d or 36h, a number such as \
-                 10checkpoints, or forever"
+                "--archive-retention={retention} is invalid: give an age such as 7d or 36h, a \
+                 number such as 10checkpoints, or forever"
             )
         })?;
         let proof_interval = match proof_interval {
             "0" | "0s" => None,
             text => Some(parse_period(text).ok_or_else(|| {
-                format!("--archive-proof-interval={text} is invalid: give a period such as 1d or 6h, or 0 for no proofs")
+                format!(
+                    "--archive-proof-interval={text} is invalid: give a period such as 1d or 6h, \
+                     or 0 for no proofs"
+                )
             })?),
         };
 

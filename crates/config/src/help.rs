@@ -32,7 +32,8 @@ pub(crate) fn help(program: &str) -> String {
          {program} probe http://HOST:PORT/readyz\n    \
          Fetch a health endpoint; exit with 0 on status 200.\n\n  \
          {program} restore URL|SNAPSHOT|DIRECTORY --data-dir DIR\n    \
-         Create a data directory from an archive, snapshot or data directory; see {program} restore --help.\n\n  \
+         Create a data directory from an archive, snapshot or data directory; \
+         see {program} restore --help.\n\n  \
          {program} backup list|verify|export URL\n    \
          Inspect an archive, or export an etcd snapshot from it.\n\n  \
          {program} check DIRECTORY\n    \
@@ -44,11 +45,13 @@ pub(crate) fn help(program: &str) -> String {
          {program} repair [--keep=database|member] FLAGS\n    \
          Recover after the journal's database has lost entries; see {program} repair --help.\n\n  \
          {program} doctor [--endpoints URL,...]\n    \
-         Find problems in a cluster, its database and its clients; see {program} doctor --help.\n\n  \
+         Find problems in a cluster, its database and its clients; \
+         see {program} doctor --help.\n\n  \
          {program} status [http://HOST:PORT]\n    \
          Summarize a running server, with request charges if its backend has any.\n\n  \
          {program} cosmos init cosmos://ACCOUNT/DATABASE/CONTAINER\n    \
-         Create the database and container for a journal in Azure Cosmos DB; see {program} cosmos --help.\n\n  \
+         Create the database and container for a journal in Azure Cosmos DB; \
+         see {program} cosmos --help.\n\n  \
          {program} -h | --help\n    Show this text.\n\n  \
          {program} --{} FILE\n    \
          Read all settings from a YAML or JSON file; other flags of etcd and its environment\n    \

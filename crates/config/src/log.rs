@@ -166,8 +166,8 @@ fn output(name: &str) -> Result<LogOutput, String> {
             })?,
         Some((scheme, rest)) if rest.starts_with("//") => {
             return Err(format!(
-                "--log-outputs: no sink found for scheme {scheme:?}: use a path, file:///PATH, stderr, \
-                 stdout or systemd/journal"
+                "--log-outputs: no sink found for scheme {scheme:?}: use a path, file:///PATH, \
+                 stderr, stdout or systemd/journal"
             ));
         }
         _ if name.starts_with('/') => name.into(),

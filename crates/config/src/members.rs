@@ -215,8 +215,8 @@ fn shared_journal_members(
     let members = parse(text)?;
     let Some(own) = members.get(name) else {
         return Err(format!(
-            "couldn't find local name {name:?} in the initial cluster configuration: --name and one of \
-             the names in --initial-cluster={text} must be the same"
+            "couldn't find local name {name:?} in the initial cluster configuration: --name and \
+             one of the names in --initial-cluster={text} must be the same"
         ));
     };
     // As in etcd, a joining member's URLs are not compared: MemberAdd has announced them.
@@ -235,7 +235,8 @@ fn shared_journal_members(
         }
         if !surplus.is_empty() {
             return Err(format!(
-                "--initial-advertise-peer-urls has {surplus} but missing from --initial-cluster={name}={}",
+                "--initial-advertise-peer-urls has {surplus} but missing from \
+                 --initial-cluster={name}={}",
                 join(own)
             ));
         }

@@ -20,7 +20,8 @@ pub(super) fn resolve(flags: &Flags) -> Result<Values, String> {
     let text = flags.text("memory-limit");
     let invalid = || {
         format!(
-            "--memory-limit {text:?} is not a size: write bytes, or a form such as 512MiB, 4Gi or 4GB"
+            "--memory-limit {text:?} is not a size: write bytes, or a form such as 512MiB, 4Gi or \
+             4GB"
         )
     };
     let limit = if text.is_empty() { 0 } else { bytes(&text).ok_or_else(invalid)? };
@@ -29,9 +30,14 @@ pub(super) fn resolve(flags: &Flags) -> Result<Values, String> {
     match limit {
         0 if in_memory => Ok(Values::InMemory),
         0 => Ok(Values::OnDisk { memory_limit: None }),
-        _ if in_memory => Err("--memory-limit needs values on disk: remove it, or --values-in-memory and --hold-level".to_owned()),
+        _ if in_memory => {
+            Err("--memory-limit needs values on disk: remove it, or --values-in-memory and \
+             --hold-level"
+                .to_owned())
+        }
         1..ValueOptions::MIN_MEMORY_LIMIT => Err(format!(
-            "--memory-limit {text} is too small: give at least {}MiB, and about 110 bytes more for each key",
+            "--memory-limit {text} is too small: give at least {}MiB, and about 110 bytes more for \
+             each key",
             ValueOptions::MIN_MEMORY_LIMIT >> 20
         )),
         _ => Ok(Values::OnDisk { memory_limit: Some(limit) }),

@@ -26,8 +26,8 @@ pub(crate) fn resolve(
         let secure = listen_urls.iter().find(|url| url.scheme().is_secure());
         return secure.map_or(Ok(None), |url| {
             Err(format!(
-                "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url {url} \
-                 with HTTPS scheme"
+                "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url \
+                 {url} with HTTPS scheme"
             ))
         });
     }
@@ -80,8 +80,8 @@ fn warn_if_plaintext(
         }
         if flags.switch("peer-client-cert-auth") {
             warn(
-                "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth \
-                 for this URL",
+                "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert \
+                 auth for this URL",
             );
         }
     }
@@ -92,7 +92,8 @@ fn warn_if_unauthenticated(tls: &Tls, listen_urls: &[Url], notices: &mut Vec<Not
     if listen_urls.iter().any(|url| url.scheme().is_secure()) && !tls.demands_certificate() {
         notices.push(Notice::warning(
             "peer-client-cert-auth",
-            "without it or --peer-trusted-ca-file, any client of the peer port is trusted as a member",
+            "without it or --peer-trusted-ca-file, any client of the peer port is trusted as a \
+             member",
         ));
     }
 }

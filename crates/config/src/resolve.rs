@@ -33,8 +33,8 @@ const MIN_DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 /// The default of grpc-go, which applies where etcd sets none.
 const UNSET_MIN_TIME: Duration = Duration::from_secs(300);
 
-const NO_FSYNC: &str = "fsync is disabled: a power loss or system crash loses acknowledged writes and may corrupt the \
- data directory; use this only for tests";
+const NO_FSYNC: &str = "fsync is disabled: a power loss or system crash loses acknowledged writes \
+                        and may corrupt the data directory; use this only for tests";
 
 /// The listeners that clients reach, and their TLS settings.
 struct Listeners {

@@ -197,7 +197,10 @@ fn key_encoding_matches_etcd() {
 fn member_and_lease_encoding_matches_etcd() {
     let (name, json) = member().encode();
     assert_eq!(name, b"e5ebc391147576c4");
-    let expected = r#"{"id":16567550682093418180,"peerURLs":["http://127.0.0.1:33480"],"name":"def\u003cault","clientURLs":["http://127.0.0.1:33479"]}"#;
+    let expected = concat!(
+        r#"{"id":16567550682093418180,"peerURLs":["http://127.0.0.1:33480"],"#,
+        r#""name":"def\u003cault","clientURLs":["http://127.0.0.1:33479"]}"#
+    );
     assert_eq!(String::from_utf8(json).as_deref(), Ok(expected));
     let (name, value) = lease::encode(LeaseId(0x76c4_a207_73a8_4306), 100);
     assert_eq!(name, *b"\x76\xc4\xa2\x07\x73\xa8\x43\x06");

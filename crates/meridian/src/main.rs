@@ -225,8 +225,9 @@ async fn run_until_stopped(
     let mut keys = None;
     loop {
         let notified = shutdown.clone();
+        let on_recovery = move || notified.begin_recovery();
         let member = tokio::select! {
-            member = start_with_keys(config, &mut keys, move || notified.begin_recovery()) => member?,
+            member = start_with_keys(config, &mut keys, on_recovery) => member?,
             // The start can wait a long time for the database.
             signal = shutdown.requested() => return Ok(signal),
         };

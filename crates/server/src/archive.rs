@@ -64,8 +64,8 @@ impl OwnFolder {
             return error;
         }
         JournalError::Unavailable(format!(
-            "{} does not exist: mount the backup volume or, if an empty one has replaced it, run `mkdir -p {}` as \
-             the server's user",
+            "{} does not exist: mount the backup volume or, if an empty one has replaced it, run \
+             `mkdir -p {}` as the server's user",
             self.path.display(),
             self.to_create
         ))

@@ -33,8 +33,9 @@ pub(super) fn files() -> Vec<Vec<u8>> {
         "name: one\ndata-dir: d\nquota-backend-bytes: 1073741824\nauto-compaction-mode: periodic\n\
          auto-compaction-retention: '1h'\nlisten-client-urls: http://127.0.0.1:2379,unix://s:1\n\
          advertise-client-urls: http://127.0.0.1:2379\nsnapshot-count: 10000\n",
-        "{\"name\": \"one\", \"heartbeat-interval\": 100, \"client-transport-security\": {\"cert-file\": \
-         \"c\", \"key-file\": \"k\", \"client-cert-auth\": true}, \"log-outputs\": [\"stderr\"]}",
+        "{\"name\": \"one\", \"heartbeat-interval\": 100, \"client-transport-security\": \
+         {\"cert-file\": \"c\", \"key-file\": \"k\", \"client-cert-auth\": true}, \"log-outputs\": \
+         [\"stderr\"]}",
         "a: &a [1, 2]\nb: *a\nc: !!str x\nname: |\n  one\n  two\n",
         "initial-cluster: one=http://127.0.0.1:2380\ninitial-advertise-peer-urls: \
          http://127.0.0.1:2380\nname: one\ncors: '*'\nhost-whitelist: a,b\nfeature-gates: X=true\n",
@@ -51,8 +52,10 @@ pub(super) fn lines() -> Vec<Vec<u8>> {
         "check\n--data-dir=x",
         "--journal=postgres://u@h/db\n--initial-cluster-token=t\n--name=a\n\
          --initial-cluster=a=http://h:2380",
-        "--auth-token=jwt,pub-key=a,priv-key=b,sign-method=RS256,ttl=5m\n--cipher-suites=A,B\n--bcrypt-cost=4",
-        "--grpc-keepalive-min-time=1h5m\n--log-rotation-config-json={\"maxsize\": 1}\n--log-level=debug",
+        "--auth-token=jwt,pub-key=a,priv-key=b,sign-method=RS256,ttl=5m\n--cipher-suites=A,B\n\
+         --bcrypt-cost=4",
+        "--grpc-keepalive-min-time=1h5m\n--log-rotation-config-json={\"maxsize\": 1}\n\
+         --log-level=debug",
         "--version",
     ]
     .map(|text| text.as_bytes().to_vec())

@@ -24,7 +24,8 @@ pub(super) fn check(history: &History, truth: &GroundTruth, findings: &mut Findi
         let first = *digests.entry(at.position).or_insert(*at);
         if first.digest != at.digest {
             let text = format!(
-                "at position {} member {} has the digest {:016x} (at {}), member {} {:016x} (at {})",
+                "at position {} member {} has the digest {:016x} (at {}), member {} {:016x} (at \
+                 {})",
                 at.position, at.member, at.digest, at.time, first.member, first.digest, first.time
             );
             findings.add(invariant::DIGESTS, text);

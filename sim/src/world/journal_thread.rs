@@ -171,8 +171,12 @@ fn work(mut driver: ManualDriver, receiver: Receiver<Command>, sender: SyncSende
         let command = LOCKSTEP
             .with_borrow(|lockstep| lockstep.as_ref().and_then(|it| it.commands.recv().ok()));
         let Some(command) = command else { return };
-        let (Command::Step(now) | Command::Mark(now) | Command::Resume(now) | Command::Finish(now)) =
-            command;
+        let now = match command {
+            Command::Step(now)
+            | Command::Mark(now)
+            | Command::Resume(now)
+            | Command::Finish(now) => now,
+        };
         entropy::set_time(now, 0);
         let done = catch_unwind(AssertUnwindSafe(|| execute(&mut driver, &command)));
         let (over, response) = match done {

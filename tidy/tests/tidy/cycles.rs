@@ -232,8 +232,8 @@ fn expand(tree: &str, prefix: &[String], add: &mut impl FnMut(Vec<String>, Strin
 
 #[test]
 fn paths_are_found_in_every_form() {
-    let text = "use a::{b, c::{self, d as e}};\n// use super::not;\nlet x = super::f::g(crate::H);\n\
-                #[cfg(test)]\nmod tests { use crate::not; }";
+    let text = "use a::{b, c::{self, d as e}};\n// use super::not;\nlet x = \
+                super::f::g(crate::H);\n#[cfg(test)]\nmod tests { use crate::not; }";
     let found: Vec<_> = imports(text, "").iter().map(|import| import.path.join("::")).collect();
     assert_eq!(found, ["a::b", "a::c", "a::c::d", "super::f::g", "crate::H"]);
 }

@@ -76,7 +76,8 @@ fn file_keys() -> String {
         writeln!(text, "* `{section}`: {}", keys.join(", ")).unwrap();
     }
     text + &format!(
-        "\n`allowed-cn` restricts common names; `discovery-config` keys without a flag have no effect. There is no key for {}.\n",
+        "\n`allowed-cn` restricts common names; `discovery-config` keys without a flag have no \
+         effect. There is no key for {}.\n",
         without_key.join(", ")
     )
 }

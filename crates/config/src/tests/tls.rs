@@ -42,7 +42,8 @@ fn parses_all_tls_flags() {
         "--client-cert-allowed-hostname=a.b,10.0.0.1",
         "--client-cert-file=/gc",
         "--client-key-file=/gk",
-        "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
+        "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1\
+         305",
         "--tls-max-version=TLS1.2",
     ]);
     let expected = Tls {
@@ -111,7 +112,8 @@ fn invalid_tls_flags_give_the_etcd_errors() {
         ),
         (
             &["--cert-file=/c", "--key-file=/k", "--client-key-file=/x"],
-            "ClientKeyFile and ClientCertFile must both be present or both absent: key: /x, cert: ]",
+            "ClientKeyFile and ClientCertFile must both be present or both absent: key: /x, cert: \
+             ]",
         ),
         (&["--cipher-suites=TLS_X"], "unexpected TLS cipher suite \"TLS_X\""),
         (&["--cipher-suites="], "unexpected TLS cipher suite \"\""),

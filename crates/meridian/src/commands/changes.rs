@@ -36,9 +36,11 @@ fn row(Changes { added, changed, removed }: Changes, name: &str) -> String {
 }
 
 /// The warning for a timeline whose first revision is not from the clock.
-pub(super) const WRONG_CLOCK: &str = "warning: the clock is behind the store's revisions or centuries ahead, so the new ones may not be \
-    above those of a history that left no trace. Set the clocks right; if another copy of this store has served \
-    clients, restart the API servers";
+pub(super) const WRONG_CLOCK: &str = "warning: the clock is behind the store's revisions or \
+                                      centuries ahead, so the new ones may not be above those of a \
+                                      history that left no trace. Set the clocks right; if another \
+                                      copy of this store has served clients, restart the API \
+                                      servers";
 
 #[cfg(test)]
 mod tests {

@@ -67,12 +67,14 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
     let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
     drop(writeln!(std::io::stderr(), "reading the database and the data directory"));
     runtime.block_on(async {
-        let (repair, _lock) = start::repair(&options.config).await.map_err(|why| why.to_string())?;
+        let (repair, _lock) =
+            start::repair(&options.config).await.map_err(|why| why.to_string())?;
         let mut say = |text: String| drop(writeln!(out, "{text}"));
         say(describe(repair.comparison()));
 
         let Some(keep) = options.keep else { return Ok(()) };
-        let Repaired { begun, difference } = repair.keep(keep).await.map_err(|why| why.to_string())?;
+        let Repaired { begun, difference } =
+            repair.keep(keep).await.map_err(|why| why.to_string())?;
         if keep == Keep::Member {
             let last = begun.before.revision();
             let table = changes::table(&difference);
@@ -82,7 +84,8 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
             say(changes::WRONG_CLOCK.to_owned());
         }
         say(format!(
-            "repaired: all members begin at slot {} with revision {}, and everything before it compacted",
+            "repaired: all members begin at slot {} with revision {}, and everything before it \
+             compacted",
             begun.slot, begun.revision
         ));
         Ok(())

@@ -89,7 +89,8 @@ async fn run(arguments: &Arguments, out: &mut dyn io::Write) -> Result<u8, Store
     if std::fs::read_to_string(dir.join(start::IDENTITY)).is_ok_and(|text| start::is_shared(&text))
     {
         return Err(StoreError(format!(
-            "{} belongs to a member with a shared journal, which fetches good copies when it starts",
+            "{} belongs to a member with a shared journal, which fetches good copies when it \
+             starts",
             dir.display()
         )));
     }

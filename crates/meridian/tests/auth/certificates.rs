@@ -123,7 +123,8 @@ async fn through_the_gateway(fixture: &AuthServer, common_name: Option<&str>) ->
     });
     let body = r#"{"key":"YQ==","value":"dg=="}"#;
     let request = format!(
-        "POST /v3/kv/put HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+        "POST /v3/kv/put HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n\r\n\
+         {body}",
         body.len()
     );
     client.write_all(request.as_bytes()).await.unwrap();

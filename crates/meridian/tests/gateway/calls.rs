@@ -23,7 +23,10 @@ async fn unary_calls() {
     }
     for path in ["/v3/kv/range", "/v3beta/kv/range", "/v3/kv/%72ange"] {
         let range = post(&server, path, KEY).await;
-        let kvs = r#""kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}],"count":"1"}"#;
+        let kvs = concat!(
+            r#""kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","#,
+            r#""version":"1","value":"YmFy"}],"count":"1"}"#
+        );
         assert!(range.body.ends_with(kvs), "{path}: {}", range.body);
     }
 }

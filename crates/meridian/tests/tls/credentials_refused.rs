@@ -103,7 +103,8 @@ async fn only_allowed_names_are_accepted() {
     for hosts in [&["x", "api.example.com"][..], &["*.example.com"], &["10.0.0.7"]] {
         assert_eq!(rejection(&credentials, Leaf::named("c").hosts(hosts)).await, None, "{hosts:?}");
     }
-    let part = "(CN=api.example.com) is refused: it is valid for a.b, 10.0.0.8, and for nothing in --client-";
+    let part = "(CN=api.example.com) is refused: it is valid for a.b, 10.0.0.8, and for nothing in \
+         --client-";
     let leaf = Leaf::named("api.example.com").hosts(&["a.b", "10.0.0.8"]);
     assert_reason(rejection(&credentials, leaf).await, part);
     assert_reason(rejection(&credentials, Leaf::named("c")).await, "is valid for no names");

@@ -65,7 +65,8 @@ fn settings_come_from_the_url_then_the_environment_then_files() {
         az://c AZURE_STORAGE_CONNECTION_STRING=AccountName=a;AccountKey=QQ==;EndpointSuffix=test \
             -> endpoint=https://a.blob.test
         az://c \
-            AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=https://a.test/;SharedAccessSignature=sig=x \
+            AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=https://a.test/;\
+                SharedAccessSignature=sig=x \
             -> account_name=a
         az://c AZURE_STORAGE_CONNECTION_STRING=UseDevelopmentStorage=true \
             -> endpoint=http://127.0.0.1:10000/devstoreaccount1

@@ -70,9 +70,9 @@ impl fmt::Display for MemberError {
             ),
             Self::Rejected => f.write_str("the commit loop ended: the journal rejects appends"),
             Self::Displaced => f.write_str(
-                "a newer process has started as this member, and a member has only one. Do not start \
-                 this one again as it is: that would end the other. If both are meant to run, give \
-                 this one its own --name and peer URL, and an empty --data-dir",
+                "a newer process has started as this member, and a member has only one. Do not \
+                 start this one again as it is: that would end the other. If both are meant to \
+                 run, give this one its own --name and peer URL, and an empty --data-dir",
             ),
             Self::Failed(failure) => failure.fmt(f),
         }

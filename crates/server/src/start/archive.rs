@@ -129,7 +129,9 @@ impl BoundArchive {
         let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_else(late);
 
         found.unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot tell whether the store is behind its archive; starting with its own revision, and checking when the archive is back");
+            tracing::warn!(%error,
+                "cannot tell whether the store is behind its archive; starting with its own \
+                 revision, and checking when the archive is back");
             self.has_lookup_failed.store(true, Ordering::Relaxed);
             None
         })

@@ -14,8 +14,8 @@ pub const IDENTITY: &str = "identity";
 /// etcd keeps its data in a folder of this name, and refuses a directory in which it is a file.
 /// Without the file it would serve an empty store.
 const ETCD_GUARD: &str = "member";
-const ETCD_GUARD_TEXT: &str = "This is a data directory of Meridian. This file keeps etcd from starting here with an \
-                               empty store.\n";
+const ETCD_GUARD_TEXT: &str = "This is a data directory of Meridian. This file keeps etcd from \
+                               starting here with an empty store.\n";
 /// The lock file used with a shared journal. A file journal has its own lock.
 const LOCK: &str = "lock";
 /// Prefix of the checksum line. Older releases neither write nor read it.
@@ -90,7 +90,11 @@ fn keep_etcd_out(dir: &Path) {
 
     let written = fs::write(&guard, ETCD_GUARD_TEXT).and_then(|()| File::open(dir)?.sync_all());
     if let Err(error) = written {
-        tracing::warn!(%error, file = %guard.display(), "cannot write the file that keeps etcd out");
+        tracing::warn!(
+            %error,
+            file = %guard.display(),
+            "cannot write the file that keeps etcd out"
+        );
     }
 }
 
@@ -122,8 +126,8 @@ pub(super) fn open_shared(config: &Config) -> Result<SharedDirectory, StartError
     };
     if let Some(ids) = ids.filter(|ids| ids.cluster_id != config.identity.cluster_id) {
         return Err(StartError(format!(
-            "{} belongs to cluster {:x}, and --initial-cluster-token {:?} means cluster {:x}: use the \
-             token it was created with, or another --data-dir",
+            "{} belongs to cluster {:x}, and --initial-cluster-token {:?} means cluster {:x}: use \
+             the token it was created with, or another --data-dir",
             dir.display(),
             ids.cluster_id,
             config.initial_cluster_token,

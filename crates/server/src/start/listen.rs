@@ -204,7 +204,8 @@ fn bind(config: &Config, listen: &Listen) -> Result<Socket, StartError> {
     };
     bound.map_err(|error| {
         StartError(format!(
-            "cannot listen on {}: {error}; stop the process that uses it, or choose another address",
+            "cannot listen on {}: {error}; stop the process that uses it, or choose another \
+             address",
             listen.url.as_str()
         ))
     })

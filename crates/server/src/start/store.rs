@@ -135,7 +135,10 @@ impl ConfirmedStore {
                     Ok(id) => id,
                     Err(error) => {
                         // A member must also start when the database is full.
-                        tracing::warn!(%error, "cannot store the store's identity; the next start tries again");
+                        tracing::warn!(
+                            %error,
+                            "cannot store the store's identity; the next start tries again"
+                        );
                         return Ok(());
                     }
                 }
@@ -180,9 +183,9 @@ fn check_same(
     match (remembered, contents) {
         (Some(Remembered { store, .. }), JournalContents::Store(found)) if *store != found => {
             Err(StartError(format!(
-                "{} belongs to store {store}, and --journal holds store {found}: name the journal that the \
-                 directory was used with, or, if the store was replaced on purpose, as by `meridian restore`, start \
-                 with an empty --data-dir",
+                "{} belongs to store {store}, and --journal holds store {found}: name the journal \
+                 that the directory was used with, or, if the store was replaced on purpose, as by \
+                 `meridian restore`, start with an empty --data-dir",
                 config.data_dir.display()
             )))
         }
@@ -192,8 +195,9 @@ fn check_same(
 
 fn emptied(config: &Config) -> String {
     format!(
-        "{} belongs to a member of a store, and the journal is empty. Check --journal first; a new store needs an \
-         empty --data-dir. If --journal is right, its database has lost entries, all of them",
+        "{} belongs to a member of a store, and the journal is empty. Check --journal first; a new \
+         store needs an empty --data-dir. If --journal is right, its database has lost entries, \
+         all of them",
         config.data_dir.display()
     )
 }
@@ -201,9 +205,9 @@ fn emptied(config: &Config) -> String {
 /// The error for `--initial-cluster-state existing` on an empty journal.
 pub(super) fn nothing_to_join(config: &Config) -> StartError {
     StartError(format!(
-        "--initial-cluster-state existing, but --journal holds no cluster with the token {:?}: give the \
-         --initial-cluster-token and --journal of the other members (`etcdctl member add` prints neither), or create \
-         a new cluster with --initial-cluster-state new",
+        "--initial-cluster-state existing, but --journal holds no cluster with the token {:?}: \
+         give the --initial-cluster-token and --journal of the other members (`etcdctl member add` \
+         prints neither), or create a new cluster with --initial-cluster-state new",
         config.initial_cluster_token
     ))
 }

@@ -50,7 +50,8 @@ fn pick<'a>(
 }
 
 fn has_keys(call: &Call) -> bool {
-    matches!(&call.outcome, Some(Outcome::Done { reply: Reply::Range { kvs, .. }, .. }) if !kvs.is_empty())
+    let Some(Outcome::Done { reply, .. }) = &call.outcome else { return false };
+    matches!(reply, Reply::Range { kvs, .. } if !kvs.is_empty())
 }
 
 fn wrote(call: &Call) -> bool {

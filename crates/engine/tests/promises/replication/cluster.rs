@@ -98,8 +98,9 @@ impl Peers for PeerClient {
                 let until_cut = async {
                     while !network.is_cut(me, member) && changed.changed().await.is_ok() {}
                 };
+                let cluster = engine.cluster();
                 tokio::select! {
-                    _ = engine.cluster().serve_follower(hello, HEARTBEAT, from_follower, to_follower) => {}
+                    _ = cluster.serve_follower(hello, HEARTBEAT, from_follower, to_follower) => {}
                     () = until_cut => {}
                 }
             });

@@ -79,11 +79,11 @@ fn verdict(report: &Report) -> Result<String, Error> {
         problems += &format!("\n  {problem}");
     }
     if !report.damaged.is_empty() {
-        problems += "\nMove damaged objects out of the archive: the leader then writes a new checkpoint if the \
-                     latest state depends on them.";
+        problems += "\nMove damaged objects out of the archive: the leader then writes a new \
+                     checkpoint if the latest state depends on them.";
     } else if report.lacking.is_some() {
-        problems += "\nThe latest state cannot be restored. A running leader writes a new checkpoint within five \
-                     minutes, and one that starts does so at once.";
+        problems += "\nThe latest state cannot be restored. A running leader writes a new \
+                     checkpoint within five minutes, and one that starts does so at once.";
     }
 
     let holes: String = report.holes.iter().map(|hole| format!("\nwarning: {hole}")).collect();
@@ -95,7 +95,8 @@ fn verdict(report: &Report) -> Result<String, Error> {
     let outcome = if holes.is_empty() {
         "no damage"
     } else {
-        "the latest state can be restored, and the missing part of the past expires with the retention"
+        "the latest state can be restored, and the missing part of the past expires with the \
+         retention"
     };
     let bytes = report.catalog.bytes();
     Ok(format!("{}{holes}\nverified {bytes} bytes: {outcome}", timelines.join("\n")))

@@ -73,7 +73,8 @@ fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
     };
     writeln!(
         out,
-        "replayed: from slot {} to {}; revision {} ({compacted}), {} keys, {} leases, epoch {}, HashKV {}",
+        "replayed: from slot {} to {}; revision {} ({compacted}), {} keys, {} leases, epoch {}, \
+         HashKV {}",
         reached.from,
         reached.slot,
         reached.revision,

@@ -226,7 +226,8 @@ impl RawArguments {
     fn check_replace(&self, journal: Option<&Config>) -> Result<(), String> {
         let why = match self.replace {
             true if journal.is_none() => {
-                "--replace needs a shared --journal; a running single server has `meridian rollback`"
+                "--replace needs a shared --journal; a running single server has `meridian \
+                 rollback`"
             }
             true if self.bump.is_some() => "--replace chooses the revision: remove --bump-revision",
             false if self.archive.is_some() => "--archive needs --replace; the source comes first",

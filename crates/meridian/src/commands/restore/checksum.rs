@@ -45,13 +45,13 @@ impl Checksum {
             return Err(StoreError(if bytes % SECTOR == 0 {
                 format!(
                     "{path} has no checksum behind it. If it is a copy of member/snap/db, say \
-                     --skip-hash-check; if `etcdctl snapshot save` has made it, its end is missing: get \
-                     another copy"
+                     --skip-hash-check; if `etcdctl snapshot save` has made it, its end is \
+                     missing: get another copy"
                 )
             } else {
                 format!(
-                    "{path} was changed or cut off: it has {bytes} bytes, and a snapshot has a multiple of \
-                     {SECTOR} and {LENGTH} more for its checksum. Get another copy"
+                    "{path} was changed or cut off: it has {bytes} bytes, and a snapshot has a \
+                     multiple of {SECTOR} and {LENGTH} more for its checksum. Get another copy"
                 )
             }));
         }

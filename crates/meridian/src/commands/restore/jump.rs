@@ -44,11 +44,13 @@ pub(super) fn carry_out(
         };
         let danger = if after < highest {
             format!(
-                "the archive has revisions up to {highest}, so those after {after} will be given out twice"
+                "the archive has revisions up to {highest}, so those after {after} will be given \
+                 out twice"
             )
         } else {
             format!(
-                "if clients have seen a revision above {after}, as after an earlier restore, it will be given out twice"
+                "if clients have seen a revision above {after}, as after an earlier restore, it \
+                 will be given out twice"
             )
         };
         lines.say(&format!("warning: {danger}; {RISK}. {safe}"));
@@ -63,8 +65,9 @@ pub(super) fn carry_out(
 /// Says what it risks that a snapshot or directory keeps its revision.
 pub(super) fn warn_of_kept(revision: Revision, lines: &mut Lines<'_>) {
     lines.say(&format!(
-        "warning: the revision stays {revision}. If the store was written to after this copy was made, later \
-         revisions will be given out twice; {RISK}. In that case, restore with --new-timeline"
+        "warning: the revision stays {revision}. If the store was written to after this copy was \
+         made, later revisions will be given out twice; {RISK}. In that case, restore with \
+         --new-timeline"
     ));
 }
 
@@ -72,8 +75,9 @@ fn first_revision(highest: Revision, lines: &mut Lines<'_>) -> Revision {
     let first = state::first_revision(SystemClock::new().wall(), highest);
     if first.is_clock_wrong {
         lines.say(&format!(
-            "warning: revision {highest} does not fit this machine's clock, so the new revision may not be above those \
-             of an earlier restore that left no trace. If the clock is wrong, set it and restore again"
+            "warning: revision {highest} does not fit this machine's clock, so the new revision \
+             may not be above those of an earlier restore that left no trace. If the clock is \
+             wrong, set it and restore again"
         ));
     }
     first.revision

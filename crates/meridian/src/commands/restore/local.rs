@@ -76,8 +76,8 @@ impl LocalSource<'_> {
             return Ok((Loaded { state, notes: Vec::new() }, identity));
         }
         Err(StoreError(format!(
-            "{} holds neither an etcd's data (member/snap/db) nor Meridian's (*.journal); name an archive as \
-             file:///FOLDER",
+            "{} holds neither an etcd's data (member/snap/db) nor Meridian's (*.journal); name an \
+             archive as file:///FOLDER",
             path.display()
         )))
     }

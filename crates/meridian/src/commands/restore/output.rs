@@ -206,10 +206,12 @@ fn note_cluster_id(
     match found.map(|found| found.cluster_id) {
         Some(old) if old == chosen => {}
         Some(old) => lines.say(&format!(
-            "the cluster id changes from {old:016x} to {chosen:016x}, because it follows from {follows_from}"
+            "the cluster id changes from {old:016x} to {chosen:016x}, because it follows from \
+             {follows_from}"
         )),
         None => lines.say(&format!(
-            "the archive does not record the cluster id; it is {chosen:016x} now, and follows from {follows_from}"
+            "the archive does not record the cluster id; it is {chosen:016x} now, and follows from \
+             {follows_from}"
         )),
     }
 }
@@ -221,7 +223,8 @@ fn summary(state: &State, digest: Digest) -> String {
     };
     let auth = state.auth();
     format!(
-        "restored revision {} ({compacted}), {} leases, {} alarms, {} users, {} roles (auth {}), HashKV {}",
+        "restored revision {} ({compacted}), {} leases, {} alarms, {} users, {} roles (auth {}), \
+         HashKV {}",
         state.revision(),
         state.leases().count(),
         state.alarms().count(),

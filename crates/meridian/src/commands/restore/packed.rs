@@ -128,7 +128,8 @@ impl Output<'_> {
             self.bytes += piece.len() as u64;
             if self.bytes > MAX_BYTES {
                 return Err(StoreError(format!(
-                    "{} unpacks to more than {} GiB: unpack it yourself, and restore what comes out",
+                    "{} unpacks to more than {} GiB: unpack it yourself, and restore what comes \
+                     out",
                     self.source.display(),
                     MAX_BYTES >> 30
                 )));
@@ -162,7 +163,8 @@ impl Output<'_> {
             return Err(tar(self.source));
         }
         Err(StoreError(format!(
-            "{} holds neither an etcd's snapshot nor a checkpoint of Meridian: is it the right file?",
+            "{} holds neither an etcd's snapshot nor a checkpoint of Meridian: is it the right \
+             file?",
             self.source.display()
         )))
     }
@@ -221,7 +223,8 @@ fn unpack_zip(
     let [(at, _)] = names.as_slice() else {
         let names: Vec<_> = names.iter().take(5).map(|(_, name)| name.as_str()).collect();
         return Err(StoreError(format!(
-            "{} should hold one file, the snapshot, and holds {}: unpack it, and restore the snapshot",
+            "{} should hold one file, the snapshot, and holds {}: unpack it, and restore the \
+             snapshot",
             source.display(),
             if names.is_empty() { "none".to_owned() } else { names.join(", ") }
         )));
@@ -245,8 +248,8 @@ fn is_tar(head: &[u8]) -> bool {
 fn tar(source: &Path) -> StoreError {
     let source = source.display();
     StoreError(format!(
-        "{source} holds a tar archive: unpack it with 'tar -xf {source}', and restore the snapshot or \
-         directory in it"
+        "{source} holds a tar archive: unpack it with 'tar -xf {source}', and restore the snapshot \
+         or directory in it"
     ))
 }
 

@@ -52,8 +52,8 @@ pub(super) fn carry_out(
         lines.say(changes::WRONG_CLOCK);
     }
     lines.say(&format!(
-        "ready: the cluster goes on at revision {}; running members follow by themselves, and stopped \
-         ones when they start",
+        "ready: the cluster goes on at revision {}; running members follow by themselves, and \
+         stopped ones when they start",
         begun.revision
     ));
     Ok(())

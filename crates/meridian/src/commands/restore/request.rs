@@ -178,8 +178,8 @@ fn user_change_password(change: NewPassword) -> Result<AuthChange, String> {
 fn hash(user: &str, password: &str, hashed: &str) -> Result<PasswordHash, String> {
     if hashed.is_empty() && !password.is_empty() {
         return Err(format!(
-            "it gives user {user} a password that is not hashed yet, as etcd 3.4 does: start that etcd \
-             once more and stop it in order, which brings its database up to date"
+            "it gives user {user} a password that is not hashed yet, as etcd 3.4 does: start that \
+             etcd once more and stop it in order, which brings its database up to date"
         ));
     }
     BASE64

@@ -132,7 +132,8 @@ impl Session<'_> {
             }
         }
         Err(format!(
-            "nothing was rolled back, because no member can be used; check --endpoints and the credentials:{failures}"
+            "nothing was rolled back, because no member can be used; check --endpoints and the \
+             credentials:{failures}"
         ))
     }
 
@@ -230,8 +231,8 @@ fn explain(failure: Failure, was_carrying_out: bool) -> String {
                 .to_owned()
         }
         Failure::Transport(why) if was_carrying_out => format!(
-            "it is not known whether the rollback took effect: {why}. Run the command with --dry-run: \
-             it took effect if the present revision has jumped"
+            "it is not known whether the rollback took effect: {why}. Run the command with \
+             --dry-run: it took effect if the present revision has jumped"
         ),
         failure => format!("nothing was rolled back: {failure}"),
     }
