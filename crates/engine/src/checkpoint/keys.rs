@@ -1,8 +1,9 @@
 //! Finds the encryption keys that stored checkpoints need, by reading their headers.
 //!
 //! A key rotation calls a key unused if it is not found here. So this looks at the files themselves
-//! and not at what the member believes it has written, and a file that cannot be read is an error,
-//! never a file without a key.
+//! and not at what the member believes it has written, and a checkpoint that cannot be read is an
+//! error, never a file without a key. For value files that holds with one limit: see
+//! `key_of_values`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -18,6 +19,7 @@ use state::Slot;
 
 use super::file::{self, BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
 use super::{PRESERVED, shared};
+use crate::space::companion;
 use crate::values;
 
 /// The bytes that contain the longest possible header.
@@ -98,8 +100,16 @@ fn keys_in(folder: &Path) -> Result<BTreeSet<String>, StorageError> {
 
 /// `None` for a file that is gone or has no header yet. The writer of the latter still holds its
 /// key.
+///
+/// A file whose first bytes are damaged looks the same, but still loads from the copies of its
+/// header. So its companion is asked, which exists only once the file is whole. The key is missed
+/// if the companion is lacking too, or if the damaged bytes still pass for a header.
 fn key_of_values(path: &Path) -> Result<Option<String>, StorageError> {
-    let key = match start_of(path)?.as_deref().and_then(values::encryption_header) {
+    let Some(start) = start_of(path)? else { return Ok(None) };
+    let copy = companion::read(path).unwrap_or_default();
+    let header = values::encryption_header(&start).or_else(|| values::header_in_companion(&copy));
+
+    let key = match header {
         None => return Ok(None),
         Some([]) => Ok(encryption::IDENTITY.to_owned()),
         Some(header) => encryption::key_of_header(header).map(str::to_owned),
@@ -133,4 +143,24 @@ fn key_of(path: &Path, start: &[u8]) -> Result<String, StorageError> {
     let header = start.strip_prefix(&ENCRYPTED_MAGIC).and_then(|rest| rest.get(BLOCK_PREFIX..));
     let key = encryption::key_of_header(header.unwrap_or_default());
     key.map(str::to_owned).map_err(|error| damaged(path, &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_file_with_a_damaged_start_keeps_its_key_in_use() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let keys = CheckpointKeys::new(dir.path().to_owned(), None);
+        let path = values::path_of(dir.path(), 7);
+
+        // Without a companion, this is a file that is being written.
+        std::fs::write(&path, [0; 64]).expect("written");
+        assert!(keys.local().expect("listed").is_empty());
+
+        let copy_of_clear_header = b"MRDNVAL2\0\0\0\0MRDNVAL1\0\0\0\0";
+        std::fs::write(path.with_extension("keys"), copy_of_clear_header).expect("written");
+        assert!(keys.local().expect("listed").contains(encryption::IDENTITY));
+    }
 }

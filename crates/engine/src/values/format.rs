@@ -75,6 +75,11 @@ pub fn encryption_header(start: &[u8]) -> Option<&[u8]> {
     rest.get(..u32::from_le_bytes(*length) as usize)
 }
 
+/// The copy of a file's header in the content of its companion; `None` for other bytes.
+pub fn header_in_companion(companion: &[u8]) -> Option<&[u8]> {
+    encryption_header(parse_second_copy(companion)?.1)
+}
+
 /// Protects the blocks of one file against damage and, with a cipher, against readers.
 pub(super) struct BlockCodec {
     pub(super) id: u64,

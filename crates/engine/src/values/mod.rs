@@ -39,7 +39,7 @@ pub use damage::DamageReport;
 pub use damage::{DAMAGED, FailedReads};
 pub(crate) use file::Named;
 pub use folder::ValueFolder;
-pub use format::{encryption_header, id_of, path_of};
+pub use format::{encryption_header, header_in_companion, id_of, path_of};
 pub use machine::container_memory_limit;
 pub(crate) use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
