@@ -87,7 +87,9 @@ impl Continuity {
         let present = self.present()?;
         if let Some(settled) = self.settled.filter(|settled| !settled.is_same(present)) {
             // A leader has seen every acknowledged entry only if nobody else has appended: it has
-            // led this epoch since before the change, and no member is detached.
+            // led this epoch since before the change, and no member is detached. That is asked only
+            // now: a member that has appended alone and connected again since the change counts as
+            // a follower. It stops by itself if its entry is lost, but no timeline begins.
             let has_led = self.led == Some(epoch) && is_followed_by_all();
             let witness = if has_led { Witness::Complete } else { self.witness };
             if let Some(event) = settled.doubt(present, witness) {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{Journal, JournalError, Objects};
-use state::{Command, Timeline};
+use state::{Cluster, Command, Timeline};
 
 use super::backlog::Batch;
 use super::node::Node;
@@ -35,13 +35,14 @@ const RECORD_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The steps of the commit loop that guard against a gap in the history. `is_followed_by_all` tells
-/// whether every other member is connected to this one.
+/// whether every other member of the cluster is connected to this one.
 impl Node {
     /// True if the leader may order commands. Otherwise it begins a timeline as soon as its
     /// pipeline has drained.
-    pub(crate) fn may_order(&mut self, is_followed_by_all: impl FnOnce() -> bool) -> bool {
+    pub(crate) fn may_order(&mut self, is_followed_by_all: impl FnOnce(&Cluster) -> bool) -> bool {
         let epoch = self.state().epoch();
         let revision = self.state().revision();
+        let is_followed_by_all = || is_followed_by_all(self.state().cluster());
         let doubt = self.shared.continuity.lock().doubt(epoch, revision, is_followed_by_all);
         let Some(doubt) = doubt else { return true };
 
@@ -96,7 +97,7 @@ impl Node {
     /// Lets appends reach the database's present incarnation, unless one in flight could give out a
     /// revision that is in doubt. Such an append cannot be taken back, so the member then stops,
     /// and begins a timeline after its next start.
-    pub(crate) fn admit_incarnation(&mut self, is_followed_by_all: impl FnOnce() -> bool) {
+    pub(crate) fn admit_incarnation(&mut self, is_followed_by_all: impl FnOnce(&Cluster) -> bool) {
         let shared = Arc::clone(&self.shared);
         let Some(database) = &shared.options.database else { return };
         let Some(present) = database.incarnation() else { return };
@@ -110,6 +111,7 @@ impl Node {
         // and timelines must get through in spite of a doubt, or nobody could ever end it.
         let epoch = self.state().epoch();
         let revision = self.state().revision();
+        let is_followed_by_all = || is_followed_by_all(self.state().cluster());
         let is_harmless = !self.pipeline.may_change_keys()
             || continuity.has_settled(present)
             || (self.role == Role::Leader

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{Journal, JournalError, Record, Slot};
-use state::{AlarmAction, AlarmType, Command, Entry, MemberId, Outcome};
+use state::{AlarmAction, AlarmType, Cluster, Command, Entry, MemberId, Outcome};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 use super::attendance::Attendance;
@@ -93,7 +93,7 @@ impl Driver {
         node.role = driver.protocol.role();
         driver.begin_epoch(node);
         // No follower has connected yet.
-        node.admit_incarnation(|| false);
+        node.admit_incarnation(|_| false);
         (driver, handle)
     }
 
@@ -216,7 +216,7 @@ impl Driver {
         // A timeline goes before anything that takes a revision, and a revocation may take one.
         // They in turn go before the backlog, because they need an empty pipeline, which a busy
         // leader may never have by itself.
-        let is_followed_by_all = self.is_followed_by_all(node);
+        let is_followed_by_all = self.is_followed_by_all();
         if !node.may_order(is_followed_by_all) || !node.revoke_expired_leases() {
             return;
         }
@@ -231,12 +231,16 @@ impl Driver {
         }
     }
 
-    /// Returns a function that tells whether every other member is connected to this one. The gate
-    /// rarely needs the answer, so the lock is taken only then.
-    fn is_followed_by_all<'a>(&'a self, node: &Node) -> impl FnOnce() -> bool + use<'a> {
-        let others = node.state().cluster().members().len().saturating_sub(1);
-        let handle = &self.handle;
-        move || handle.has_followers(others)
+    /// Returns a function that tells whether every other member of a cluster is connected to this
+    /// one. The gate rarely needs the answer, so the lock is taken only then.
+    fn is_followed_by_all(&self) -> impl FnOnce(&Cluster) -> bool + use<'_> {
+        // The protocol knows whose the connections are, so that a joiner or a second connection
+        // cannot stand in for a missing member. But it hears late that one has closed, which the
+        // count shows at once.
+        move |cluster| {
+            self.protocol.is_followed_by_all(cluster)
+                && self.handle.has_followers(cluster.members().len().saturating_sub(1))
+        }
     }
 
     /// Numbers about `limit` commands of the backlog, and hands them to the protocol.
@@ -448,7 +452,7 @@ impl Coordinator for Driver {
 
     fn tick(&mut self, node: &mut Node) {
         // Appends that wait for a changed database have no outcome, so only a tick can help them.
-        node.admit_incarnation(self.is_followed_by_all(node));
+        node.admit_incarnation(self.is_followed_by_all());
         if node.stopped {
             return;
         }

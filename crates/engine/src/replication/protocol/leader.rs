@@ -199,7 +199,7 @@ impl Leader {
         voters.filter(|id| wanted.is_none_or(|wanted| *id == wanted)).min()
     }
 
-    fn connections_of(&self, member: MemberId) -> usize {
+    pub(super) fn connections_of(&self, member: MemberId) -> usize {
         self.connections.values().filter(|id| **id == member).count()
     }
 

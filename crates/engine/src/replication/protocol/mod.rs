@@ -27,7 +27,7 @@ mod leases;
 
 use std::time::Duration;
 
-use state::{Entry, Epoch, Level, Outcome, State};
+use state::{Cluster, Entry, Epoch, Level, Outcome, State};
 
 use self::catch_up::CatchUp;
 use self::contact::JournalContact;
@@ -150,6 +150,13 @@ impl Protocol {
     /// True while the leader appends nothing but the claim for its successor.
     pub(super) fn is_transferring(&self) -> bool {
         matches!(&self.role, RoleState::Leader(leader) if leader.is_transferring())
+    }
+
+    /// True if this member leads, and has a connection from every other member of `cluster`.
+    pub(super) fn is_followed_by_all(&self, cluster: &Cluster) -> bool {
+        let RoleState::Leader(leader) = &self.role else { return false };
+        let mut others = cluster.members().keys().filter(|id| **id != self.config.member);
+        others.all(|id| leader.connections_of(*id) > 0)
     }
 
     /// Processes one event. The caller carries out the actions in order.

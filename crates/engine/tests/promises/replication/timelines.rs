@@ -3,12 +3,15 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use engine::replication::Hello;
 use engine::timeline::{Bases, RollbackError, RolledBack};
 use engine::{Database, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
 use state::{Entry, Epoch, Level, Revision, Slot, State, Timestamp};
+use tokio::sync::mpsc;
 
 use super::cluster::{TestMember, assert_agree};
 use super::repair::{Site, until, value};
@@ -40,7 +43,7 @@ async fn wait_for_object(site: &Site, prefix: &str, exists: bool) {
         if has_object(site, prefix).await == exists {
             return;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     panic!("{prefix} never had exists = {exists}");
 }
@@ -156,7 +159,40 @@ async fn a_leader_vouches_for_a_promotion_only_while_all_members_follow_it() {
         if all[0].engine.commit(put("key", "")).await.unwrap().revision.0 > 1_000_000 {
             return;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    panic!("no timeline began");
+}
+
+#[tokio::test]
+async fn a_second_connection_does_not_stand_in_for_a_missing_member() {
+    let (_site, database, mut all) = on_database(3).await;
+    all[1].engine.commit(put("key", "")).await.unwrap();
+
+    let status = all[1].engine.status();
+    let hello = Hello {
+        member: all[1].member,
+        session: 1,
+        epoch: status.epoch,
+        applied: status.applied,
+        proof: None,
+    };
+    let (_to_leader, from_follower) = mpsc::channel(1);
+    let (to_follower, mut from_leader) = mpsc::channel(1);
+    let leader = all[0].engine.clone();
+    tokio::spawn(async move {
+        let heartbeat = Duration::from_millis(10);
+        leader.cluster().serve_follower(hello, heartbeat, from_follower, to_follower).await
+    });
+    from_leader.recv().await.expect("a heartbeat");
+
+    all.pop().unwrap().kill().await;
+    for _ in 0..1_000 {
+        database.present.lock().branch += 1;
+        if all[0].engine.commit(put("key", "")).await.unwrap().revision.0 > 1_000_000 {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     panic!("no timeline began");
 }
@@ -178,7 +214,7 @@ async fn a_member_that_started_as_a_follower_records_the_incarnation_when_it_lea
     site.cluster.options.database = Some(Arc::new(Changing::default()));
     let second = site.start(2).await;
     // Time for the follower to look at the record, which it must not take for written.
-    tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
 
     first.stop().await;
     second.engine.commit(put("key", "")).await.unwrap();
