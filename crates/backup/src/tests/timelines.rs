@@ -213,3 +213,19 @@ fn a_store_that_went_back_while_the_archive_was_away_jumps_when_it_returns() {
         assert_eq!(world.restore(Target::Latest).await, Ok(latest));
     });
 }
+
+#[test]
+fn a_stop_does_not_hide_that_the_store_went_back_while_the_archive_was_away() {
+    simulate(async |world| {
+        let lost = world.start().await.write("lost", 5).await;
+        world.journal.forget(Slot(3));
+        world.fail(Fault::Outage);
+        let member = world.start().await;
+        member.archiver.check_start_later();
+        assert!(member.write("again", 1).await.0 < lost.0);
+
+        world.fail(Fault::None);
+        member.stop().await.unwrap_err();
+        assert_eq!(lost_revision(&world).await, Some(lost.0));
+    });
+}

@@ -192,7 +192,10 @@ impl Archiver {
         let pinned = last_state.ok_or_else(no_checkpoint)?;
         match timeline {
             Some(timeline) => drop(checkpoint::upload(context, &catalog, timeline, pinned).await?),
-            None => self.start_timeline(&catalog, pinned).await?,
+            None => {
+                self.keep_sign_of_loss(&catalog).await?;
+                self.start_timeline(&catalog, pinned).await?;
+            }
         }
 
         // The engine may have applied more entries after the state was pinned.
@@ -257,6 +260,25 @@ impl Archiver {
             // list again all the same.
             let ahead = Revision(self.applied_revision().0 + WRITES_UNTIL_TIMELINE);
             self.context.engine.stay_above(lost.max(ahead));
+        }
+        Ok(())
+    }
+
+    /// Fails if the start is still unchecked, and the store is behind a history that it does not
+    /// continue. A stopping engine cannot jump above that any more. The next start does, but only
+    /// if the store has no timeline of its own in the archive by then.
+    ///
+    /// A store that has passed the lost revisions meanwhile would not jump at a start either, so
+    /// its entries are archived.
+    async fn keep_sign_of_loss(&self, catalog: &Catalog) -> Result<(), Error> {
+        if self.unchecked_start.lock().is_none() {
+            return Ok(());
+        }
+
+        let lost = lineage::lost_revision(catalog, &*self.context.journal).await?;
+        if lost.is_some_and(|lost| lost > self.applied_revision()) {
+            let why = "it has later revisions than the store, which its next start will skip";
+            return Err(Error::Unavailable(why.to_owned()));
         }
         Ok(())
     }
