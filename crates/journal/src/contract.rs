@@ -125,8 +125,9 @@ pub trait Journal: Send + Sync + 'static {
     /// with [`JournalError::Diverged`] once they find that the journal has lost it, and an append
     /// only ever follows an entry that the client knows.
     ///
-    /// Entries from before a restart, at most two, must be remembered before any other entry is
-    /// read, appended or remembered. A backend that loses nothing while it runs checks only those.
+    /// A backend that loses nothing while it runs checks only the entries without a nonce, such as
+    /// a checkpoint's, and the first two that the client comes to know. So the last entry from
+    /// before a restart must be remembered before any other is read or appended.
     fn remember(&self, slot: Slot, nonce: Option<Nonce>);
 
     /// Returns the first free slot. Linearizable: every append acknowledged before the call has a

@@ -99,11 +99,11 @@ impl Log {
     /// Notes an entry that the member has learnt of elsewhere.
     pub(super) fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
         // The database may have been restored while the member was down, whatever its backend
-        // promises. A member therefore begins with up to two entries from its disk, that of its
-        // checkpoint and the last applied one, and each must be compared. Later ones come from the
-        // leader, and comparing those would cost a follower reads that such a backend does not
-        // need.
-        if self.known.last_two().older.slot == Slot(0) {
+        // promises. So what a member recovers from must be compared. That is the slot of each
+        // checkpoint that it loads, which has no nonce, and its last applied entry, which is one of
+        // the first two. Other entries come from the leader, and comparing those would cost a
+        // follower reads that such a backend does not need.
+        if nonce.is_none() || self.known.last_two().older.slot == Slot(0) {
             self.unchecked.store(true, Ordering::SeqCst);
         }
         self.known.note(slot, nonce);

@@ -50,6 +50,22 @@ fn a_restore_to_after_the_checkpoint_is_noticed_on_a_store_that_loses_nothing() 
     assert_diverged(&*restarted, Slot(7));
 }
 
+/// A member that has fetched a shared checkpoint remembers a third entry.
+#[test]
+fn a_fetched_checkpoint_beyond_the_end_is_noticed_on_a_store_that_loses_nothing() {
+    let mut log = Stored::new(0);
+    log.bucket.lock().may_lose = false;
+    let nonces = fill(&*log.open(), 9);
+    log.forget(Slot(7));
+
+    let restarted = log.open();
+    restarted.remember(Slot(2), None);
+    restarted.remember(Slot(4), Some(nonces[3]));
+    assert_eq!(block_on(restarted.tail()), Ok(Slot(7)));
+    restarted.remember(Slot(9), None);
+    assert_diverged(&*restarted, Slot(7));
+}
+
 /// A write's condition on the existing object.
 #[derive(Clone, Copy)]
 enum If {
