@@ -2,7 +2,6 @@
 //! they have seen, and which entries a response must be compared with (see `known.rs`).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,7 +24,10 @@ pub(super) struct Log {
     pub(super) known: Known,
     /// The member knows entries from before this client was opened. They must be compared even if
     /// the backend loses none.
-    unchecked: AtomicBool,
+    ///
+    /// It is locked before `known`, and held while an entry is remembered. Otherwise a response
+    /// that covers only the entry before could clear it.
+    unchecked: Mutex<bool>,
     extent: Mutex<Extent>,
 }
 
@@ -54,7 +56,7 @@ impl Log {
             runtime: Handle::current(),
             stats,
             known: Known::default(),
-            unchecked: AtomicBool::new(false),
+            unchecked: Mutex::new(false),
             extent: Mutex::new(Extent { tail: Slot(1), successor: None }),
         }
     }
@@ -103,8 +105,9 @@ impl Log {
         // checkpoint that it loads, which has no nonce, and its last applied entry, which is one of
         // the first two. Other entries come from the leader, and comparing those would cost a
         // follower reads that such a backend does not need.
+        let mut unchecked = self.unchecked.lock();
         if nonce.is_none() || self.known.last_two().older.slot == Slot(0) {
-            self.unchecked.store(true, Ordering::SeqCst);
+            *unchecked = true;
         }
         self.known.note(slot, nonce);
     }
@@ -112,7 +115,7 @@ impl Log {
     /// Returns true if entries must be compared before the next append, whatever the backend
     /// guarantees.
     pub(super) fn is_unchecked(&self) -> bool {
-        self.unchecked.load(Ordering::SeqCst)
+        *self.unchecked.lock()
     }
 
     /// The entries that the next response must be compared with, the older one first.
@@ -147,9 +150,10 @@ impl Log {
 
         // Only a response that covers the newest entry settles the doubt of `remember`; this one
         // may have been requested before that call. A trimmed entry can never be covered.
+        let mut unchecked = self.unchecked.lock();
         let newest = self.known.last().slot;
         if newest < first || result.known.iter().any(|slot| slot.known.slot == newest) {
-            self.unchecked.store(false, Ordering::SeqCst);
+            *unchecked = false;
         }
         Ok(())
     }
