@@ -1,5 +1,8 @@
 //! The read barrier. Once it returns, everything that the preceding reads of its session saw is as
-//! durable as an acknowledged write, and the server could still commit after it answered them.
+//! durable as a commit is at that moment, and the server could still commit after it answered them.
+//!
+//! That is less than an acknowledged write if a reload of the configuration has taken the standby
+//! away. The caller in `session.rs` rules that out before the reads are used.
 //!
 //! # Why a plain read is not enough
 //!

@@ -302,6 +302,9 @@ impl Archiver {
 
         let head = timeline.head();
         context.open(catalog, head.timeline, head.link).await?;
+
+        // The chain is checked first, or a head that cannot be restored would be reported as
+        // archived for a moment.
         maintenance::check_chain(context, timeline, head);
         context.set_head(head);
         Ok(true)

@@ -72,8 +72,8 @@ struct Standing {
     origin: Option<Origin>,
     /// The point from which copying continues.
     head: Point,
-    /// An object that the head depends on is lost or damaged. Nothing counts as archived until the
-    /// next checkpoint.
+    /// An object that the head depends on is lost or damaged. The figures stay at the last point
+    /// that can be restored until the next checkpoint. Copying and trims go on.
     is_broken: bool,
     /// The monotonic time before which this member has nothing left to copy.
     complete_at: Duration,
@@ -131,8 +131,8 @@ impl Context {
         self.standing.lock().head
     }
 
-    /// Records that everything up to `head` is durable in the archive, which lets the journal be
-    /// trimmed up to there.
+    /// Records that everything up to `head` was copied to the archive, which lets the journal be
+    /// trimmed up to there, even while the archive is broken.
     pub(super) fn set_head(&self, head: Point) {
         self.journal.release(head.link.slot);
 

@@ -10,13 +10,15 @@
 //! 2. The head moves only after its object is stored, and the archive was found to be the right one
 //!    before and after that (`context`).
 //! 3. The journal is never trimmed past the head (`hold`). However long the archive is away, the
-//!    entries that it lacks are still there.
+//!    entries that were never copied are still there.
 //! 4. No progress is stored anywhere else. A new leader lists the archive, and continues a timeline
 //!    only if its journal has the very entry that the timeline ends with. Otherwise it begins a new
 //!    one (`lineage`).
 //!
 //! Objects can still be lost or damaged later. `maintenance` finds the first in its listings and
-//! `prover` the second by restoring, and both answer with a new checkpoint.
+//! `prover` the second by restoring, and both answer with a new checkpoint. The journal does not
+//! help then: it is trimmed behind the head as before, because its entries could not fill the gap.
+//! Until that checkpoint is stored, the archive cannot be restored beyond the gap.
 
 mod archiver;
 mod checkpoint;

@@ -225,7 +225,9 @@ pub struct Listing {
     pub(crate) values: Vec<PathBuf>,
     /// The checkpoints that have a parity, whether they still exist or not.
     with_parity: Vec<PathBuf>,
-    /// All other files.
+    /// All other files, except the spare copies and the notes of damage and of the timeline. The
+    /// record of the last applied entry and the folder of preserved states are among them, so these
+    /// must not be removed for being listed here.
     pub foreign: Vec<PathBuf>,
 }
 

@@ -87,7 +87,8 @@ impl Job {
     /// Writes the checkpoint and cleans up behind it. Blocks.
     ///
     /// Once the file is durable, a failure to remove, share or trim is only logged: it costs space,
-    /// and the next checkpoint makes up for it.
+    /// and the next checkpoint makes up for it. Only a single member's job can still fail then, if
+    /// the folder cannot be listed before the trim. Its checkpoint stays, and nothing is trimmed.
     pub(super) fn run(self) -> Result<Written, SaveError> {
         let Self { folder, pinned, mut sealer, journal, scope, retired, room, stopping, .. } = self;
         let (full, full_due_in, chunks): (_, _, Box<dyn Iterator<Item = _>>) = match &pinned {

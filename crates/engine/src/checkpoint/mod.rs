@@ -13,6 +13,10 @@
 //! after it leaves at most some files and entries too many. If step 3 or 4 came any earlier, a
 //! crash could leave acknowledged writes in neither a checkpoint nor the journal.
 //!
+//! There is one exception. If the disk is too full for step 1, and the shared checkpoints and the
+//! journal hold the whole state, the job removes the previous checkpoint and the replaced value
+//! files to make room. A member that restarts before its next checkpoint then fetches a shared one.
+//!
 //! In a cluster, the journal belongs to all members, so one member's file justifies no trim. There
 //! the leader first uploads the state, and trims behind that (`shared`).
 //!

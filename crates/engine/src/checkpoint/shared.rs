@@ -2,10 +2,11 @@
 //! the journal no longer reaches back to its own.
 //!
 //! What must hold is that a member with an empty disk can always rebuild the state: some shared
-//! checkpoint reaches the journal's first slot. So the order is always upload, trim, delete. The
+//! checkpoint reaches the journal's first slot. So the leader's order is upload, trim, delete. The
 //! journal is trimmed only behind a checkpoint that is stored, and a checkpoint is deleted only
 //! when a later one is stored. Objects appear atomically and are never replaced, so a listed one is
-//! whole.
+//! whole. [`replace`] deletes before it trims, which is as safe: the journal reaches back to its
+//! upload either way.
 //!
 //! The leader does not wait for any follower before it trims. One that was away for too long finds
 //! its next slot trimmed, and comes here.
@@ -105,7 +106,10 @@ async fn share(
     // journal does not lead to. `tail` fails in that case.
     journal.tail().await?;
     match objects.put(&name(slot), pieces).await {
-        // `Occupied` means that an earlier attempt succeeded.
+        // `Occupied` is taken to mean that this state was shared before; the contents are not
+        // compared. A checkpoint of lost entries with this very slot would pass too, if it has
+        // outlived them. `remove_beyond_end` deletes those, but only when an operator begins a
+        // timeline.
         Ok(()) | Err(JournalError::Occupied(_)) => {}
         Err(error) => return Err(error.into()),
     }
@@ -285,6 +289,9 @@ pub async fn discard_local(
 
 /// Removes the checkpoints, and then the value files that they name. In the other order, an
 /// interruption would leave a checkpoint that cannot be loaded.
+///
+/// The folder is not synced in between, so a power loss can still leave one. That loses nothing:
+/// these files are removed because the cluster has the state, and the next start fetches it.
 pub(super) fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
     let listing = file::list(folder)?;
     listing

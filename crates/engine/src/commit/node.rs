@@ -44,7 +44,9 @@ pub(crate) struct Node {
     expired_by: Duration,
     /// Leases have expired. Their revocation goes before all other commands.
     leases_due: bool,
-    /// The member cannot continue: it starts no append and applies no further entry of others.
+    /// The member cannot continue: it starts no append, and takes no further entry from the leader
+    /// or a read. Appends in flight may still complete, and if one loses its slot the winner is
+    /// applied. That is a committed entry, and the next in order.
     pub(crate) stopped: bool,
 }
 

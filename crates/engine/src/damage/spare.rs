@@ -32,7 +32,7 @@ const MAX_FILE: usize = 64 << 20;
 /// may need.
 const FREE_SPACE_DIVISOR: u64 = 8;
 
-/// Writes a member's spare copies, and removes them once a checkpoint has made them unnecessary.
+/// Writes a member's spare copies, and removes them after the next checkpoint.
 pub(crate) struct Spares {
     folder: PathBuf,
     encryption: Encryption,
@@ -99,7 +99,10 @@ impl Spares {
         }
     }
 
-    /// Removes the copies for commands that the checkpoint at `slot` includes.
+    /// Removes the copies for commands that were admitted before `slot` was applied.
+    ///
+    /// The checkpoint at `slot` usually includes them. One that still waited for its slot loses its
+    /// copy too early, which like any missing copy does harm only if the value is damaged as well.
     pub(crate) fn checkpointed(&self, slot: Slot) {
         let mut files = self.files.lock();
         let current = files.current.take();

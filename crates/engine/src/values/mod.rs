@@ -16,7 +16,9 @@
 //! 3. **Named.** A checkpoint names it, and the journal is trimmed. It may now be the only copy of
 //!    its values.
 //! 4. **Replaced.** A later move has taken its live records. The state no longer needs it, but the
-//!    newest checkpoint does, so it stays.
+//!    newest checkpoint does, so it stays. Only on a full disk does it go early: if no checkpoint
+//!    names it, or together with that checkpoint if the cluster has the state
+//!    (`checkpoint/job.rs`).
 //! 5. **Retired.** A checkpoint that does not name it is durable, and it is removed. A view that
 //!    was pinned earlier can still read it (`space::Retired`).
 //!

@@ -239,8 +239,9 @@ impl Mover {
         self.replaced_bytes() >= MIN_REPLACED.max(sizes.on_disk / 8)
     }
 
-    /// The files that a checkpoint of the current state may remove once it is durable, and no
-    /// sooner: until then recovery would load the previous one, which names them.
+    /// The files that a checkpoint of the current state may remove once it is durable. Until then
+    /// recovery would load the previous one, which names them, so they can go sooner only together
+    /// with that one.
     pub(crate) fn replaced(&self) -> Vec<PathBuf> {
         self.folder
             .replaced

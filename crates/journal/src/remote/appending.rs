@@ -31,7 +31,9 @@
 //! 4. *Refused* promises that the entry will never be written. The database can say that of one
 //!    request only, so this task remembers the appends that it has answered with *unknown*, and
 //!    answers *unknown* again where it would refuse one. Only a seal refuses even those, because it
-//!    ends the log for every attempt.
+//!    ends the log for every attempt. The task may forget an append once its slot is taken, and
+//!    then refuse it for a full queue although it has landed. So the caller does not believe a
+//!    refusal that follows *unknown* either.
 //! 5. A trimmed slot has no nonce to compare, so its append stays *unknown*. `items/removal.rs`
 //!    explains why a late attempt that finds the slot deleted does no harm.
 //!
@@ -515,7 +517,8 @@ impl Appender {
     fn unknown(&mut self, append: Pending, why: JournalError) {
         self.log.stats.unknown();
 
-        // An append to an occupied slot can no longer land, so it need not be remembered.
+        // An append to an occupied slot can no longer land, so it is forgotten. It may be the
+        // occupant, though, which a retry finds out unless the queue is full (step 4).
         self.uncertain = self.uncertain.split_off(&AppendKey { slot: self.log.tail(), nonce: 0 });
         if self.uncertain.len() < MAX_UNCERTAIN {
             self.uncertain.insert(append.key());

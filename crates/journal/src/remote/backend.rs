@@ -28,7 +28,7 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Returns true if the database can lose acknowledged entries while sessions are open. Every
     /// response is then compared with the member's known entries (`known.rs`). Otherwise that is
-    /// done only after a start, and before trimmed slots are deleted.
+    /// done only after a start, and before each periodic deletion of trimmed slots.
     fn can_lose(&self) -> bool {
         true
     }

@@ -174,8 +174,9 @@ async fn remove(background: Arc<Background>, reads: Reads, every: Duration) {
     let first = every.mul_f64(rand::rng().random_range(0.0..1.0));
     sleep(first).await;
     loop {
-        // Nothing is deleted from a database that has gone back, because the trims that this
-        // process has seen may not hold there.
+        // This task deletes nothing from a database that has gone back, because the trims that this
+        // process has seen may not hold there. It compares whatever the backend promises, unlike
+        // `trim`.
         let compared = reads.compare().await;
         let removed = match compared {
             Ok(()) => background.remove().await.map_err(Failure::into_journal),

@@ -76,7 +76,9 @@
 //!   that the log must reach its slot. The first comparison adopts the nonce that it finds.
 //! * A backend that [loses nothing](super::Backend::can_lose) while it runs is spared the fourth
 //!   and fifth step. It is compared only for the entries that a member remembers at its start, and
-//!   before trimmed slots are deleted (`Log::remember` and `Log::to_compare` in `log.rs`).
+//!   before each periodic deletion of trimmed slots (`Log::remember` and `Log::to_compare` in
+//!   `log.rs`). A trim deletes too, and relies on the backend's promise: it does not notice a
+//!   database that was put back under a running member.
 //! * **Somebody must remember the lost entry.** The record on disk is written a few times a second,
 //!   and a member may have no disk, so a loss can leave no witness. The engine covers that case by
 //!   asking the database what has happened to it (`incarnation.rs`, `commit/gate.rs`).

@@ -9,8 +9,9 @@
 //! 4. It deletes the upload record.
 //!
 //! A member can die after any step. Chunks are found only through a record, so there is one from
-//! before the first chunk is written until after the last is deleted. A later `put` of any member
-//! [sweeps](sweep) the uploads that have not been touched for a day.
+//! before the first chunk is written until after the last is deleted ([`delete`] has one
+//! exception). A later `put` of any member [sweeps](sweep) the uploads that have not been touched
+//! for a day.
 //!
 //! A sweep must not delete the chunks of an upload that is merely slow. Touching and claiming for
 //! deletion are both conditional on the record's version, so only one of them succeeds, and the
@@ -261,8 +262,9 @@ async fn sweep(background: &Background) -> Result<(), Failure> {
         }
 
         // The uploader may have died between steps 3 and 4, and the chunks then belong to an
-        // object. The objects are listed after the claim, from which on the upload cannot become
-        // one.
+        // object. The objects are listed after the claim, from which on the touch before step 3
+        // fails. The create itself does not depend on the record, so this takes it that none lands
+        // a day after its touch. One that did would make an object that fails when it is read.
         let objects = background.request(|session| session.records(RecordKind::Object)).await?;
         if objects.iter().any(|object| object.upload == upload) {
             background.request(|session| session.delete_record(Key::Upload(upload))).await?;
@@ -343,7 +345,9 @@ pub(super) async fn delete(background: &Background, name: String) -> Result<(), 
         };
 
         // The steps of `put` in reverse. The upload record lets a sweep find the chunks if this is
-        // interrupted, and the object becomes invisible before it loses its first chunk.
+        // interrupted, and the object becomes invisible before it loses its first chunk. A
+        // concurrent sweep that still sees the object deletes that record, though. An interruption
+        // then leaks the chunks, which costs only space.
         let record = upload_record(upload, CLAIMED, None);
         background.request(|session| session.create_record(record.clone())).await?;
         background.request(|session| session.delete_record(Key::Object(name.clone()))).await?;

@@ -1,7 +1,8 @@
 //! Reads the first slot, the tail and single slots of a log that is stored as items.
 //!
 //! A response about a slot is valid only if the log's [`Beginning`] was read recently and is not
-//! after that slot: `removal.rs` has the reason, and [`ItemLog::slot`] the check.
+//! after that slot: `removal.rs` has the reason and two exceptions, and [`ItemLog::slot`] the
+//! check.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -70,8 +71,11 @@ impl ItemLog {
         Ok(log)
     }
 
-    /// Creates the beginning of a new log. Fails if slots or objects exist, because the beginning
-    /// was then deleted, and a new one would present trimmed slots as free.
+    /// Creates the beginning of a new log. Fails if objects or slots of the first segment exist,
+    /// because the beginning was then deleted, and a new one would present trimmed slots as free.
+    ///
+    /// Later segments are not searched. The engine trims only behind a shared checkpoint, so a log
+    /// that has lost its first segment has an object, unless that was deleted by hand too.
     async fn begin(&self) -> Result<u64, Failure> {
         for partition in [self.layout.segment(1), self.layout.objects()] {
             let range = Range { partition, from: 0, to: segment_end(0), most: 1, bytes: 1 };

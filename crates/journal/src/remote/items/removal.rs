@@ -15,6 +15,11 @@
 //! beginning is at most five minutes old, so it shows the trim, and the response is discarded. It
 //! does not matter how long the request was delayed.
 //!
+//! Two reads in `log.rs` accept an item without the second rule. `slot_again` has read the
+//! beginning just *before*, so it is misled only if it stalls for the forty minutes. `compared`
+//! returns no entry to the member, only a nonce: that of a delayed create can at worst raise a
+//! false alarm.
+//!
 //! Safety here depends on elapsed time: one machine's forty minutes must not pass before another's
 //! five. The five minutes include a suspend (`extent.rs`). Each process compares only readings of
 //! its own clocks, so the clocks of different machines need not agree.
