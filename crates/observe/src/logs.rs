@@ -169,9 +169,10 @@ fn level_of(level: Level) -> Option<LogLevel> {
     })
 }
 
-/// `folder/file.rs:12`, as etcd shortens it.
+/// `folder/file.rs:12`, as etcd shortens it. The folder of a file at the top of a crate is the
+/// crate's, because `src` would say nothing.
 fn caller(metadata: &Metadata<'_>) -> String {
-    let file = metadata.file().unwrap_or("unknown").replace('\\', "/");
+    let file = metadata.file().unwrap_or("unknown").replace('\\', "/").replace("/src/", "/");
     let short = file.rmatch_indices('/').nth(1).map_or(file.as_str(), |(at, _)| &file[at + 1..]);
     format!("{short}:{}", metadata.line().unwrap_or(0))
 }
