@@ -90,10 +90,13 @@ impl Status {
         headers.insert(GRPC_MESSAGE, message);
     }
 
-    /// Reads what [`Self::write_to`] writes. Returns `None` without a code that gRPC defines.
+    /// Reads what [`Self::write_to`] writes. Returns `None` if there is no status. A code that gRPC
+    /// does not define is read as `Unknown`, so that the call still counts as failed.
     pub fn read_from(headers: &HeaderMap) -> Option<Self> {
-        let number: usize = headers.get(GRPC_STATUS)?.to_str().ok()?.parse().ok()?;
-        let code = *Code::ALL.get(number)?;
+        let digits = headers.get(GRPC_STATUS)?.as_bytes();
+        let known = Code::ALL.into_iter().find(|code| code.digits().as_bytes() == digits);
+        let code = known.unwrap_or(Code::Unknown);
+
         let text = headers.get(GRPC_MESSAGE).map_or(&[][..], HeaderValue::as_bytes);
         Some(Self::new(code, percent_decode(text).decode_utf8_lossy().into_owned()))
     }
@@ -154,6 +157,13 @@ mod tests {
         let status = Status::fixed(Code::DataLoss, "50%\né");
         assert_eq!(Status::read_from(&status.trailers()), Some(status));
         assert_eq!(Status::read_from(&HeaderMap::new()), None);
+    }
+
+    #[test]
+    fn a_code_that_grpc_lacks_is_still_a_failure() {
+        let mut trailers = Status::fixed(Code::DataLoss, "why").trailers();
+        trailers.insert(GRPC_STATUS, HeaderValue::from_static("17"));
+        assert_eq!(Status::read_from(&trailers), Some(Status::fixed(Code::Unknown, "why")));
     }
 
     #[test]
