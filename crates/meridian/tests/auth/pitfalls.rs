@@ -1,4 +1,4 @@
-//! Known authorization bugs of other implementations, lettered as in `tests/pitfalls.txt`.
+//! Known authorization bugs of other implementations, lettered as in `tidy/pitfalls.txt`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Known bugs of other etcd implementations, tested through gRPC. See `tests/pitfalls.txt`.
+//! Known bugs of other etcd implementations, tested through gRPC. See `tidy/pitfalls.txt`.
 
 use bytes::Bytes;
 use tonic::Code;
