@@ -1,9 +1,10 @@
 //! The handle through which requests reach a running engine. `open.rs` makes one.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use journal::FailureSignal;
+use journal::{FailureSignal, Objects};
 use state::{Auth, Command, Epoch, Outcome, Revision, State, View};
 use tokio::sync::watch;
 
@@ -25,6 +26,8 @@ pub struct Engine {
     /// `None` for a standalone member.
     pub(crate) driver: Option<Arc<DriverHandle>>,
     pub(crate) hub: Hub,
+    /// Holds the shared checkpoints; `None` for a standalone member.
+    pub(crate) objects: Option<Arc<dyn Objects>>,
 }
 
 impl Engine {
@@ -220,5 +223,21 @@ impl Engine {
     #[must_use]
     pub fn stopping(&self) -> bool {
         self.shared.inbox.is_closed()
+    }
+
+    /// Has the leader share a new checkpoint if the newest one is listed but cannot be read, as
+    /// after the loss of the folder that held it. The journal may be trimmed up to that checkpoint,
+    /// so no empty member can start until there is another. Does not wait for the upload.
+    pub async fn replace_lost_checkpoint(&self) {
+        let Some(objects) = &self.objects else { return };
+        if !crate::checkpoint::is_newest_lost(&**objects).await {
+            return;
+        }
+        tracing::info!("the newest shared checkpoint cannot be read; sharing a new one");
+
+        // The lost checkpoint keeps its name, which is its slot. An idle store may still be at that
+        // slot, so it first needs another entry. If that fails, any later entry will do.
+        drop(self.commit_internal(Command::LeaseRenew { ids: Vec::new() }).await);
+        self.shared.lacks_shared_checkpoint.store(true, Ordering::Relaxed);
     }
 }

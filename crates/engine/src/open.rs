@@ -119,7 +119,7 @@ impl Engine {
         let checkpointer = Checkpointer::new(
             checkpoints,
             Arc::clone(&journal),
-            objects,
+            objects.clone(),
             Arc::clone(&spawner),
             &options,
             checkpoint,
@@ -160,7 +160,7 @@ impl Engine {
 
         let compactor = compactor::run(Arc::clone(&shared)).boxed();
         let tasks = Tasks { commit_loop, watches: watches.boxed(), compactor };
-        Ok((Self { shared, driver, hub }, tasks))
+        Ok((Self { shared, driver, hub, objects }, tasks))
     }
 }
 

@@ -110,7 +110,8 @@ impl Archive {
             Some(place) => format!(
                 "{name:?} was put into an archive and is not in {}: all members must name the same \
                  --archive, and it must be mounted. If the folder was lost, create the subfolder \
-                 TOKEN/{REPLACED} in the new one",
+                 TOKEN/{REPLACED} in the new one, with the cluster's token, and wait until the \
+                 leader has shared a new checkpoint",
                 place.name
             ),
             None => format!(

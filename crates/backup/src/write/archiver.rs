@@ -215,6 +215,10 @@ impl Archiver {
         let mut opened = self.open_timeline().await;
 
         while opened.is_ok() {
+            // A folder holds the cluster's shared checkpoints too. If it has just replaced a lost
+            // one, this is where the leader first gets through to it.
+            context.engine.replace_lost_checkpoint().await;
+
             // Each of the two ends when it finds that the timeline cannot go on. Unless an entry
             // has ended it, `run` begins again with a listing.
             let reached = tokio::select! {

@@ -58,6 +58,7 @@ pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
+pub(crate) use shared::is_newest_lost;
 pub use shared::{discard_local, fetch, has_used_base, remove_beyond_end, replace, unreachable};
 use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
@@ -160,6 +161,11 @@ impl Checkpointer {
     pub(crate) fn appended(&mut self, bytes: u64) {
         self.since_last = self.since_last.saturating_add(bytes);
         self.full_due_in = self.full_due_in.saturating_sub(bytes);
+    }
+
+    /// Makes the next checkpoint due, and one that a leader shares, however little was appended.
+    pub(crate) fn make_shared_due(&mut self) {
+        self.appended(u64::MAX);
     }
 
     /// Records the last applied entry, at most once per interval.

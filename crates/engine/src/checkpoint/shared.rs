@@ -320,6 +320,14 @@ pub(super) async fn can_rebuild(
     }
 }
 
+/// True if the newest shared checkpoint is listed and cannot be opened. An outage can look the
+/// same, which costs one checkpoint more.
+pub(crate) async fn is_newest_lost(objects: &dyn Objects) -> bool {
+    let Ok(listed) = slots(objects).await else { return false };
+    let Some(newest) = listed.last() else { return false };
+    !matches!(objects.get(&name(*newest)).await, Ok(Some(_)))
+}
+
 /// The slots of the shared checkpoints, oldest first.
 pub(super) async fn slots(objects: &dyn Objects) -> Result<Vec<Slot>, JournalError> {
     let listed = objects.list().await?;

@@ -249,6 +249,12 @@ impl Applier {
         if self.state.undecided().is_some() || self.state.superseded().is_some() {
             return;
         }
+
+        let lacks_shared = &self.shared.lacks_shared_checkpoint;
+        if lacks_shared.load(Ordering::Relaxed) {
+            lacks_shared.store(false, Ordering::Relaxed);
+            self.checkpointer.make_shared_due();
+        }
         self.checkpointer.consider(
             &self.state,
             &self.mover,

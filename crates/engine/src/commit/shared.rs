@@ -43,6 +43,8 @@ pub(crate) struct Shared {
     /// Set once the entry of a timeline with a base is applied. The published view is out of date
     /// from then on.
     pub(crate) superseded: AtomicBool,
+    /// Set to make a shared checkpoint due. The commit loop clears it.
+    pub(crate) lacks_shared_checkpoint: AtomicBool,
     pub(crate) continuity: Mutex<Continuity>,
     /// Set if the replay has stopped at a command that needs a damaged value. The state lacks
     /// acknowledged writes then, so only serializable reads are served.
@@ -85,6 +87,7 @@ impl Shared {
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
             superseded: AtomicBool::new(false),
+            lacks_shared_checkpoint: AtomicBool::new(false),
             continuity: Mutex::new(continuity),
             readers,
             journal_room: JournalRoom::default(),
