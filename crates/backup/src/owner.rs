@@ -3,7 +3,8 @@
 //! The cluster id cannot do that: a server that starts on an empty disk has the same one as before,
 //! and its retention would delete the backups of the lost disk. So a random id is stored both in
 //! the archive and in `local`, the objects that are kept with the journal. A restore from the
-//! archive copies it to the new journal.
+//! archive copies it to the new journal. Members of a cluster also note it in their data
+//! directories, from which a repair gives it back to a database that has lost it.
 
 use bytes::Bytes;
 use journal::{INLINE_PREFIX, Object, Objects};
@@ -16,6 +17,9 @@ use crate::store::{Store, get, put};
 const OWNER: &str = "owner";
 /// The beginning of the name of a second object, which has the id in its name.
 const LISTED: &str = "owner-";
+/// The beginning of the name of an object beside the journal, one for each archive that it has
+/// used.
+const BOUND: &str = "url-";
 
 /// The random id that a cluster shares with its archive and with the clusters that are restored
 /// from it.
@@ -40,7 +44,7 @@ impl Owner {
         let Ok(objects) = store.list().await else { return Err(unreadable) };
         let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
         match (ids.next(), ids.next()) {
-            (Some(id), None) => Ok(Some(Self(format!("{id}\n").into()))),
+            (Some(id), None) => Ok(Some(Self::from_word(id))),
             _ => Err(unreadable),
         }
     }
@@ -52,6 +56,33 @@ impl Owner {
     pub async fn copy_to(&self, local: &dyn Objects) -> Result<(), Error> {
         local.delete(&local_name()).await?;
         put(local, &local_name(), self.0.clone()).await
+    }
+
+    /// Gives the id back to a journal whose database has lost it. Changes nothing if the journal
+    /// has used an archive since, because its id is then the newer one.
+    ///
+    /// # Errors
+    /// `local` cannot be read or written.
+    pub async fn return_to(&self, local: &dyn Objects) -> Result<(), Error> {
+        let bound = format!("{INLINE_PREFIX}{BOUND}");
+        if local.list().await?.iter().any(|object| object.name.starts_with(&bound)) {
+            return Ok(());
+        }
+
+        // This replaces the random id that a refused start may have left, which no archive knows.
+        self.copy_to(local).await
+    }
+
+    /// The id as one word, for a data directory.
+    #[must_use]
+    pub fn to_word(&self) -> String {
+        String::from_utf8_lossy(&self.0).trim_end().to_owned()
+    }
+
+    /// Reads what [`Owner::to_word`] has written.
+    #[must_use]
+    pub fn from_word(word: &str) -> Self {
+        Self(format!("{word}\n").into())
     }
 
     /// Lists an archive, unless it has another owner.
@@ -92,7 +123,7 @@ impl Owner {
 
     /// Makes the id visible in listings of an archive that has this owner, unless it is already.
     pub(crate) async fn list_in(&self, store: &Store, objects: &[Object]) -> Result<(), Error> {
-        let name = format!("{LISTED}{}", String::from_utf8_lossy(&self.0).trim_end());
+        let name = format!("{LISTED}{}", self.to_word());
         if objects.iter().any(|object| object.name == name) {
             return Ok(());
         }
@@ -145,7 +176,7 @@ fn local_name() -> String {
 }
 
 fn bound_name(url: &str) -> String {
-    format!("{INLINE_PREFIX}url-{:08x}", crc32c::crc32c(url.as_bytes()))
+    format!("{INLINE_PREFIX}{BOUND}{:08x}", crc32c::crc32c(url.as_bytes()))
 }
 
 async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<Bytes, Error> {

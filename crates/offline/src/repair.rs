@@ -14,7 +14,7 @@ use engine::checkpoint::{self, PRESERVED, repaired};
 use engine::timeline::Difference;
 use journal::remote::EntryId;
 use journal::{Journal, JournalError};
-use state::{KvRef, Revision, Slot, State, View};
+use state::{Auth, KvRef, Revision, Slot, State, View};
 
 use crate::restore::StoreError;
 use crate::timeline::{Begun, OpenStore, SharedStore};
@@ -40,6 +40,12 @@ pub struct Side {
     pub revision: Revision,
     /// How many keys there are.
     pub keys: u64,
+    /// Whether authentication is on.
+    pub has_authentication: bool,
+    /// How many users there are.
+    pub users: usize,
+    /// How many roles there are.
+    pub roles: usize,
 }
 
 /// What the member's data directory can say about the entries that the member had applied.
@@ -76,6 +82,9 @@ pub struct Comparison {
     /// The store was repaired after the member's state was saved. The member only needs to be
     /// started.
     pub is_repaired: bool,
+    /// The two differ in users, roles or whether authentication is on. Such changes take no
+    /// revision, so the keys do not show them.
+    pub differ_in_access: bool,
 }
 
 /// A finished repair.
@@ -127,8 +136,15 @@ impl Repair {
             },
             (None, None) => MemberSide::Empty,
         };
-        let comparison =
-            Comparison { database: side(database.state()), member: member_side, is_repaired };
+        let differ_in_access = member
+            .as_ref()
+            .is_some_and(|state| !has_same_access(state.auth(), database.state().auth()));
+        let comparison = Comparison {
+            database: side(database.state()),
+            member: member_side,
+            is_repaired,
+            differ_in_access,
+        };
         Ok(Self { database, member, comparison })
     }
 
@@ -138,24 +154,35 @@ impl Repair {
         &self.comparison
     }
 
+    /// Checks that this side can be kept.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the member's state is not whole or is from before another repair, or if
+    /// the database's is empty.
+    pub fn check(&self, keep: Keep) -> Result<(), StoreError> {
+        match keep {
+            // An empty journal is far more often a wrong address than a store that has lost
+            // everything.
+            Keep::Database if self.comparison.database.slot == Slot(0) => Err(empty()),
+            Keep::Member if self.comparison.is_repaired => Err(already_repaired()),
+            Keep::Member if self.member.is_none() => Err(not_whole()),
+            Keep::Database | Keep::Member => Ok(()),
+        }
+    }
+
     /// Begins a timeline with one side. Other members may run. Can be repeated after an
     /// interruption.
     ///
     /// # Errors
-    /// [`StoreError`] if the member's state is to be kept but is not whole or is from before
-    /// another repair, if the database's is empty, or if the database does not answer.
+    /// As [`Repair::check`], and if the database does not answer.
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
+        self.check(keep)?;
+
         // Whichever side is kept, the member's clients may have seen this revision.
         let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
         let content = match keep {
-            // An empty journal is far more often a wrong address than a store that has lost
-            // everything.
-            Keep::Database if self.comparison.database.slot == Slot(0) => {
-                return Err(empty());
-            }
             Keep::Database => None,
-            Keep::Member if self.comparison.is_repaired => return Err(already_repaired()),
-            Keep::Member => Some(self.member.ok_or_else(not_whole)?),
+            Keep::Member => self.member,
         };
 
         let kept = content.as_ref().map(State::view);
@@ -226,7 +253,22 @@ fn not_whole() -> StoreError {
 }
 
 fn side(state: &State) -> Side {
-    Side { slot: state.slot(), revision: state.revision(), keys: state.view().len() as u64 }
+    let auth = state.auth();
+    Side {
+        slot: state.slot(),
+        revision: state.revision(),
+        keys: state.view().len() as u64,
+        has_authentication: auth.is_enabled(),
+        users: auth.users().count(),
+        roles: auth.roles().count(),
+    }
+}
+
+/// Tokens do not count: a client whose token is gone just logs in again.
+fn has_same_access(one: &Auth, other: &Auth) -> bool {
+    one.is_enabled() == other.is_enabled()
+        && one.users().eq(other.users())
+        && one.roles().eq(other.roles())
 }
 
 /// Whether the journal has the entry `last`, if that can be told.

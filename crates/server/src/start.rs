@@ -41,8 +41,7 @@ use self::directory::SharedDirectory;
 pub use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
 use self::journal::{Context, Opened};
 use self::rotation::Encrypted;
-pub use self::stopped::repair;
-pub use self::stopped::shared_store;
+pub use self::stopped::{StoppedMember, repair, shared_store};
 pub use self::store::ConfirmedStore;
 use crate::http::{Access, WaitsFor};
 use crate::keys;
@@ -258,7 +257,7 @@ impl Storage {
         let mut opened = backend::open(config, context).await?;
 
         let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
-        let store = ConfirmedStore::check(config, &opened, known_id).await?;
+        let mut store = ConfirmedStore::check(config, &opened, known_id).await?;
         let lock = match shared_dir {
             Some(dir) => DirectoryLock::File(dir.lock),
             None => DirectoryLock::Journal(Arc::clone(&opened.journal)),
@@ -267,6 +266,9 @@ impl Storage {
         let encrypted = Encrypted::wrap(&mut opened, keys);
         lobby.waits_for(WaitsFor::Archive);
         let archive = BoundArchive::bind(config, &mut opened, &encrypted.encryption).await?;
+        if let (Some(store), Some(archive)) = (&mut store, &archive) {
+            store.archive_owner = Some(archive.owner.clone());
+        }
         Ok(Self { opened, encrypted, archive, store, lock, commit_thread, reserve, failure })
     }
 

@@ -67,8 +67,7 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
     let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
     drop(writeln!(std::io::stderr(), "reading the database and the data directory"));
     runtime.block_on(async {
-        let (repair, _lock) =
-            start::repair(&options.config).await.map_err(|why| why.to_string())?;
+        let repair = start::repair(&options.config).await.map_err(|why| why.to_string())?;
         let mut say = |text: String| drop(writeln!(out, "{text}"));
         say(describe(repair.comparison()));
 
@@ -92,7 +91,8 @@ pub fn repair(options: &Options, out: &mut dyn Write) -> Result<(), String> {
     })
 }
 
-fn describe(Comparison { database, member, is_repaired }: &Comparison) -> String {
+fn describe(comparison: &Comparison) -> String {
+    let Comparison { database, member, is_repaired, differ_in_access } = comparison;
     let mut lines = vec![describe_side("database", *database)];
     let goes_on = format!("--keep=database: goes on from revision {}", database.revision);
 
@@ -109,6 +109,16 @@ fn describe(Comparison { database, member, is_repaired }: &Comparison) -> String
                 describe_side("member", *side),
                 format!("{same}; {} keys differ. From the database to the member:", total.sum()),
                 changes::table(difference),
+            ]);
+            if *differ_in_access {
+                lines.extend([
+                    "Users and roles differ too, and are kept from the same side as the keys:"
+                        .to_owned(),
+                    describe_access("database", *database),
+                    describe_access("member", *side),
+                ]);
+            }
+            lines.extend([
                 format!("{goes_on}, {lost_by_database}"),
                 format!("--keep=member: goes on from revision {}, {lost_by_member}", side.revision),
             ]);
@@ -143,8 +153,13 @@ fn describe(Comparison { database, member, is_repaired }: &Comparison) -> String
     lines.join("\n")
 }
 
-fn describe_side(name: &str, Side { slot, revision, keys }: Side) -> String {
+fn describe_side(name: &str, Side { slot, revision, keys, .. }: Side) -> String {
     format!("{name}: slot {slot}, revision {revision}, {keys} keys")
+}
+
+fn describe_access(name: &str, Side { has_authentication, users, roles, .. }: Side) -> String {
+    let switch = if has_authentication { "on" } else { "off" };
+    format!("  {name}: authentication {switch}, users: {users}, roles: {roles}")
 }
 
 /// What is lost with the side that is given up, which alone has `own_keys` keys.

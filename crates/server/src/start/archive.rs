@@ -43,7 +43,7 @@ pub(super) async fn check(config: &Config) -> Result<(), StartError> {
 pub(super) struct BoundArchive {
     journal: Arc<HeldJournal>,
     store: Store,
-    owner: Owner,
+    pub(super) owner: Owner,
     options: Options,
     /// The folder for the temporary files of a proof.
     scratch: PathBuf,

@@ -3,24 +3,65 @@
 use std::fs::File;
 use std::sync::Arc;
 
+use backup::owner::Owner;
 use config::Config;
 use encryption::Encryption;
 use engine::SystemClock;
+use journal::Objects;
 use observe::store::StoreMetrics;
-use offline::repair::Repair;
+use offline::repair::{Comparison, Keep, Repair, Repaired};
+use offline::restore::StoreError;
 use offline::timeline::SharedStore;
 
 use super::journal::Context;
-use super::store::check_directory;
+use super::store::{check_directory, remembered_archive_owner};
 use super::{StartError, backend, directory};
 use crate::keys;
 
-/// Opens the journal and the data directory of a stopped member for `meridian repair`. The returned
-/// lock file prevents that member from starting.
+/// A stopped member and its journal, opened for `meridian repair`.
+pub struct StoppedMember {
+    repair: Repair,
+    /// The objects beside the journal.
+    objects: Arc<dyn Objects>,
+    archive_owner: Option<Owner>,
+    /// Keeps the member from starting.
+    lock: File,
+}
+
+impl StoppedMember {
+    /// The member's state and the database's.
+    #[must_use]
+    pub const fn comparison(&self) -> &Comparison {
+        self.repair.comparison()
+    }
+
+    /// Begins a timeline with one of the two.
+    ///
+    /// # Errors
+    /// As [`Repair::keep`].
+    pub async fn keep(self, keep: Keep) -> Result<Repaired, StartError> {
+        let Self { repair, objects, archive_owner, lock: _held } = self;
+        let failed = |error: StoreError| StartError(error.to_string());
+
+        // With its entries, the database may have lost the id by which the archive knows the store.
+        // Every start would then take that archive for another cluster's. The id goes back before
+        // the timeline begins, because a finished repair cannot be repeated; and only after the
+        // check, so that a repair that is refused changes nothing.
+        repair.check(keep).map_err(failed)?;
+        if let Some(owner) = archive_owner {
+            owner.return_to(&*objects).await.map_err(|error| {
+                StartError(format!("no timeline has begun: {error}; run the command again"))
+            })?;
+        }
+        repair.keep(keep).await.map_err(failed)
+    }
+}
+
+/// Opens the journal and the data directory of a stopped member, and compares them.
 ///
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
-pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
+pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
     if !config.journal.is_shared() {
         let why =
             "repair is for members that share a journal in a database: name it with --journal";
@@ -32,8 +73,12 @@ pub async fn repair(config: &Config) -> Result<(Repair, File), StartError> {
 
     let store = shared_store(config, &keys).await?;
     check_directory(config, &store).await?;
+
+    let objects = Arc::clone(&store.objects);
+    let archive_owner = remembered_archive_owner(config)?;
     let repair = Repair::open(store, &config.data_dir.join("checkpoints")).await;
-    Ok((repair.map_err(|why| StartError(why.to_string()))?, lock))
+    let repair = repair.map_err(|why| StartError(why.to_string()))?;
+    Ok(StoppedMember { repair, objects, archive_owner, lock })
 }
 
 /// Opens the shared journal that `config` names.

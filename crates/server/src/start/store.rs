@@ -8,6 +8,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use backup::owner::Owner;
 use config::{Config, InitialClusterState};
 use engine::{JournalContents, StoreId};
 use journal::{Journal, Objects};
@@ -28,6 +29,8 @@ struct Remembered {
     store: StoreId,
     /// The value of `--initial-advertise-peer-urls`.
     peer_urls: String,
+    /// The id by which the store's archive knows it, if it has had one.
+    archive_owner: Option<Owner>,
 }
 
 impl Remembered {
@@ -49,11 +52,16 @@ impl Remembered {
         Some(Self {
             store: StoreId::parse(line("store ")?)?,
             peer_urls: line("peer-urls ")?.to_owned(),
+            archive_owner: line("archive-owner ").map(Owner::from_word),
         })
     }
 
     fn text(&self) -> String {
-        format!("store {}\npeer-urls {}\n", self.store, self.peer_urls)
+        let mut text = format!("store {}\npeer-urls {}\n", self.store, self.peer_urls);
+        if let Some(owner) = &self.archive_owner {
+            text += &format!("archive-owner {}\n", owner.to_word());
+        }
+        text
     }
 }
 
@@ -66,6 +74,8 @@ pub struct ConfirmedStore {
     pub(super) objects: Arc<dyn Objects>,
     remembered: Option<Remembered>,
     contents: JournalContents,
+    /// The id under which this start has bound an archive.
+    pub(super) archive_owner: Option<Owner>,
 }
 
 impl ConfirmedStore {
@@ -108,7 +118,7 @@ impl ConfirmedStore {
         if let JournalContents::Store(id) = contents {
             known.set(id);
         }
-        Ok(Self { member, known, objects, remembered, contents })
+        Ok(Self { member, known, objects, remembered, contents, archive_owner: None })
     }
 
     /// True if this start names no other peer URLs than the last one.
@@ -153,7 +163,10 @@ impl ConfirmedStore {
             _ => tracing::info!(%store, token, "joined the store"),
         }
 
-        let current = Remembered { store, peer_urls: peer_urls(config) };
+        // A start without --archive does not make the member forget the archive.
+        let earlier_owner = || self.remembered.as_ref()?.archive_owner.clone();
+        let archive_owner = self.archive_owner.clone().or_else(earlier_owner);
+        let current = Remembered { store, peer_urls: peer_urls(config), archive_owner };
         if self.remembered.as_ref() != Some(&current)
             && let Err(error) = directory::write(&config.data_dir.join(FILE), &current.text())
         {
@@ -173,6 +186,11 @@ pub(super) async fn check_directory(
     let contents = JournalContents::of(&*store.journal, &*store.objects).await;
     let contents = contents.map_err(|error| StartError(error.to_string()))?;
     check_same(config, Remembered::read(&config.data_dir)?.as_ref(), contents)
+}
+
+/// The id by which the store's archive knows it, as the data directory remembers it.
+pub(super) fn remembered_archive_owner(config: &Config) -> Result<Option<Owner>, StartError> {
+    Ok(Remembered::read(&config.data_dir)?.and_then(|remembered| remembered.archive_owner))
 }
 
 fn check_same(
