@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::time::Duration;
 
-use journal::{JournalError, Slot};
+use journal::{JournalError, Nonce, Slot};
 use state::{Command, Entry, Epoch, MemberId, Origin, Outcome, Put, State, Timestamp};
 
 use super::config;
@@ -19,6 +19,8 @@ use crate::replication::{FollowerMessage, LeaderMessage, Role};
 struct Member {
     protocol: Protocol,
     state: State,
+    /// The nonce of the last entry that was applied since the start.
+    last_nonce: Option<Nonce>,
     backlog: VecDeque<(Command, Option<ForwardedId>)>,
     last_number: u64,
     connected_to: Option<MemberId>,
@@ -137,6 +139,7 @@ impl Cluster {
             Member {
                 protocol,
                 state,
+                last_nonce: None,
                 backlog,
                 last_number: 0,
                 connected_to: None,
@@ -209,12 +212,12 @@ impl Cluster {
             return;
         }
         let now = self.now;
-        let Member { protocol, state, backlog, appending, .. } = self.member(id);
+        let Member { protocol, state, last_nonce, backlog, appending, .. } = self.member(id);
         let before = protocol.role();
         let leadership_before = protocol.leadership();
         let local = Local {
             state,
-            last_nonce: None,
+            last_nonce: *last_nonce,
             has_backlog: !backlog.is_empty(),
             appending: *appending,
             append_bytes: 0,
@@ -332,7 +335,8 @@ impl Cluster {
             if slot.0 > self.member(id).state.slot().0 {
                 self.print(id, format!("reads slot {slot} from the journal"));
             }
-            self.step(id, Event::Entry(Stored { slot, nonce: None, body: &entry.encode() }));
+            let nonce = Some(nonce_of(slot));
+            self.step(id, Event::Entry(Stored { slot, nonce, body: &entry.encode() }));
         }
         self.step(id, Event::JournalRead(Ok(!entries.is_empty())));
     }
@@ -397,7 +401,9 @@ impl Cluster {
         entry: &Entry,
         append: Option<Duration>,
     ) -> Vec<Outcome> {
-        self.broadcast(id, &LeaderMessage::Entry { slot, nonce: None, body: entry.encode() });
+        let nonce = Some(nonce_of(slot));
+        self.broadcast(id, &LeaderMessage::Entry { slot, nonce, body: entry.encode() });
+        self.member(id).last_nonce = nonce;
         let outcomes = self.member(id).state.apply(slot, entry);
         self.step(id, Event::Applied { entry, outcomes: &outcomes, append });
         outcomes
@@ -425,4 +431,9 @@ fn describe(commands: &[Command]) -> String {
     } else {
         commands.iter().map(one).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// This journal loses nothing, so a slot identifies its entry.
+fn nonce_of(slot: Slot) -> Nonce {
+    Nonce(slot.0.into())
 }
