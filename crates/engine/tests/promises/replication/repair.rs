@@ -71,17 +71,41 @@ impl Site {
     }
 
     async fn assert_all_have(&self, keys: [&str; 4], expected: [Option<&str>; 4], first: Revision) {
-        let all = self.start_all().await;
-        for one in &all {
-            assert_eq!(keys.map(|key| value(one, key)), expected.map(|it| it.map(str::to_owned)));
-            assert_eq!(one.engine.view().compact_revision(), first);
+        // The first leader after a repair shares a checkpoint and trims the journal behind it. That
+        // can overtake a member, which the program would start again.
+        for _ in 0..3 {
+            let all = self.start_all().await;
+            for one in &all {
+                assert_eq!(
+                    keys.map(|key| value(one, key)),
+                    expected.map(|it| it.map(str::to_owned))
+                );
+                assert_eq!(one.engine.view().compact_revision(), first);
+            }
+
+            let is_overtaken =
+                |one: &TestMember| one.engine.status().stop_reason == Some(StopReason::Overtaken);
+            let written = all[1].engine.commit(put("after", "")).await;
+            if let Ok(after) = &written {
+                let is_settled = |one: &TestMember| {
+                    is_overtaken(one) || one.engine.view().revision() >= after.revision
+                };
+                until(|| all.iter().all(is_settled)).await;
+            }
+
+            let must_restart = all.iter().any(is_overtaken);
+            if !must_restart {
+                assert!(written.expect("members write again").revision > first);
+                assert_agree(&all.iter().collect::<Vec<_>>()).await;
+            }
+            for one in all {
+                one.stop().await;
+            }
+            if !must_restart {
+                return;
+            }
         }
-        let after = all[1].engine.commit(put("after", "")).await.expect("members write again");
-        assert!(after.revision > first);
-        assert_agree(&all.iter().collect::<Vec<_>>()).await;
-        for one in all {
-            one.stop().await;
-        }
+        panic!("members are overtaken at every start");
     }
 }
 
