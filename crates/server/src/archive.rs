@@ -111,12 +111,14 @@ impl FolderPlace {
 /// Creates the cluster's subfolder if the archive is a folder.
 pub(crate) fn create(url: &ArchiveUrl, token: &str) -> Result<(), Error> {
     if let ArchiveUrl::Folder(folder) = url {
-        let remedy = |error| {
-            Error::Refused(format!("{}; the folder must exist and be writable", Error::from(error)))
-        };
-        FolderObjects::open(folder, &format!("{token}.{BACKUP}")).map_err(remedy)?;
+        FolderObjects::open(folder, &format!("{token}.{BACKUP}")).map_err(cannot_create)?;
     }
     Ok(())
+}
+
+/// The error for a subfolder that cannot be created in the operator's folder.
+pub(crate) fn cannot_create(error: JournalError) -> Error {
+    Error::Refused(format!("{}; the folder must exist and be writable", Error::from(error)))
 }
 
 /// Opens the backups of the only cluster that has any below `url`. Changes nothing.

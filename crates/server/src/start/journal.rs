@@ -110,5 +110,5 @@ async fn checkpoint_folder(
     if backup::owner::is_bound(list, &crate::archive::location(url, token)).await? {
         return Ok(FolderObjects::at(FolderObjects::subfolder(mounted, token)?));
     }
-    Ok(FolderObjects::open(mounted, token)?)
+    FolderObjects::open(mounted, token).map_err(crate::archive::cannot_create)
 }
