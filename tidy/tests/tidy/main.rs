@@ -4,6 +4,7 @@ mod cycles;
 mod dependencies;
 mod exits;
 mod flags;
+mod index;
 mod limits;
 mod logs;
 mod pages;
