@@ -1,4 +1,4 @@
-//! Parses the logging flags for [`observe::logs`].
+//! Parses the logging flags for `observe::logs`.
 
 use std::borrow::Cow;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! A YAML or JSON document as a tree with line numbers. [`scalar`] gives unquoted values the types
+//! A YAML or JSON document as a tree with line numbers. `scalar` gives unquoted values the types
 //! that etcd's YAML library gives them.
 
 mod scalar;

@@ -1,4 +1,4 @@
-//! Parses the distributed tracing flags for [`observe::spans`].
+//! Parses the distributed tracing flags for `observe::spans`.
 
 use super::flags::Flags;
 

@@ -8,7 +8,7 @@
 //! promoted database brings a record that does not match it.
 //!
 //! A new timeline after every change would be safe, but each restart of the database would then
-//! make all clients list again. So the change is weighed against the leader as a [`Witness`]. The
+//! make all clients list again. So the change is weighed against the leader as a `Witness`. The
 //! more an event can lose, the more the leader must have seen to rule a loss out:
 //!
 //! | event | what it can lose | the least witness |

@@ -106,7 +106,7 @@ impl Credentials {
         self.tls.side == comparing && self.tls.demands_certificate()
     }
 
-    /// Explains a handshake error from [`tokio_rustls`] or [`rustls`], for etcd's log line
+    /// Explains a handshake error from `tokio_rustls` or [`rustls`], for etcd's log line
     /// `rejected connection on client endpoint`.
     #[must_use]
     pub fn reason(&self, error: &(dyn std::error::Error + 'static)) -> String {

@@ -1,8 +1,8 @@
 //! The Timeline service, which takes a running store back to an earlier state from its archive.
 //!
 //! A call rebuilds the earlier state, sends a preview of the differences and, if it is asked to,
-//! has [`timeline::roll_back`] begin a new timeline with that state. Everything before that last
-//! step leaves the store as it is.
+//! has [`Engine::roll_back`](engine::Engine::roll_back) begin a new timeline with that state.
+//! Everything before that last step leaves the store as it is.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

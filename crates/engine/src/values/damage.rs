@@ -133,7 +133,7 @@ impl FailedReads {
         files.suspect.insert(file);
     }
 
-    /// The files of [`FailedReads::note_broken`], each with its fault.
+    /// The files of `note_broken`, each with its fault.
     pub fn broken(&self) -> BTreeMap<u64, String> {
         self.files.lock().broken.clone()
     }
