@@ -249,6 +249,8 @@ async fn run_supervised(
     config: &Config,
     shutdown: &mut Shutdown,
 ) -> Result<Stopped, MemberError> {
+    // Scripts wait for this line and then probe. They must not be told that the member is starting.
+    member.end_start();
     for listen in &config.listen_client_urls {
         tracing::info!(address = listen.url.as_str(), "ready to serve client requests");
     }

@@ -136,6 +136,13 @@ impl Member {
         &self.engine
     }
 
+    /// Ends the answers of a starting member to probes, which then wait for [`Member::run`].
+    pub fn end_start(&self) {
+        if let Some(lobby) = &self.extras.lobby {
+            lobby.stop_answering();
+        }
+    }
+
     /// Has `notify` called when the member begins to stop for good, before it drains its
     /// connections.
     pub fn on_stopping(&mut self, notify: impl FnOnce() + Send + 'static) {

@@ -89,9 +89,14 @@ impl Lobby {
         self.listeners.shutdown().await;
     }
 
+    /// Answers no further probe. Connections wait until the member takes them over.
+    pub(crate) fn stop_answering(&self) {
+        self.closed.send_replace(true);
+    }
+
     /// Stops accepting, and returns the listeners for a member that serves.
     pub(super) async fn close(self) -> Vec<Handover> {
-        self.closed.send_replace(true);
+        self.stop_answering();
         self.listeners.join_all().await
     }
 }
