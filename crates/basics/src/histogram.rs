@@ -3,6 +3,7 @@
 //! `prometheus` and `prometheus-client` record one value per call, the latter under a mutex. The
 //! commit loop needs to record all commands of a batch with two atomic additions.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -33,8 +34,11 @@ pub struct Histogram {
     unit: Unit,
     /// The largest value of each bucket but the last, in ticks.
     bounds: Box<[u64]>,
-    /// The `le` label of each bucket, including `+Inf`.
-    labels: Box<[String]>,
+    /// The same bounds in the exposed unit.
+    shown: Box<[f64]>,
+    /// The `le` label of each bucket, including `+Inf`. They are made when they are first wanted,
+    /// because a host has thousands of histograms that nobody reads.
+    labels: OnceLock<Box<[String]>>,
     buckets: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
@@ -43,13 +47,13 @@ impl Histogram {
     /// Creates buckets with these ascending upper bounds, plus `+Inf`.
     #[must_use]
     pub fn new(unit: Unit, bounds: impl IntoIterator<Item = f64>) -> Self {
-        let shown: Vec<f64> = bounds.into_iter().collect();
-        let infinite = std::iter::once("+Inf".to_owned());
+        let shown: Box<[f64]> = bounds.into_iter().collect();
         Self {
             unit,
             bounds: shown.iter().map(|bound| (bound * unit.ticks()).round() as u64).collect(),
-            labels: shown.iter().map(|bound| go_float(*bound)).chain(infinite).collect(),
+            labels: OnceLock::new(),
             buckets: (0..=shown.len()).map(|_| AtomicU64::new(0)).collect(),
+            shown,
             sum: AtomicU64::new(0),
         }
     }
@@ -94,8 +98,12 @@ impl Histogram {
 
     /// Returns each bucket's `le` label and non-cumulative count.
     pub fn buckets(&self) -> impl Iterator<Item = (&str, u64)> {
+        let labels = self.labels.get_or_init(|| {
+            let finite = self.shown.iter().map(|bound| go_float(*bound));
+            finite.chain(["+Inf".to_owned()]).collect()
+        });
         let counts = self.buckets.iter().map(|bucket| bucket.load(Relaxed));
-        self.labels.iter().map(String::as_str).zip(counts)
+        labels.iter().map(String::as_str).zip(counts)
     }
 
     /// The sum of all values, in ticks.

@@ -17,7 +17,10 @@ pub(super) static MEMORY: LazyLock<u64> =
 /// that.
 #[must_use]
 pub fn container_memory_limit() -> Option<u64> {
-    within_container(own_group_limit()?, physical())
+    // A host asks at the start of each of its members.
+    static LIMIT: LazyLock<Option<u64>> =
+        LazyLock::new(|| within_container(own_group_limit()?, physical()));
+    *LIMIT
 }
 
 fn within_container(container: u64, physical: Option<u64>) -> Option<u64> {
