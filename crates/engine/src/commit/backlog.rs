@@ -92,7 +92,7 @@ impl Backlog {
     }
 
     /// The number of queued and of forwarded commands.
-    pub(super) fn pending(&self) -> usize {
+    pub(crate) fn pending(&self) -> usize {
         self.retries.len() + self.fresh.len() + self.forwarded.len()
     }
 

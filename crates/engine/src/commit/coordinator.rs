@@ -32,6 +32,11 @@ pub(crate) trait Coordinator: Send {
     /// Checks the coordinator's time-outs.
     fn tick(&mut self, _: &mut Node) {}
 
+    /// True if no time-out is near, so that the commit loop's own, slower tick is enough.
+    fn is_calm(&self, _: &Node) -> bool {
+        true
+    }
+
     /// True if the coordinator needs no tick until the next request or input.
     fn is_idle(&self, _: &Node) -> bool {
         true

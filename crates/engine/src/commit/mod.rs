@@ -48,7 +48,7 @@ pub use inbox::Committed;
 pub(crate) use inbox::ForwardedId;
 pub(crate) use lease_clock::Renewal;
 pub(crate) use node::Node;
-pub(crate) use outages::JournalAnswers;
+pub(crate) use outages::{JournalAnswers, TICK};
 pub(crate) use pipeline::InFlight;
 pub(crate) use quota::check_quota;
 pub(crate) use run::run;

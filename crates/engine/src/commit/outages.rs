@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::lease_clock::LeaseClock;
 
 /// How often deadlines and the quota are checked (etcd: 500 ms).
-pub(super) const TICK: Duration = Duration::from_millis(250);
+pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// While the journal has been silent for longer than this, clients are not told of their renewals
 /// in good time.
 const MAX_JOURNAL_WAIT: Duration = Duration::from_millis(500);

@@ -91,6 +91,7 @@ impl<C: Coordinator> CommitLoop<C> {
             let Self { node, coordinator, .. } = &mut *self;
             let has_work = node.state().needs_maintenance() || !node.queries.is_empty();
             let missing_bytes = node.missing_bytes();
+            let needs_ticks = !node.stopped && !coordinator.is_calm(node);
 
             // Rare events go first, or a busy inbox would starve them. Freeing compacted history
             // goes last, so it fills the time in which nothing else is ready. The branches that
@@ -108,7 +109,7 @@ impl<C: Coordinator> CommitLoop<C> {
                         coordinator_tick.reset_after(pause);
                     }
                 }
-                _ = coordinator_tick.tick(), if C::TICK.is_some() && !node.stopped => {
+                _ = coordinator_tick.tick(), if needs_ticks => {
                     coordinator.tick(node);
                 }
                 result = node.applier.checkpointer.finished() => {
@@ -242,6 +243,9 @@ impl<C: Coordinator> CommitLoop<C> {
     fn tick(&mut self) {
         let now = self.node.shared.clock.monotonic();
         self.node.tick(now);
+        if !self.node.stopped {
+            self.coordinator.tick(&mut self.node);
+        }
 
         // An append is repeated for as long as the journal is away, so a shutdown needs a limit of
         // its own.

@@ -497,6 +497,9 @@ impl Coordinator for Driver {
             self.step(node, Event::TransferCancelled);
         }
         self.step(node, Event::Tick);
+        if self.is_calm(node) {
+            self.step(node, Event::TicksSlowDown);
+        }
 
         // A lease expires only once the journal has answered after its deadline (`outages.rs`). An
         // idle leader asks at once, or the lease would last until the next regular read.
@@ -509,6 +512,13 @@ impl Coordinator for Driver {
         // The status has been published by now, so a client whose stream ends cannot open another.
         let is_gone = self.protocol.leadership() == Leadership::Gone;
         self.handle.leader_gone.send_if_modified(|old| std::mem::replace(old, is_gone) != is_gone);
+    }
+
+    fn is_calm(&self, node: &Node) -> bool {
+        node.pipeline.is_empty()
+            && node.backlog.pending() == 0
+            && self.lease_requests.is_empty()
+            && self.protocol.is_calm(node.state().cluster(), node.shared.clock.monotonic())
     }
 
     fn is_idle(&self, node: &Node) -> bool {

@@ -289,6 +289,9 @@ impl Site {
         if tenant.store == StoreName::Catalogue {
             // With `existing`, the operator has forbidden this host to create a service.
             config.initial_cluster_state = self.0.template.initial_cluster_state;
+            // The catalogue's heartbeats are most of what idle hosts do, and they are not what
+            // shows that a host has died.
+            config.heartbeat_interval = config.heartbeat_interval.max(config.election_timeout / 4);
         }
         tenant.adjust(&mut config)?;
         Ok(config)

@@ -162,6 +162,11 @@ impl FailureDetector {
             && self.epoch_began.is_some_and(|moment| step.since(moment) < GRACE_TIMEOUTS * timeout)
     }
 
+    /// True if the leader counts as silent at `moment`, unless it sends something before.
+    pub(super) fn is_silent_by(&self, config: &Config, moment: Duration) -> bool {
+        moment.saturating_sub(self.last_message) >= config.election_timeout
+    }
+
     pub(super) fn has_recent_message(&self, step: &Step<'_>) -> bool {
         step.since(self.last_message) < step.config.election_timeout
     }

@@ -52,6 +52,8 @@ pub(crate) struct Local<'a> {
 pub(crate) enum Event<'a> {
     /// [`TICK`](super::TICK) has passed. All time-outs are checked now.
     Tick,
+    /// The member is calm, and the next tick may come only after [`SLOW_TICK`](super::SLOW_TICK).
+    TicksSlowDown,
     /// The commit loop can append or forward.
     Ready,
     /// The leader is about to append these commands.

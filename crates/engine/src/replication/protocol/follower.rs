@@ -98,6 +98,13 @@ impl Follower {
         self.detector.has_lost_leader(config, now)
     }
 
+    /// True if the leader cannot be found at fault before `until`, unless the connection breaks.
+    pub(super) fn is_calm(&self, config: &Config, until: Duration) -> bool {
+        self.mode == Mode::Forwarding
+            && self.is_connected()
+            && !self.detector.is_silent_by(config, until)
+    }
+
     pub(super) fn is_connected(&self) -> bool {
         self.connection == Connection::Open
     }

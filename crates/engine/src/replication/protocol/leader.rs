@@ -70,10 +70,12 @@ impl Leader {
 
     /// True if nobody is connected, and the leader has nothing of its own to append.
     pub(super) fn is_idle(&self) -> bool {
-        self.connections.is_empty()
-            && self.successor.is_none()
-            && self.paused_until.is_none()
-            && !self.may_raise_level
+        self.connections.is_empty() && self.has_no_plans()
+    }
+
+    /// True if the leader has nothing of its own to append, and makes no pause.
+    pub(super) fn has_no_plans(&self) -> bool {
+        self.successor.is_none() && self.paused_until.is_none() && !self.may_raise_level
     }
 
     /// A leader without the journal sends its followers away. Its heartbeats would tell them that

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use state::{Cluster, Entry, Epoch, Level, Outcome, State};
 
-use self::catch_up::CatchUp;
+use self::catch_up::{CatchUp, SLOW_POLL};
 use self::contact::JournalContact;
 use self::digests::Digests;
 use self::event::Step;
@@ -47,6 +47,8 @@ use crate::status::{Role, StopReason};
 
 /// The interval of [`Event::Tick`].
 pub(super) const TICK: Duration = Duration::from_millis(25);
+/// That interval while the member is calm. Ticks are most of what an idle cluster costs.
+const SLOW_TICK: Duration = crate::commit::TICK;
 
 /// What a member tells its clients about the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,6 +160,18 @@ impl Protocol {
         let RoleState::Leader(leader) = &self.role else { return false };
         let mut others = cluster.members().keys().filter(|id| **id != self.config.member);
         others.all(|id| leader.connections_of(*id) > 0)
+    }
+
+    /// True if no time-out can run out within a [`SLOW_TICK`]: the member waits for nothing, and is
+    /// in touch with its leader or with all its followers.
+    pub(super) fn is_calm(&self, cluster: &Cluster, now: Duration) -> bool {
+        if self.refused || self.catch_up.is_reading() || self.contact.is_waiting() {
+            return false;
+        }
+        match &self.role {
+            RoleState::Leader(leader) => leader.has_no_plans() && self.is_followed_by_all(cluster),
+            RoleState::Follower(follower) => follower.is_calm(&self.config, now + SLOW_TICK),
+        }
     }
 
     /// True if this member is the only one, leads, and waits for nothing. It then needs no
@@ -277,6 +291,8 @@ impl Protocol {
                 }
                 self.log_level(step.local.state);
             }
+            // The regular read must not be late: `election` relies on its interval.
+            Event::TicksSlowDown => self.catch_up.poll(step, SLOW_POLL - SLOW_TICK + TICK),
             Event::Connected => self.catch_up.connection_opened(),
             Event::Entry(stored) => self.catch_up.entry_read(step, *stored),
             Event::Received(LeaderMessage::Entry { slot, nonce, body }) => {
