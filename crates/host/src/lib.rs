@@ -21,6 +21,7 @@ mod link;
 mod link_shares;
 mod members;
 mod presence;
+mod relay;
 mod residence;
 mod residents;
 mod route;

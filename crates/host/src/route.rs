@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::catalogue::Hosts;
 use crate::context::{Context, Stage};
 use crate::link::{Entrance, LinkError, Purpose, Stream};
+use crate::relay::relay;
 use crate::residence;
 use crate::residents::{Orders, Visit};
 
@@ -30,8 +31,6 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// A dead host is set down sooner than this. One that is still unreachable then is cut off from
 /// this host only, and this one runs a member of its own for the clients that it has.
 const STAND_IN_AFTER: Duration = Duration::from_secs(6);
-/// The buffer for each direction of a forwarded connection: one TLS record.
-const BUFFER: usize = 16 << 10;
 
 enum Destination {
     Here(Visit),
@@ -128,7 +127,7 @@ async fn forward(context: &Context, host: &Host, mut client: Stream, mut link: S
 
     tokio::select! {
         biased;
-        _ = tokio::io::copy_bidirectional_with_sizes(&mut client, &mut link, BUFFER, BUFFER) => {}
+        _ = relay(&mut client, &mut link) => {}
         () = gone => {}
     }
 }
