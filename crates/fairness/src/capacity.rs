@@ -12,7 +12,7 @@ pub(crate) const PERIOD: Duration = Duration::from_millis(100);
 
 /// The rate never falls below this for each core, which is a small part of what a core can do.
 /// Otherwise a slow disk would hold every account at its floor.
-const MIN_RATE_PER_CORE: f64 = 1000.0;
+const MIN_RATE_PER_CORE: f64 = 250.0;
 /// Each calm period raises the rate by this much more than the one before, up to the maximum. So
 /// the rate stays near what the host could last bear, and still rises fast on an idle host.
 const GROWTH_STEP: f64 = 0.01;

@@ -1,5 +1,5 @@
 //! Accounts with real tasks on a scheduler whose clock is paused. Every test has two cores, so the
-//! spare rate begins at 2,000 units a second.
+//! spare rate begins at 500 units a second.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::ledger::{MAX_WAITING, MAX_WAITING_UNITS, URGENT_RATE};
 use crate::queue::ACTIVE_FOR;
 use crate::{Scheduler, Share};
 
-const MIN_SPARE: f64 = 2000.0;
+const MIN_SPARE: f64 = 500.0;
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
 
